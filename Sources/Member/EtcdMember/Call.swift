@@ -11,9 +11,10 @@ package import EtcdTracing
 package protocol ResponseWriter: AnyObject {
     /// Whether responses still reach the client. Once the client has disconnected or the call is finished, responses are dropped.
     var isOpen: Bool { get }
-    /// Sends one encoded response message.
+    /// Sends one encoded response message of a stream.
     func send(_ message: Bytes)
-    /// Sends the last encoded response message and ends the call.
+    /// Sends the last encoded response message and ends the call. A unary call must get its response this way: the event loops take
+    /// `send` and `finish` for parts of a stream.
     func succeed(_ message: Bytes)
     /// Ends the call; nil means success.
     func finish(_ error: EtcdError?)
@@ -75,11 +76,6 @@ extension ResponseWriter {
         message.reserveCapacity(first.count + second.count + third.count)
         for part in [first, second, third] { part.withUnsafeBytes { message += $0 } }
         send(Bytes(message))
-    }
-
-    package func succeed(_ message: Bytes) {
-        send(message)
-        finish(nil)
     }
 }
 

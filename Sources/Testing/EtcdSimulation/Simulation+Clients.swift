@@ -140,8 +140,9 @@ extension Simulation {
     private func received(_ message: Bytes, _ number: CallID, from member: SimulatedMember) throws(Violation) {
         if let client = watchClient(number, at: member) { return try receive(message, client) }
         guard let operation = operations[number] else { return }
-        // The response of a unary call can also arrive as the only message of a stream.
-        guard case .renew(let lease) = operation.kind else { return try succeeded(number, message, by: member) }
+        guard case .renew(let lease) = operation.kind else {
+            throw Violation(checker: "responses", text: "the response to a unary call has come as a message of a stream")
+        }
         guard let seconds = LeaseTime.renewedTTL(message) else {
             throw Violation(checker: "lease time", text: "an answer to a keepalive that cannot be read")
         }

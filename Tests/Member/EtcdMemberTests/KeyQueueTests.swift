@@ -37,6 +37,18 @@ struct KeyQueueTests {
         _ = try state.replica.apply.state.auth.revoke(Self.locks, from: "r")
     }
 
+    /// They used to come as streams of one message. The JSON gateway never ended these, and a large one counted as unread forever.
+    @Test("unary calls of locks and elections get a response that also ends the call")
+    func unaryResponses() throws {
+        let host = try HostedMember()
+        _ = try host.response(to: .leaseGrant, LeaseGrantRequest(ttl: 60, id: 7).encoded())
+        #expect(try host.response(to: .lock, request(7)) != nil)
+        #expect(try host.response(to: .unlock, request(name: "l/7")) != nil)
+        #expect(try host.response(to: .electionCampaign, request(7, name: "e")) != nil)
+        #expect(try host.response(to: .electionLeader, request(name: "e")) != nil)
+        #expect(!host.responses.contains { if case .message = $0 { true } else { false } })
+    }
+
     /// Its key used to stay in the queue. The lock then passed to a client that no longer waited for it, and nobody else got it.
     @Test("a call that fails while it waits for a lock leaves the queue, and ends its watch")
     func failure() throws {

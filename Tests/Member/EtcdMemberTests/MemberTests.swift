@@ -459,7 +459,7 @@ struct MemberTests {
         try host.run([])
         try host.run([.clients(loop: 0, [last.event])])
         _ = try host.response(to: .leaseRevoke, LeaseRevokeRequest(id: 7).encoded())
-        #expect(host.responses.contains { if case .message(last.id, _) = $0 { true } else { false } })
+        #expect(host.responses.contains { if case .success(last.id, _) = $0 { true } else { false } })
     }
 
     /// As a client can cancel its calls at once, they must count until the member has dropped them.

@@ -34,6 +34,14 @@ final class RecordingClient: ResponseWriter {
     }
 }
 
+extension ResponseWriter {
+    /// The clients of these tests treat the last response like any other.
+    func succeed(_ message: Bytes) {
+        send(message)
+        finish(nil)
+    }
+}
+
 extension ServiceSettings {
     /// The request timeout is seven seconds, the election timeout one second.
     static let test = ServiceSettings(

@@ -244,7 +244,7 @@ struct ServicesTests {
 
     /// The key of the lock in the last response.
     private func lastKey(_ host: HostedMember) throws -> Bytes {
-        let messages = host.responses.compactMap { if case .message(_, let message) = $0 { message } else { nil } }
+        let messages = host.responses.compactMap { if case .success(_, let message) = $0 { message } else { nil } }
         return Bytes(Array(try V3lockpb_LockResponse(decoding: try #require(messages.last)).key))
     }
 

@@ -272,6 +272,11 @@ final class CallbackWriter: ResponseWriter {
         onMessage(response)
     }
 
+    func succeed(_ message: Bytes) {
+        send(message)
+        finish(nil)
+    }
+
     func finish(_ error: EtcdError?) {
         guard isOpen else { return }
         let callback = onFinish

@@ -25,6 +25,7 @@ final class PlainErrorWriter: ResponseWriter {
     var hasEventMemory: Bool { writer.hasEventMemory }
     var eventCaller: CallerName { writer.eventCaller }
     func send(_ message: Bytes) { writer.send(message) }
+    func succeed(_ message: Bytes) { writer.succeed(message) }
     func whenWritable(_ body: @escaping () -> Void) { writer.whenWritable(body) }
     func whenEnded(_ body: @escaping () -> Void) { writer.whenEnded(body) }
 
