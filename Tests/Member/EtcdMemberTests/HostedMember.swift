@@ -91,6 +91,8 @@ final class HostedMember {
     var state: MemberState? { member?.state }
     var services: MemberServices? { member?.services }
     var watches: WatchHub? { services?.watches }
+    /// Whether work is left for another iteration.
+    var hasMore: Bool { member?.hasMore == true }
 
     /// Runs an iteration, and further ones while the member has work or log and database have results.
     func run(_ events: [MemberEvent]) throws {

@@ -5,7 +5,7 @@ import EtcdMessages
 /// A client that records the messages and the error that it receives.
 final class RecordingClient: ResponseWriter {
     private(set) var isOpen = true
-    private(set) var messages: [Bytes] = []
+    var messages: [Bytes] = []
     private(set) var error: EtcdError?
     var isBacklogFull = false
     var hasReadMemory = true

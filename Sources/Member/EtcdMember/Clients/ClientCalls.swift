@@ -216,6 +216,9 @@ package final class ClientCalls {
             // The last part of a streamed range may contain the whole range. It holds up only large reads, because a client may stop
             // reading the stream until other calls have ended.
             unread[call.id] = call.expectLargeRead(call.queuedBytes)
+        } else if call.rpc == .watch {
+            // Other components end such a stream, too, for example because of an invalid request or token.
+            services.watches.ended(ObjectIdentifier(call))
         }
         respond(response)
     }

@@ -48,7 +48,11 @@ package final class WatchHub {
     private let recorder: RequestRecorder
     private let limiter: ClientLimiter
     private let admission: AdmissionControl
+    /// Responses of this size are fragmented if the client has asked for that.
+    private let fragmentBytes: Int
     private var streams: [ObjectIdentifier: WatchStream] = [:]
+    /// The watchers of ended streams, and those whose permissions were not checked since `checkedAuth` has changed.
+    private var (ending, unchecked) = (WatcherSweep(takesWatchers: true), WatcherSweep(takesWatchers: false))
     /// The streams that have had a watcher with regular progress notifications. Each tick looks at all of them.
     private var progressStreams: [ObjectIdentifier: WatchStream] = [:]
     private var table = WatchTable<Watcher>()
@@ -61,7 +65,7 @@ package final class WatchHub {
     private var runningScans: Set<ReadSize> = []
     /// What scans on the member's thread have read since the start.
     private var scannedTotal = (keys: 0, bytes: 0)
-    /// The auth state for which the permissions of all watchers were last checked.
+    /// The auth state for which the last check of all watchers' permissions began.
     private var checkedAuth: (isEnabled: Bool, revision: UInt64) = (false, 0)
     /// The watchers of each caller, as counted at a time.
     private var callerCounts: (at: Instant, watchers: [CallerName: Int]) = (Instant(nanoseconds: 0), [:])
@@ -87,11 +91,13 @@ package final class WatchHub {
         recorder = shared.recorder
         limiter = shared.limiter
         admission = shared.admission
+        fragmentBytes = member.settings.services.requestBytesMax + ServiceSettings.messageOverheadBytes
     }
 
     package var counts: WatchCounts {
         WatchCounts(
-            eventsSent: eventsSent, streams: streams.count, watchers: watcherCount, slow: watcherCount - table.count,
+            eventsSent: eventsSent, streams: streams.count, watchers: watcherCount,
+            slow: streams.values.reduce(0) { $0 + $1.watchers.count - $1.syncedCount },
             pendingEvents: streams.values.reduce(0) { $0 + $1.pendingEvents })
     }
 
@@ -151,12 +157,18 @@ package final class WatchHub {
         return made
     }
 
-    private func ended(_ key: ObjectIdentifier) {
+    /// Ends the watches of a stream whose call has ended. Does nothing if it is unknown.
+    func ended(_ key: ObjectIdentifier) {
         guard let stream = streams.removeValue(forKey: key) else { return }
         progressStreams[key] = nil
-        for watcher in stream.watchers.values { drop(watcher) }
-        stream.watchers = [:]
+        stream.hasEnded = true
         stream.waiting = [:]
+        ending.add([stream])
+        dropEnded()
+    }
+
+    private func dropEnded() {
+        while let watcher = ending.next() { drop(watcher) }
     }
 
     private func close(_ stream: WatchStream, _ error: EtcdError) {
@@ -340,10 +352,13 @@ package final class WatchHub {
     }
 
     /// Whether there is more to do than the last iteration had time for.
-    var hasMore: Bool { !notifications.isEmpty || (waiting[.small] != nil && !runningScans.contains(.small)) }
+    var hasMore: Bool {
+        !notifications.isEmpty || !ending.isEmpty || !unchecked.isEmpty || (waiting[.small] != nil && !runningScans.contains(.small))
+    }
 
     /// Continues what the last iterations had no time for. To be called in each iteration.
     func notifyMore() {
+        dropEnded()
         recheckPermissions()
         let view = member.viewInMemory
         var (head, headRevision) = (Bytes(), Int64(0))
@@ -369,13 +384,17 @@ package final class WatchHub {
     }
 
     /// To be called at the end of an iteration.
-    func iterationEnded() { (notifiedCount, resumedCount, scannedCount) = (0, 0, 0) }
+    func iterationEnded() {
+        (notifiedCount, resumedCount, scannedCount) = (0, 0, 0)
+        ending.iterationEnded()
+        unchecked.iterationEnded()
+    }
 
     private func deliver(
         _ numbers: [Int32], of batch: inout EventBatch, _ head: Bytes, _ view: StoreView, to watcher: Watcher
     ) {
         // The stream may have ended while other watchers were notified.
-        guard watcher.state == .synced else { return }
+        guard watcher.state == .synced, mayContinue(watcher) else { return }
         let numbers = batch.events(numbers, for: watcher)
         guard let first = numbers.first else { return }
         let stream = watcher.stream
@@ -395,7 +414,7 @@ package final class WatchHub {
         eventsSent += UInt64(numbers.count)
         stream.recordPending(numbers.count)
         watcher.isIdle = false
-        send(head, events, to: watcher)
+        watcher.send(head, events, limit: fragmentBytes)
     }
 
     /// Makes a synced watcher unsynced. It then gets all events since `revision`, including that one, from the history.
@@ -403,32 +422,6 @@ package final class WatchHub {
         watcher.nextRevision = revision
         table.remove(watcher)
         markUnsynced(watcher)
-    }
-
-    /// Sends one response with events. A large one is fragmented if the client has asked for that.
-    private func send(_ head: Bytes, _ events: EncodedEvents, to watcher: Watcher) {
-        let writer = watcher.stream.writer
-        let size = head.count + watcher.idField.count + events.bytes.count
-        let limit = member.settings.services.requestBytesMax + ServiceSettings.messageOverheadBytes
-        guard watcher.mayFragment, size >= limit, events.ends.count > 1 else {
-            return writer.send(head, watcher.idField, events.bytes)
-        }
-        var fragmentField = WireWriter()
-        fragmentField.field(7, true)
-        let capacity = limit - head.count - watcher.idField.count - fragmentField.array.count
-        var (begin, index) = (0, 0)
-        while index < events.ends.count {
-            var end = events.ends[index]
-            index += 1
-            while index < events.ends.count, events.ends[index] - begin < capacity {
-                end = events.ends[index]
-                index += 1
-            }
-            var middle = watcher.idField.array
-            if index < events.ends.count { middle += fragmentField.array }
-            writer.send(head, Bytes(middle), events.bytes[begin..<end])
-            begin = end
-        }
     }
 
     // MARK: Slow clients
@@ -460,6 +453,7 @@ package final class WatchHub {
 
     private func markUnsynced(_ watcher: Watcher) {
         watcher.state = .waiting
+        if watcher.stream.hasEnded { return }
         let size = scanSize(watcher)
         watcher.stream.waiting[size, default: WatcherQueue()].append(watcher)
         schedule(watcher.stream, size)
@@ -579,6 +573,7 @@ package final class WatchHub {
     }
 
     private func deliver(_ part: HistoryPart, to watcher: Watcher, newest: Int64) {
+        guard mayContinue(watcher) else { return }
         let stream = watcher.stream
         if part.isCompacted {
             stream.watchers[watcher.id] = nil
@@ -592,7 +587,7 @@ package final class WatchHub {
             eventsSent += UInt64(part.ends.count)
             stream.recordPending(part.ends.count)
             watcher.isIdle = false
-            send(member.header(part.next - 1), EncodedEvents(bytes: part.events, ends: part.ends), to: watcher)
+            watcher.send(member.header(part.next - 1), EncodedEvents(bytes: part.events, ends: part.ends), limit: fragmentBytes)
             // The lock service ends its watch as soon as it gets the expected event, so `send` may have ended the watcher.
             if watcher.state == .ended { return }
             if stream.isFull { block(stream) }
@@ -636,37 +631,31 @@ package final class WatchHub {
         for stream in Array(streams.values) { close(stream, error) }
     }
 
-    /// Cancels watches whose user lost the permission to read the range. The token is not checked again: it may have expired
-    /// since the watch was created, and a client cannot send a new one on an open stream.
+    /// Cancels watches whose user lost the permission to read the range, as far as the iteration has time for that.
     private func recheckPermissions() {
         let auth = (isEnabled: member.isAuthEnabled, revision: member.authRevision)
-        guard auth != checkedAuth else { return }
-        checkedAuth = auth
-        guard auth.isEnabled else { return }
-        for stream in Array(streams.values) {
-            for watcher in stream.sortedWatchers {
-                guard let refusal = refusal(of: watcher) else { continue }
-                stream.watchers[watcher.id] = nil
-                drop(watcher)
-                send(
-                    WatchResponse(watchID: watcher.id, canceled: true, cancelReason: refusal.goDescription), revision: current,
-                    to: stream)
-            }
+        if !auth.isEnabled, !unchecked.isEmpty { unchecked.removeAll() }
+        while true {
+            while let watcher = unchecked.next() { _ = mayContinue(watcher) }
+            // A running check ends before the next one begins. Frequent changes could otherwise keep it from the last watchers.
+            guard auth != checkedAuth, unchecked.isEmpty else { return }
+            checkedAuth = auth
+            if auth.isEnabled { unchecked.add(streams.values) }
         }
     }
 
-    /// The reason to cancel a watch; nil if it may continue.
-    private func refusal(of watcher: Watcher) -> EtcdError? {
-        if watcher.user == nil {
-            // The watch was created before authentication was enabled.
-            do throws(EtcdError) {
-                guard let subject = try member.identify(watcher.stream.metadata) else { return .userEmpty }
-                watcher.user = subject.user
-            } catch {
-                return error
-            }
+    /// Whether the watcher may get events. If not, ends it at once, and tells its client the reason if the stream is open.
+    private func mayContinue(_ watcher: Watcher) -> Bool {
+        let stream = watcher.stream
+        if stream.hasEnded {
+            drop(watcher)
+            return false
         }
-        return member.isRangePermitted(watcher.user ?? "", watcher.range) ? nil : .permissionDenied
+        guard !unchecked.isEmpty, let refusal = watcher.refusal(by: member) else { return true }
+        stream.watchers[watcher.id] = nil
+        drop(watcher)
+        send(WatchResponse(watchID: watcher.id, canceled: true, cancelReason: refusal.goDescription), revision: current, to: stream)
+        return false
     }
 
     /// To be called when a leader's snapshot has replaced the store. All watchers continue after the

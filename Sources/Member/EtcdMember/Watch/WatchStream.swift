@@ -1,5 +1,6 @@
 // A client's watch stream with its watchers, for `WatchHub`.
 
+import EtcdAuth
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
@@ -64,13 +65,55 @@ final class Watcher: WatchTableMember {
         range = KeyRange(key: Bytes())
     }
 
+    /// Sends one response with events. A large one is fragmented if the client has asked for that.
+    /// - Parameter limit: the size of a fragment in bytes.
+    func send(_ head: Bytes, _ events: EncodedEvents, limit: Int) {
+        let writer = stream.writer
+        let size = head.count + idField.count + events.bytes.count
+        guard mayFragment, size >= limit, events.ends.count > 1 else {
+            return writer.send(head, idField, events.bytes)
+        }
+        var fragmentField = WireWriter()
+        fragmentField.field(7, true)
+        let capacity = limit - head.count - idField.count - fragmentField.array.count
+        var (begin, index) = (0, 0)
+        while index < events.ends.count {
+            var end = events.ends[index]
+            index += 1
+            while index < events.ends.count, events.ends[index] - begin < capacity {
+                end = events.ends[index]
+                index += 1
+            }
+            var middle = idField.array
+            if index < events.ends.count { middle += fragmentField.array }
+            writer.send(head, Bytes(middle), events.bytes[begin..<end])
+            begin = end
+        }
+    }
+
+    /// The reason to cancel the watch while authentication is enabled; nil if it may continue. The token is not checked again: it may
+    /// have expired since the watch was created, and a client cannot send a new one on an open stream.
+    func refusal(by member: MemberState) -> EtcdError? {
+        if user == nil {
+            // The watch was created before authentication was enabled.
+            do throws(EtcdError) {
+                guard let subject = try member.identify(stream.metadata) else { return .userEmpty }
+                user = subject.user
+            } catch {
+                return error
+            }
+        }
+        return member.isRangePermitted(user ?? "", range) ? nil : .permissionDenied
+    }
+
     var request: HistoryRequest {
         HistoryRequest(
             range: range, from: nextRevision, wantsPrevious: wantsPrevious, skipsPuts: skipsPuts, skipsDeletes: skipsDeletes)
     }
 }
 
-/// A client's watch stream. Confined to the member's thread.
+/// A client's watch stream. Confined to the member's thread. It has more than 15 properties because each event for one of its watchers
+/// needs most of them.
 final class WatchStream {
     /// A stream with more unread bytes than this is blocked. Its watchers get the remaining events when
     /// the client has read most of them.
@@ -85,6 +128,8 @@ final class WatchStream {
     /// Watchers that began at a future revision. Some of them may have ended or reached their revision since.
     private var future: [Watcher] = []
     private var nextID: Int64 = 0
+    /// Whether the call has ended. Its watchers may stay in the table for some more iterations.
+    var hasEnded = false
     var isBlocked = false
     /// Unsynced watchers that are not part of a scan.
     var waiting: [ReadSize: WatcherQueue] = [:]
