@@ -26,8 +26,8 @@ struct ProposalTrackerTests {
         #expect(proposals.hasRequests)
         #expect(proposals.takeRequests().proposals.map(\.requestID) == [1])
         #expect(!proposals.hasRequests)
-        #expect(proposals.applied(1)?.begun == .seconds(100))
-        #expect(proposals.applied(1) == nil)
+        #expect(proposals.applied(1, now: .seconds(100))?.begun == .seconds(100))
+        #expect(proposals.applied(1, now: .seconds(100)) == nil)
         #expect(!proposals.hasPending)
     }
 
@@ -59,13 +59,16 @@ struct ProposalTrackerTests {
         propose(22, few, bytes: 100)
         propose(23, many, bytes: 200, kind: .leaseGrant)
         #expect(proposals.takeRequests().proposals.map(\.requestID) == Array(1...8))
-        #expect(!proposals.hasRequests)
-        _ = proposals.applied(1)
+        // The window has become small, because there are several callers now.
+        for id in 1...8 {
+            #expect(!proposals.hasRequests)
+            _ = proposals.applied(UInt64(id), now: .seconds(100))
+        }
         #expect(proposals.hasRequests)
         // The lease goes before the other writes of its client, and the next caller before these.
         #expect(proposals.takeRequests().proposals.map(\.requestID) == [23, 21, 22, 9])
         // Proposals that time out make room, too.
-        #expect(expire(.seconds(107)).count == 22)
+        #expect(expire(.seconds(107)).count == 15)
         #expect(!proposals.hasPending)
         propose(24, many, bytes: 100)
         #expect(proposals.takeRequests().proposals.map(\.requestID) == [24])
@@ -119,9 +122,9 @@ struct ProposalTrackerTests {
     func compaction() {
         propose(1)
         propose(2)
-        proposals.compactionsBegan([1])
+        proposals.compactionsBegan([1], now: .seconds(100))
         #expect(expire(.seconds(1000)).count == 1)
-        #expect(proposals.applied(1) != nil)
+        #expect(proposals.applied(1, now: .seconds(100)) != nil)
     }
 
     @Test("request IDs contain the member and its start time, and lease IDs are positive")

@@ -40,7 +40,7 @@ final class ProposalTracker {
         let release: (() -> Void)?
         /// The proposal while it waits for the log or the database. A timeout frees it.
         fileprivate var waiting: Proposal?
-        /// The size of the proposal while it counts in `logBytes`.
+        /// The size of the proposal while it counts in `window`.
         fileprivate var logBytes = 0
     }
 
@@ -70,10 +70,6 @@ final class ProposalTracker {
     /// timeouts after the proposal began.
     private static let leaderLossTimeouts = 2
 
-    /// Proposals wait while others with more bytes than this are on their way through the log. A disk writes that much in a small
-    /// part of a second, and it is enough to keep the disk busy.
-    static let logBytesMax = 8 << 20
-
     private let timeoutNanoseconds: UInt64
     private let electionTimeout: Duration
     private var lastID: UInt64
@@ -82,8 +78,8 @@ final class ProposalTracker {
     private var parked: [Parked] = []
     /// The identifiers of proposals that wait until the log or the database has written others.
     private var waiting = FairQueue<CallerName, UInt64>()
-    /// The total size of the proposals that this leader has passed to Raft and not applied yet.
-    private var logBytes = 0
+    /// The proposals that this leader has passed to Raft and not applied yet.
+    private var window = LogWindow()
     /// Whether this member leads. Other members do not limit their proposals: these may get lost on their way to the leader, and
     /// would then block further ones until they time out.
     private var isLeader = false
@@ -121,6 +117,7 @@ final class ProposalTracker {
         release: (() -> Void)? = nil
     ) {
         var call = begin(kind, recipient, now, release)
+        window.arrived(from: recipient.caller, now: now)
         if !hasLeader {
             parked.append(.proposal(proposal))
         } else if hasLogCapacity, waiting.isEmpty {
@@ -132,13 +129,13 @@ final class ProposalTracker {
         pending[proposal.requestID] = call
     }
 
-    private var hasLogCapacity: Bool { !isDatabaseBehind && (!isLeader || logBytes < Self.logBytesMax) }
+    private var hasLogCapacity: Bool { !isDatabaseBehind && window.hasCapacity }
 
-    /// - Returns: by how many bytes `logBytes` has increased.
+    /// - Returns: the bytes that the proposal has in `window`.
     private func passToLog(_ proposal: Proposal) -> Int {
         requests.proposals.append(proposal)
         guard isLeader else { return 0 }
-        logBytes += proposal.data.count
+        window.add(proposal.requestID, bytes: proposal.data.count)
         return proposal.data.count
     }
 
@@ -188,16 +185,21 @@ final class ProposalTracker {
     var hasPending: Bool { !pending.isEmpty }
 
     /// Removes and returns a proposal that was applied; nil if nobody waits for it any more.
-    func applied(_ id: UInt64) -> Pending? {
+    func applied(_ id: UInt64, now: Instant) -> Pending? {
         let call = pending.removeValue(forKey: id)
-        if let call { logBytes -= call.logBytes }
+        if let bytes = call?.logBytes { window.remove(id, bytes: bytes, now: now) }
         return call
     }
 
     /// Removes the time limit of physical compactions that were applied. Their responses wait until the rows are
-    /// removed, however long that takes.
-    func compactionsBegan(_ ids: [UInt64]) {
-        for id in ids { pending[id]?.deadline = Instant(nanoseconds: .max) }
+    /// removed, however long that takes. They have left the log, and no longer count for its window.
+    func compactionsBegan(_ ids: [UInt64], now: Instant) {
+        for id in ids {
+            guard let bytes = pending[id]?.logBytes else { continue }
+            window.remove(id, bytes: bytes, now: now)
+            pending[id]?.logBytes = 0
+            pending[id]?.deadline = Instant(nanoseconds: .max)
+        }
     }
 
     /// Removes and returns the proposals that have timed out, with the errors for their recipients.
@@ -207,7 +209,7 @@ final class ProposalTracker {
         guard !late.isEmpty else { return [] }
         let parkedIDs = Set(parked.map(\.id))
         for (id, call) in late {
-            logBytes -= call.logBytes
+            window.remove(id, bytes: call.logBytes, now: now)
             pending[id] = nil
         }
         if !parked.isEmpty { parked.removeAll { pending[$0.id] == nil } }
@@ -226,7 +228,7 @@ final class ProposalTracker {
     /// - Returns: the proposals whose outcome will not be known.
     func stop() -> [Pending] {
         isStopped = true
-        defer { (pending, parked, waiting, logBytes) = ([:], [], FairQueue(), 0) }
+        defer { (pending, parked, waiting, window) = ([:], [], FairQueue(), LogWindow()) }
         return Array(pending.values)
     }
 
@@ -243,8 +245,8 @@ final class ProposalTracker {
         leaderElectedAt = now
         isLeader = status.role == .leader
         // Proposals of an earlier term may never be applied.
-        if logBytes > 0 { for id in pending.keys { pending[id]?.logBytes = 0 } }
-        logBytes = 0
+        if !window.isEmpty { for id in pending.keys { pending[id]?.logBytes = 0 } }
+        window = LogWindow()
         release(status)
     }
 

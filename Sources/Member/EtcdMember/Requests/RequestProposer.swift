@@ -168,7 +168,7 @@ final class RequestProposer {
     func applied(_ replies: [AppliedReply], begunApplying: Instant, done: Instant) {
         let ended = max(member.now, done)
         for reply in replies {
-            guard let call = proposals.applied(reply.requestID) else { continue }
+            guard let call = proposals.applied(reply.requestID, now: member.now) else { continue }
             if let kind = call.kind {
                 // Requests that were refused when they were applied are recorded, too, because they also went through the log.
                 recorder.recordResponse(.replicated(kind), begun: call.begun, now: member.now)

@@ -121,7 +121,7 @@ package final class MemberServices {
     /// Continues calls whose token is known now.
     func resumeCalls() { shared.authorizer.resumeParkedCalls() }
 
-    package func compactionsBegan(_ ids: [UInt64]) { shared.proposals.compactionsBegan(ids) }
+    package func compactionsBegan(_ ids: [UInt64]) { shared.proposals.compactionsBegan(ids, now: now) }
 
     package func readIndexesConfirmed(_ readIndexes: [(ReadIndexID, ReadIndexOutcome)]) {
         for (id, outcome) in readIndexes {

@@ -1,0 +1,93 @@
+// Limits the proposals that a leader has on their way through the log. The log writes them in order, so a new one waits for all of them.
+
+import EtcdBase
+
+/// Counts the bytes of proposals that Raft has got and that are not applied yet.
+///
+/// A single caller gets a large window, so that the disk is always busy. While several callers write, the window is the duration of the
+/// fastest recent write times a fixed rate. So it stays large with slow disks and distant members, whose writes all take long. TCP's
+/// BBR finds its window in a similar way (Cardwell and others, 2016).
+struct LogWindow {
+    /// The window of a single caller. A disk writes that much in a small part of a second.
+    static let bytesMax = 8 << 20
+    /// The smallest window. Hundreds of small writes fit into it, and share one sync.
+    static let bytesMin = 128 << 10
+    /// The time in which an ordinary disk writes a byte: 200 MB a second.
+    private static let nanosecondsPerByte: UInt64 = 5
+    /// The window is shared for this many seconds after the caller has changed. Many clients write only every ten or fifteen seconds, to
+    /// show that they are alive.
+    private static let sharedSeconds: Int64 = 30
+    /// The fastest write is forgotten after this many seconds, because disks and networks change. The window then has its smallest size
+    /// for one write, which therefore does not wait behind many others.
+    private static let measurementSeconds: Int64 = 10
+
+    /// The state of a window that several callers share.
+    private struct Sharing {
+        var end: Instant
+        var measurementEnd: Instant
+        /// The duration of the fastest write, in nanoseconds; nil until one was measured.
+        var fastest: UInt64?
+        /// The proposal whose duration is being measured.
+        var measured: (id: UInt64, begun: Instant)?
+    }
+
+    private var bytes = 0
+    /// The last caller that has found at least `bytesMin` in the window.
+    private var lastCaller: CallerName?
+    private var sharing: Sharing?
+    /// The time of the last proposal or outcome.
+    private var now = Instant(nanoseconds: 0)
+
+    var isEmpty: Bool { bytes == 0 }
+
+    /// Whether another proposal may enter the log.
+    var hasCapacity: Bool {
+        if bytes < Self.bytesMin { return true }
+        guard bytes < Self.bytesMax else { return false }
+        guard let sharing else { return true }
+        return bytes < (sharing.fastest ?? 0) / Self.nanosecondsPerByte
+    }
+
+    /// To be called for each new proposal.
+    /// - Parameter caller: evaluated only if at least `bytesMin` are in the log. Unknown for the member's own proposals, which do not count.
+    mutating func arrived(from caller: @autoclosure () -> CallerName, now: Instant) {
+        advance(to: now)
+        guard bytes >= Self.bytesMin else { return }
+        let caller = caller()
+        if caller == lastCaller || caller == .unknown { return }
+        defer { lastCaller = caller }
+        if lastCaller == nil { return }
+        let end = now.advanced(bySeconds: Self.sharedSeconds)
+        if sharing == nil { share(until: end) } else { sharing?.end = end }
+    }
+
+    /// Counts a proposal that Raft gets.
+    mutating func add(_ id: UInt64, bytes count: Int) {
+        bytes += count
+        if sharing?.measured == nil { sharing?.measured = (id, now) }
+    }
+
+    /// Stops counting a proposal that was applied or has timed out.
+    mutating func remove(_ id: UInt64, bytes count: Int, now: Instant) {
+        bytes -= count
+        advance(to: now)
+        guard let measured = sharing?.measured, measured.id == id else { return }
+        let fastest = min(sharing?.fastest ?? .max, now.nanoseconds &- measured.begun.nanoseconds)
+        sharing?.fastest = fastest
+        sharing?.measured = nil
+    }
+
+    private mutating func advance(to now: Instant) {
+        self.now = now
+        guard let sharing else { return }
+        if sharing.end <= now {
+            self.sharing = nil
+        } else if sharing.measurementEnd <= now {
+            share(until: sharing.end)
+        }
+    }
+
+    private mutating func share(until end: Instant) {
+        sharing = Sharing(end: end, measurementEnd: now.advanced(bySeconds: Self.measurementSeconds))
+    }
+}

@@ -1,0 +1,48 @@
+import EtcdBase
+import Testing
+
+@testable import EtcdMember
+
+@Suite("The proposals that a leader has on their way through the log")
+struct LogWindowTests {
+    private static let proposalBytes = 64 << 10
+
+    /// Lets the callers write in turn until the window is full, and then applies everything.
+    /// - Returns: the bytes that the window has taken.
+    private func fill(_ window: inout LogWindow, _ callers: [String], at seconds: Double, taking duration: Double) -> Int {
+        var count = 0
+        while true {
+            for caller in callers { window.arrived(from: CallerName(user: nil, address: caller), now: .seconds(seconds)) }
+            guard window.hasCapacity else { break }
+            window.add(UInt64(count), bytes: Self.proposalBytes)
+            count += 1
+        }
+        for id in 0..<count { window.remove(UInt64(id), bytes: Self.proposalBytes, now: .seconds(seconds + duration)) }
+        return count * Self.proposalBytes
+    }
+
+    @Test("a single caller has the largest window, also some time after others have stopped writing")
+    func singleCaller() {
+        var window = LogWindow()
+        // The member's own proposals have no address.
+        #expect(fill(&window, ["a", ""], at: 1, taking: 0.0001) == LogWindow.bytesMax)
+        #expect(fill(&window, ["b", "a"], at: 2, taking: 0.0001) == LogWindow.bytesMin)
+        #expect(fill(&window, ["a"], at: 31, taking: 0.0001) == LogWindow.bytesMin)
+        #expect(fill(&window, ["a"], at: 32.1, taking: 0.0001) == LogWindow.bytesMax)
+    }
+
+    @Test("several callers get a window that fits the duration of a write", arguments: [(0.0003, 2), (0.005, 16), (0.1, 128)])
+    func severalCallers(duration: Double, proposals: Int) {
+        var window = LogWindow()
+        for round in 0..<2 { _ = fill(&window, ["a", "b"], at: 1 + 0.2 * Double(round), taking: duration) }
+        #expect(fill(&window, ["a", "b"], at: 2, taking: duration) == proposals * Self.proposalBytes)
+    }
+
+    @Test("writes that wait behind others do not enlarge the window, but a disk that has become slower does")
+    func slowerDisk() {
+        var window = LogWindow()
+        for seconds in [1, 1.5] { _ = fill(&window, ["a", "b"], at: seconds, taking: 0.0003) }
+        for second in 2...11 { #expect(fill(&window, ["a", "b"], at: Double(second), taking: 0.005) == LogWindow.bytesMin) }
+        #expect(fill(&window, ["a", "b"], at: 12, taking: 0.005) == 16 * Self.proposalBytes)
+    }
+}
