@@ -52,6 +52,20 @@ struct RequestTurnsTests {
         #expect(succeeded(host) == calls.map(\.id))
     }
 
+    @Test("an iteration reads fewer keys while there are several callers", arguments: [(["a"], 3), (["a", "b"], 1)])
+    func sharedReads(callers: [String], reads: Int) {
+        let turns = RequestTurns()
+        var begun = 0
+        for number in 0..<10 {
+            turns.wait(CallerName(user: nil, address: callers[number % callers.count]), requestBytes: 0) {
+                turns.read(keys: 900, bytes: 0)
+                begun += 1
+            }
+        }
+        turns.run()
+        #expect(begun == reads)
+    }
+
     @Test("an iteration begins fewer requests while there are several callers")
     func shared() {
         let turns = RequestTurns()

@@ -31,6 +31,8 @@ package final class RequestTurns {
     /// An iteration begins no more reads after these have examined two thousand keys, which takes half a millisecond. Waiting adds
     /// little to the cost of a large read.
     private static let readCostMax = 2048 * keyCost
+    /// The same with several callers. A write takes several iterations, and waits for the reads of each.
+    private static let sharedReadCostMax = 512 * keyCost
 
     /// No more is read from a caller's connections while its waiting requests need more memory than this.
     private static let callerBytesMax = 8 << 20
@@ -57,11 +59,12 @@ package final class RequestTurns {
     var hasWaiting: Bool { !waiting.isEmpty }
     /// Whether new requests have to wait.
     var isOver: Bool { hasDoneEnough || !waiting.isEmpty }
-    private var hasDoneEnough: Bool { cost >= currentCostMax || readCost >= Self.readCostMax }
+    private var hasDoneEnough: Bool { cost >= currentCostMax || hasReadEnough }
+    private var hasReadEnough: Bool { readCost >= (iterationsLeft > 0 ? Self.sharedReadCostMax : Self.readCostMax) }
     private var currentCostMax: Int { iterationsLeft > 0 ? min(costMax, Self.sharedCostMax) : costMax }
     /// Whether reads have to wait whose read index was confirmed. Small ones may use as much time again as new requests: the reads
     /// of a batch would otherwise never fit into its iteration.
-    var isOverForReads: Bool { cost >= 2 * costMax || readCost >= Self.readCostMax }
+    var isOverForReads: Bool { cost >= 2 * costMax || hasReadEnough }
 
     /// Whether a batch with this many requests can be handled in order of arrival.
     func canHandle(requests count: Int) -> Bool { waiting.isEmpty && cost + count * Self.requestCost <= currentCostMax }
