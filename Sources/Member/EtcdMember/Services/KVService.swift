@@ -64,7 +64,7 @@ final class KVService {
         recorder.trace(writer) { $0.begin("range", request.spanAttributes) }
         if request.serializable {
             recorder.recordResponse(.range, begun: member.now, now: member.now)
-            respond(request, metadata, writer, ReadTimes(arrived: member.now))
+            respond(request, metadata, writer, ReadTimes(arrived: member.now), member.context)
         } else {
             reads.wait(.range(request, metadata, writer), now: member.now)
         }
@@ -72,7 +72,10 @@ final class KVService {
 
     /// Responds with the current state. The permission is checked after the wait for the read index, because it must
     /// hold in the state that is read.
-    func respond(_ request: RangeRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter, _ times: ReadTimes) {
+    /// - Parameter context: the current state. The reads of a batch share it, because making it takes as long as reading a key.
+    func respond(
+        _ request: RangeRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter, _ times: ReadTimes, _ context: ReadContext
+    ) {
         // The client may have left while its read waited for Raft.
         guard writer.isOpen else {
             return recorder.recordIfSlow(request, arrived: times.arrived, failed: RequestRecorder.cancelled, now: member.now)
@@ -80,15 +83,16 @@ final class KVService {
         let requestBytes = request.key.count + request.rangeEnd.count
         if writer.isBacklogFull {
             return admission.park(writer, requestBytes: requestBytes, until: writer.whenBacklogShrinks) { [self] in
-                respond(request, metadata, writer, times)
+                respond(request, metadata, writer, times, member.context)
             }
         }
         if admission.turns.isOverForReads {
-            return admission.waitForTurn(writer, requestBytes: requestBytes) { [self] in respond(request, metadata, writer, times) }
+            return admission.waitForTurn(writer, requestBytes: requestBytes) { [self] in
+                respond(request, metadata, writer, times, member.context)
+            }
         }
         var times = times
         times.begun = member.clock()
-        let context = member.context
         if context.isAuthEnabled {
             do throws(EtcdError) {
                 try member.authorize(.range(KeyRange(key: request.key, end: request.rangeEnd)), metadata)

@@ -130,18 +130,19 @@ package final class MemberServices {
                 let reads = shared.reads.confirmed(id)
                 guard let first = reads.first else { continue }
                 shared.recorder.recordIfSlow(index, arrived: first.arrived, now: now)
-                for waiting in reads { run(waiting) }
+                let context = member.context
+                for waiting in reads { run(waiting, context) }
             case .leaderChanged: shared.reads.leaderChanged(id)
             }
         }
         closeBurst()
     }
 
-    private func run(_ waiting: ReadIndexQueue.Waiting) {
+    private func run(_ waiting: ReadIndexQueue.Waiting, _ context: ReadContext) {
         switch waiting.read {
         case .range(let request, let metadata, let writer):
             shared.recorder.recordResponse(.range, begun: waiting.arrived, now: now)
-            kv.respond(request, metadata, writer, ReadTimes(arrived: waiting.arrived, readIndexApplied: now))
+            kv.respond(request, metadata, writer, ReadTimes(arrived: waiting.arrived, readIndexApplied: now), context)
         case .callback(let body): body(.success(()))
         case .leadership(let attempt):
             shared.reads.leadershipConfirmed(attempt, requested: waiting.arrived, leads: member.isLeader)
