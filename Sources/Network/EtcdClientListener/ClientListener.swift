@@ -112,7 +112,10 @@ package final class ClientListener {
         self.backlog = backlog
         metricsPage = SharedPage(eventLoop, lifetime: .zero, clock: clock)
         self.clock = clock
-        let calls = CallDispatcher(eventLoop, post: post)
+        let calls = CallDispatcher(eventLoop) { [reads] events in
+            reads.socketsWereRead()
+            post(events)
+        }
         self.calls = calls
         conversions = JSONConversions(eventLoop, backlog)
         observers = CallObservers(findUser: { token, finish in calls.findUser(ofToken: token, finish) })

@@ -26,7 +26,9 @@ package final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHand
             eventLoop: context.eventLoop, connection: clientListener.calls.newID(), traffic: traffic, isSecure: isSecure,
             certificateName: certificateName, remote: context.remoteAddress,
             local: context.localAddress)
-        clientListener.calls.connected(origin.connection, CallerName(origin))
+        let caller = CallerName(origin)
+        clientListener.calls.connected(origin.connection, caller)
+        clientListener.reads.add(context.channel, of: caller)
         return origin
     }
 

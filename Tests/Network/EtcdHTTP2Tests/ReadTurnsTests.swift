@@ -59,6 +59,39 @@ struct ReadTurnsTests {
         #expect(socket.reads == before + 2 && !turns.isOver)
     }
 
+    @Test("the connections of a single client take turns only after much more was read")
+    func singleClient() throws {
+        let turns = ReadTurns()
+        let channels = [EmbeddedChannel(), EmbeddedChannel(), EmbeddedChannel()]
+        for (channel, address) in zip(channels, ["a", "a", "b"]) { turns.add(channel, of: CallerName(user: nil, address: address)) }
+        turns.cost = 100_000
+        #expect(turns.isOverForHTTP2)
+        _ = try channels[2].finish()
+        #expect(!turns.isOverForHTTP2 && turns.isOver)
+        _ = try channels[1].finish()
+        let (channel, socket, _) = try connect(turns)
+        defer { _ = try? channel.finish(acceptAlreadyClosed: true) }
+        let before = socket.reads
+        channel.read()
+        #expect(socket.reads == before + 1)
+        turns.cost = 1 << 20
+        #expect(turns.isOverForHTTP2)
+        _ = try channels[0].finish()
+    }
+
+    @Test("reads no longer count when the event loop has read all sockets, unless connections wait")
+    func newRound() {
+        let (turns, loop) = (ReadTurns(), EmbeddedEventLoop())
+        turns.cost = 100_000
+        turns.socketsWereRead()
+        #expect(!turns.isOver)
+        turns.cost = 100_000
+        turns.wait(.unknown, loop) { 0 }
+        turns.socketsWereRead()
+        #expect(turns.hasDoneEnough)
+        loop.run()
+    }
+
     @Test("a paused connection is not read until it continues")
     func pause() throws {
         let (channel, socket, handler) = try connect(ReadTurns())

@@ -121,7 +121,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
 
     func resumeReading() {
         guard mayRead, !reading.isWaiting, let context else { return }
-        guard reading.turns.isOver else { return readOnce(context) }
+        guard reading.turns.isOverForHTTP2 else { return readOnce(context) }
         reading.isWaiting = true
         reading.turns.wait(application.caller, context.eventLoop) { [self] in
             reading.isWaiting = false

@@ -11,6 +11,9 @@ package import NIOCore
 package final class ReadTurns {
     /// After this cost, further connections wait. About a hundred small requests, which take half a millisecond.
     private static let costMax = 64 << 10
+    /// The same for HTTP/2 while all connections belong to one client. A connection that has to wait costs two more system calls, and
+    /// only the handshakes of new clients gain from it. These wait for up to eight milliseconds.
+    private static let loneCostMax = 1 << 20
     /// What a request costs, compared with reading a byte.
     static let requestCost = 512
     /// The time in which the event loop reads one byte's worth of requests.
@@ -21,10 +24,12 @@ package final class ReadTurns {
     private static let workPerPause: Int64 = 8
     private static let pauseMin = TimeAmount.microseconds(100)
 
-    /// The cost of all reads since the last time that waiting connections were read.
+    /// The cost of all reads since the event loop has looked at its sockets, or waiting connections were read.
     var cost = 0
     private var waiting = FairQueue<CallerName, () -> Int>()
     private var isScheduled = false
+    /// The number of connections of each client.
+    private var connections: [CallerName: Int] = [:]
 
     package init() {}
 
@@ -33,6 +38,22 @@ package final class ReadTurns {
 
     /// Whether enough was done since waiting connections were last read.
     var hasDoneEnough: Bool { cost >= Self.costMax }
+
+    /// Whether the next read of an HTTP/2 connection has to wait.
+    var isOverForHTTP2: Bool { connections.count == 1 ? cost >= Self.loneCostMax : isOver }
+
+    /// To be called when the event loop has read all connections with new data. Their cost no longer counts unless others wait.
+    package func socketsWereRead() {
+        if waiting.isEmpty { cost = 0 }
+    }
+
+    /// Counts a connection until it is closed.
+    package func add(_ channel: any Channel, of caller: CallerName) {
+        connections[caller, default: 0] += 1
+        channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
+            connections[caller] = connections[caller].flatMap { $0 > 1 ? $0 - 1 : nil }
+        }
+    }
 
     /// Queues a connection.
     /// - Parameter read: makes the socket be read once, and returns the cost of the read before it.
