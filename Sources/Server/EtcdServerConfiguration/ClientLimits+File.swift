@@ -14,18 +14,20 @@ extension ClientLimits {
         package let sentence: String
     }
 
-    /// - Parameter readFile: returns the content of a file.
-    package init(path: String, readFile: (String) throws -> [UInt8]) throws(Problem) {
+    /// - Parameters:
+    ///   - mayBeEmpty: whether a file without a list means that there are no limits.
+    ///   - readFile: returns the content of a file.
+    package init(path: String, mayBeEmpty: Bool = true, readFile: (String) throws -> [UInt8]) throws(Problem) {
         let content: [UInt8]
         do {
             content = try readFile(path)
         } catch {
             throw Problem(sentence: String(describing: error))
         }
-        try self.init(parsing: content)
+        try self.init(parsing: content, mayBeEmpty: mayBeEmpty)
     }
 
-    package init(parsing content: [UInt8]) throws(Problem) {
+    package init(parsing content: [UInt8], mayBeEmpty: Bool = true) throws(Problem) {
         self.init()
         let document: YAMLValue
         do throws(YAMLProblem) {
@@ -34,7 +36,7 @@ extension ClientLimits {
             throw Problem(sentence: error.sentence)
         }
         switch document {
-        case .null: break
+        case .null: if !mayBeEmpty { throw Problem(sentence: "the file is empty; write [] into it to remove all limits") }
         case .array(let values): for (index, value) in values.enumerated() { rules.append(try Self.rule(value, number: index + 1)) }
         default: throw Problem(sentence: "the file must be a list of rules")
         }

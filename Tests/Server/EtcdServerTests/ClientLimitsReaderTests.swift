@@ -9,15 +9,15 @@ import Testing
 
 @Suite("Reader of the limits for clients")
 struct ClientLimitsReaderTests {
-    @Test("changes are passed on once, and an invalid or missing file keeps the old limits")
+    @Test("changes are passed on once, and an invalid, empty or missing file keeps the old limits")
     func changes() throws {
         let path = NSTemporaryDirectory() + "limits-\(UUID().uuidString).yaml"
         defer { try? FileManager.default.removeItem(atPath: path) }
         let weights = Mutex<[Int]>([])
         let reader = ClientLimitsReader(path, try ServerLogger(destinations: [])) { limits in
-            weights.withLock { $0.append(limits.rules[0].weight) }
+            weights.withLock { $0.append(limits.rules.first?.weight ?? 0) }
         }
-        let contents = [nil, "- weight: 2", "- weight: 2", "- weight: none", "- weight: 3", nil, "- weight: 4"]
+        let contents = [nil, "- weight: 2", "- weight: 2", "- weight: none", "- weight: 3", nil, "", "# rules\n", "- weight: 4", "[]"]
         for content in contents {
             if let content {
                 try content.write(toFile: path, atomically: true, encoding: .utf8)
@@ -26,6 +26,6 @@ struct ClientLimitsReaderTests {
             }
             reader.look()
         }
-        #expect(weights.withLock { $0 } == [2, 3, 4])
+        #expect(weights.withLock { $0 } == [2, 3, 4, 0])
     }
 }

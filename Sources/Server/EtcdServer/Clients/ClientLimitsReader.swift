@@ -16,6 +16,8 @@ final class ClientLimitsReader: Sendable {
     private let path: String
     private let logger: ServerLogger
     private let isAtWork = Flag()
+    /// Whether the limits in use have rules.
+    private let hasRules = Flag()
     private typealias Outcome = Result<ClientLimits, ClientLimits.Problem>
     /// What came of the last look at the file.
     private let last = Mutex<Outcome?>(nil)
@@ -40,7 +42,8 @@ final class ClientLimitsReader: Sendable {
     /// Reads the whole file, because the time of its last change is not reliable on all file systems.
     func look() {
         do throws(ClientLimits.Problem) {
-            use(try ClientLimits(path: path) { try POSIXFileSystem().read($0) })
+            // A file is empty for a moment while it is rewritten, and for longer if the disk is full.
+            use(try ClientLimits(path: path, mayBeEmpty: !hasRules.isSet) { try POSIXFileSystem().read($0) })
         } catch {
             // The old limits stay.
             guard isNew(.failure(error)) else { return }
@@ -52,6 +55,7 @@ final class ClientLimitsReader: Sendable {
     func use(_ limits: ClientLimits) {
         guard isNew(.success(limits)) else { return }
         logger.info("read client limits", [.string("path", path), .int("rules", limits.rules.count)])
+        if limits.rules.isEmpty { hasRules.clear() } else { hasRules.set() }
         changed(limits)
     }
 
