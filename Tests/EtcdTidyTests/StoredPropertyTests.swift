@@ -14,7 +14,7 @@ struct StoredPropertyTests {
 
     private static let modifiers: Set<Substring> = [
         "package", "public", "private", "fileprivate", "final", "lazy", "weak", "unowned", "nonisolated", "private(set)",
-        "package(set)", "fileprivate(set)",
+        "package(set)", "internal(set)", "fileprivate(set)",
     ]
 
     /// The words of a line after its modifiers.

@@ -15,6 +15,8 @@ package import EtcdBase
 import EtcdFileIO
 package import EtcdRaftMessages
 
+/// An open log. It has more than 15 properties because a commit may write records, zeroes ahead of them and a new segment, and a failure of
+/// one of these must stop the others.
 package struct WriteAheadLog: ~Copyable {
     /// The settings of a log.
     package struct Options: Sendable {
