@@ -33,7 +33,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Tests" / "Inter
 
 import harness
 from bench import field, fill
-from client_api import PUT, WATCH, Link, h2load
+from client_api import PUT, WATCH, Link, h2load, watchers_on
 from cluster import Cluster
 from frames import (
     ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, Connection, frame, head, message, number, settings,
@@ -351,6 +351,22 @@ def events(member, sizes):
     return {f"beside reads that grow to {sizes['megabytes']} MB: latest event, ms": other.finish()[-1]}
 
 
+def watched_ranges(member, sizes):
+    """One client watches very many different ranges that contain the same key, changes this key, and leaves. Go etcd needs
+    many minutes for ten times as many."""
+    count = sizes["ranges"]
+    other = OtherClient(puts_and_gets(member))
+    links = watchers_on(member, count, count // 1000, lambda _: b"watched", lambda number: b"x%d" % number, source="127.0.0.2")
+    for _ in range(3):
+        member.put("watched", "v")
+        for link in links:
+            link.wait_messages(1000)
+    for link in links:
+        link.close()
+    time.sleep(2)
+    return {f"beside {count} watched ranges with one key: slowest request, ms": other.finish()[-1]}
+
+
 def attack(strike, needs_user=True):
     """A scenario in which one client repeats an attack on the leader of three members, at most ten times a second."""
 
@@ -427,7 +443,7 @@ def latest_tick(before, after):
 
 SCENARIOS = {
     "nothing": (one_member, nothing), "ranges": (one_member, ranges), "handshakes": (one_secure_member, handshakes),
-    "clients": (one_secure_member, clients), "events": (one_member, events),
+    "clients": (one_secure_member, clients), "events": (one_member, events), "overlap": (one_member, watched_ranges),
     "attack: unfinished json": (leader_of_three, attack(unfinished_json)),
     "attack: nested transaction": (leader_of_three, attack(nested_transaction)),
     "attack: sorted reads": (leader_of_three, attack(sorted_reads, needs_user=False)),
@@ -435,8 +451,8 @@ SCENARIOS = {
     "attack: unread reflection": (leader_of_three, attack(unread_reflection)),
     "attack: announced messages": (leader_of_three, attack(announced_messages)),
 }
-FULL = {"megabytes": 100, "repeats": 3, "seconds": 5, "clients": 4000, "keys": 50_000}
-QUICK = {"megabytes": 10, "repeats": 1, "seconds": 1, "clients": 200, "keys": 1000}
+FULL = {"megabytes": 100, "repeats": 3, "seconds": 5, "clients": 4000, "keys": 50_000, "ranges": 20_000}
+QUICK = {"megabytes": 10, "repeats": 1, "seconds": 1, "clients": 200, "keys": 1000, "ranges": 10_000}
 # The project's goals for our member, by parts of the results' names. Under attacks the goal is that of the last column.
 GOALS = {
     "ten ranges": "<= 50", "multiple of p99": "<= 2", "failed connections": "0", "latest event": "<= Go", "attack": "tick <= 20",

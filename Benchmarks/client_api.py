@@ -147,17 +147,18 @@ def settle(member):
         before = now
 
 
-def watchers_on(member, count, streams, key):
+def watchers_on(member, count, streams, key, end=None, source="127.0.0.1"):
     """Creates `count` watchers on `streams` connections with one stream each, and returns the connections.
 
-    `key` returns the key for the number of a watcher."""
+    `key` returns the key for the number of a watcher, and `end` the end of its range."""
+    create = lambda number: field(1, field(1, key(number)) + (field(2, end(number)) if end else b""))
     links, each = [], count // streams
     for index in range(streams):
-        link = Link(member.client)
+        link = Link(member.client, source=source)
         stream = link.next_stream()
         link.send(
             frame(HEADERS, END_HEADERS, stream, head(WATCH)) + b"".join(
-                frame(DATA, 0, stream, message(field(1, field(1, key(index * each + one))))) for one in range(each)))
+                frame(DATA, 0, stream, message(create(index * each + one))) for one in range(each)))
         links.append(link)
     for link in links:
         link.wait_messages(each)

@@ -27,13 +27,55 @@ struct WatchGroupTests {
         #expect(before == clients.count)
     }
 
-    @Test("each gets all events once and in order, and progress notifications come after them", arguments: [1, 2, 3, 4] as [UInt64])
-    func order(seed: UInt64) throws {
+    @Test("if a key is in very many different watched ranges, the watches get its change from the history")
+    func manyRanges() throws {
+        let host = try HostedMember()
+        let watches = try #require(host.watches)
+        (watches.notifiedMax, watches.rangesMax) = (10, 50)
+        let client = RecordingClient()
+        for number in 0..<100 {
+            watches.received(.create(WatchCreateRequest(key: "k", rangeEnd: Bytes("l\(number)"))), CallMetadata(), client)
+        }
+        client.messages = []
+        (host.areJobsPaused, watches.shortHistoryRevisions) = (true, 0)
+        #expect(try host.response(to: .put, PutRequest(key: "k").encoded()) != nil)
+        #expect(client.messages.isEmpty && watches.counts.slow == 100)
+        host.areJobsPaused = false
+        try host.run([])
+        #expect(try client.messages.map { try WatchResponse(decoding: $0).events.count } == Array(repeating: 1, count: 100))
+    }
+
+    @Test("while the watches of one client leave the table, another client gets progress notifications")
+    func progressBesideManyRanges() throws {
+        let host = try HostedMember()
+        let watches = try #require(host.watches)
+        (watches.notifiedMax, watches.rangesMax) = (10, 50)
+        let (many, other) = (RecordingClient(), RecordingClient())
+        for number in 0..<1000 {
+            watches.received(.create(WatchCreateRequest(key: "k", rangeEnd: Bytes("l\(number)"))), CallMetadata(), many)
+        }
+        watches.received(.create(WatchCreateRequest(key: "other")), CallMetadata(), other)
+        host.endsWithMore = true
+        _ = try host.response(to: .put, PutRequest(key: "k").encoded())
+        for client in [many, other] { watches.received(.progress, CallMetadata(), client) }
+        try host.run([])
+        func hasProgress(_ client: RecordingClient) throws -> Bool { try WatchResponse(decoding: client.messages.last ?? "").watchID == -1 }
+        #expect(try hasProgress(other) && !hasProgress(many))
+        host.endsWithMore = false
+        try host.run([])
+        #expect(try hasProgress(many) && many.messages.count == 2001)
+    }
+
+    @Test(
+        "each gets all events once and in order, and progress notifications come after them", arguments: 1...4 as ClosedRange<UInt64>,
+        [1, 100])
+    func order(seed: UInt64, rangesMax: Int) throws {
         var random = SeededRandom(seed: seed)
         let host = try HostedMember()
         let watches = try #require(host.watches)
         // Some watchers read changes from the history instead.
         (watches.notifiedMax, watches.changesMax, watches.shortHistoryRevisions) = (4, 6, 20)
+        watches.rangesMax = rangesMax
         host.endsWithMore = true
         let clients = (0..<12).map { _ in RecordingClient() }
         var newest: Int64 = 1
@@ -42,7 +84,7 @@ struct WatchGroupTests {
             switch Int.random(in: 0..<8, using: &random) {
             case 0, 1:
                 let create = WatchCreateRequest(
-                    key: "k", rangeEnd: Bool.random(using: &random) ? "" : "l", prevKV: Bool.random(using: &random))
+                    key: "k", rangeEnd: ["", "l", "l", "m"][Int.random(in: 0..<4, using: &random)], prevKV: Bool.random(using: &random))
                 watches.received(.create(create), CallMetadata(), client)
             case 2: watches.received(.cancel(watchID: Int64.random(in: 0..<10, using: &random)), CallMetadata(), client)
             case 3: watches.received(.progress, CallMetadata(), client)

@@ -11,7 +11,7 @@ struct WatchTableTests {
     }
 
     @Test("finds the watchers of a key while they come and go")
-    func lookups() {
+    func lookups() throws {
         var random = SeededRandom(seed: 5)
         var table = WatchTable<Watcher>()
         var watchers: [Watcher] = []
@@ -41,9 +41,12 @@ struct WatchTableTests {
             #expect(found.count == Set(found).count)
             #expect(Set(found) == Set(watchers.filter { $0.range.contains(first) }.map { ObjectIdentifier($0) }))
             let changed = min(first, second)...max(first, second)
-            let groups = table.groups(overlapping: changed).flatMap(\.watchers).map { ObjectIdentifier($0) }
+            let groups = try #require(table.groups(overlapping: changed, rangesMax: .max)).flatMap(\.watchers).map { ObjectIdentifier($0) }
             #expect(Set(groups) == Set(watchers.filter { $0.range.overlaps(changed) }.map { ObjectIdentifier($0) }))
-            #expect(table.count == watchers.count && table.groups(overlapping: nil).flatMap(\.watchers).count == watchers.count)
+            #expect(
+                table.count == watchers.count
+                    && table.groups(overlapping: nil, rangesMax: .max)?.flatMap(\.watchers).count == watchers.count
+            )
         }
     }
 }

@@ -17,17 +17,6 @@ import EtcdStateMachine
 import EtcdTracing
 import EtcdWireFormat
 
-/// Metrics of all watches.
-package struct WatchCounts: Sendable {
-    package let eventsSent: UInt64
-    package let streams: Int
-    package let watchers: Int
-    /// Watchers that have not received all events yet.
-    package let slow: Int
-    /// Events that were sent and that clients have not read yet.
-    package let pendingEvents: Int
-}
-
 /// It has more than 15 properties because the streams, the table of watchers and the scans refer to each other.
 package final class WatchHub {
     /// The most watchers that share one scan of the history, as in etcd.
@@ -42,6 +31,9 @@ package final class WatchHub {
     /// The most watchers that an iteration notifies of new changes. It also notifies as many that had to wait. This takes about a
     /// millisecond.
     package var notifiedMax = 4096
+    /// If the changes of an iteration are in more different watched ranges than this, all watchers read them from the history. The same
+    /// holds if there are many changes, and each is in more than 1/32 as many ranges.
+    package var rangesMax = 8192
 
     private let member: MemberState
     private let jobs: WorkerJobs
@@ -56,6 +48,7 @@ package final class WatchHub {
     /// The streams that have had a watcher with regular progress notifications. Each tick looks at all of them.
     private var progressStreams: [ObjectIdentifier: WatchStream] = [:]
     private var table = WatchTable<Watcher>()
+    private var detached = DetachedWatchers()
     /// The bytes of all watchers' keys.
     private var keyBytes = 0
     /// Streams that are not blocked and have unsynced watchers. Short and long scans have separate queues, so that watchers that
@@ -94,26 +87,10 @@ package final class WatchHub {
         fragmentBytes = member.settings.services.requestBytesMax + ServiceSettings.messageOverheadBytes
     }
 
-    package var counts: WatchCounts {
-        WatchCounts(
-            eventsSent: eventsSent, streams: streams.count, watchers: watcherCount,
-            slow: streams.values.reduce(0) { $0 + $1.watchers.count - $1.syncedCount },
-            pendingEvents: streams.values.reduce(0) { $0 + $1.pendingEvents })
-    }
-
-    private var watcherCount: Int { streams.values.reduce(0) { $0 + $1.watchers.count } }
+    package var counts: WatchCounts { WatchCounts(streams.values, eventsSent: eventsSent, generation: detached.generation) }
 
     /// The keys of at most `max` watchers.
-    func watchedKeys(max: Int) -> WatchedKeys {
-        var watched = WatchedKeys(watchers: watcherCount)
-        for stream in streams.values {
-            for watcher in stream.watchers.values {
-                if watched.keys.count == max { return watched }
-                watched.keys.append(watcher.range.key)
-            }
-        }
-        return watched
-    }
+    func watchedKeys(max: Int) -> WatchedKeys { WatchedKeys(streams.values, max: max) }
 
     private var current: Int64 { member.view.latestRevision }
 
@@ -178,7 +155,7 @@ package final class WatchHub {
 
     /// Ends a watcher, and removes it from the table of synced watchers if it is there.
     private func drop(_ watcher: Watcher) {
-        if watcher.state == .synced { table.remove(watcher) }
+        if watcher.state == .synced { removeFromTable(watcher) }
         keyBytes -= watcher.range.bytes
         watcher.end()
         recorder.trace(watcher.stream.writer) { $0.endRequest(watcher.id) }
@@ -269,6 +246,7 @@ package final class WatchHub {
     /// Whether synced watchers of the stream may still have to be notified of changes. If there are many watchers, this is assumed,
     /// because a client may request progress at any rate.
     private func mayLackEvents(_ stream: WatchStream) -> Bool {
+        if detached.hasWatchers(of: stream) { return true }
         if notifications.isEmpty { return false }
         return stream.watchers.count > 100 || stream.watchers.values.contains { notifications[$0.range] != nil }
     }
@@ -304,7 +282,10 @@ package final class WatchHub {
     /// Makes every watcher unsynced whose range may contain a change of this revision. These watchers then read the changes from
     /// the history.
     private func leaveToHistory(_ revision: StoreRevision) {
-        for group in table.groups(overlapping: revision.changedKeys) {
+        guard let groups = table.groups(overlapping: revision.changedKeys, rangesMax: rangesMax) else {
+            return detachAll(from: revision.main, changed: revision.changedKeys)
+        }
+        for group in groups {
             if mustWait(group) {
                 notifications.of(group).miss(from: revision.main)
             } else {
@@ -314,18 +295,22 @@ package final class WatchHub {
     }
 
     private func match(_ revisions: ArraySlice<StoreRevision>) {
-        guard let last = revisions.last, !table.isEmpty else { return }
+        guard let first = revisions.first, let last = revisions.last, !table.isEmpty else { return }
+        var rangesLeft = rangesMax
         var batch = EventBatch()
         var groups: [WatchGroup<Watcher>] = []
         for revision in revisions {
             for change in revision.changes {
                 var number: Int32?
-                table.forEachGroup(watching: change.key) { group in
+                rangesLeft += rangesMax / 32
+                table.forEachGroup(watching: change.key, rangesLeft: &rangesLeft) { group in
                     let event = number ?? batch.add(change)
                     number = event
                     if group.events.isEmpty { groups.append(group) }
                     group.events.append(event)
                 }
+                // Each change has at most one group of a single key.
+                if rangesLeft < 0 || groups.count > rangesMax + batch.changes.count { return detachAll(from: first.main) }
             }
         }
         guard !groups.isEmpty else { return }
@@ -343,6 +328,21 @@ package final class WatchHub {
         isNotifying = false
     }
 
+    /// Lets all synced watchers continue with the history.
+    /// - Parameter revision: the first revision that was not matched against the table.
+    private func detachAll(from revision: Int64, changed: ClosedRange<Bytes>? = nil) {
+        detached.add(&table, &notifications, from: revision, changed: changed)
+        continueDetached()
+    }
+
+    private func continueDetached() {
+        while resumedCount < notifiedMax, let watcher = detached.next() {
+            resumedCount += watcher.tableCost
+            guard watcher.state == .synced else { continue }
+            if watcher.nextRevision > current { markSynced(watcher) } else { markUnsynced(watcher) }
+        }
+    }
+
     /// Whether this iteration has no time to notify the watchers of the group, or earlier events must come first. If not, counts them as
     /// notified.
     private func mustWait(_ group: WatchGroup<Watcher>) -> Bool {
@@ -353,13 +353,15 @@ package final class WatchHub {
 
     /// Whether there is more to do than the last iteration had time for.
     var hasMore: Bool {
-        !notifications.isEmpty || !ending.isEmpty || !unchecked.isEmpty || (waiting[.small] != nil && !runningScans.contains(.small))
+        !notifications.isEmpty || !detached.isEmpty || !ending.isEmpty || !unchecked.isEmpty
+            || (waiting[.small] != nil && !runningScans.contains(.small))
     }
 
     /// Continues what the last iterations had no time for. To be called in each iteration.
     func notifyMore() {
         dropEnded()
         recheckPermissions()
+        continueDetached()
         let view = member.viewInMemory
         var (head, headRevision) = (Bytes(), Int64(0))
         isNotifying = true
@@ -380,7 +382,7 @@ package final class WatchHub {
         }
         isNotifying = false
         scanHistory()
-        if notifications.isEmpty { sendPostponedProgress() }
+        if notifications.isEmpty, detached.isEmpty { sendPostponedProgress() }
     }
 
     /// To be called at the end of an iteration.
@@ -420,8 +422,12 @@ package final class WatchHub {
     /// Makes a synced watcher unsynced. It then gets all events since `revision`, including that one, from the history.
     private func fallBehind(_ watcher: Watcher, at revision: Int64) {
         watcher.nextRevision = revision
-        table.remove(watcher)
+        removeFromTable(watcher)
         markUnsynced(watcher)
+    }
+
+    private func removeFromTable(_ watcher: Watcher) {
+        if table.remove(watcher) { watcher.stream[tableCountIn: detached.generation] -= 1 }
     }
 
     // MARK: Slow clients
@@ -448,6 +454,7 @@ package final class WatchHub {
     private func markSynced(_ watcher: Watcher) {
         watcher.state = .synced
         table.insert(watcher)
+        watcher.stream[tableCountIn: detached.generation] += 1
         if watcher.stream.isProgressRequested { sendRequestedProgress(watcher.stream) }
     }
 
@@ -475,7 +482,7 @@ package final class WatchHub {
         guard !waiting.isEmpty, !isNotifying else { return }
         // Small scans usually run on this thread. Those that are left continue in the next iteration.
         while !runningScans.contains(.small), 4 * scannedCount < notifiedMax, let watchers = nextScannedWatchers(.small) {
-            scannedCount += watchers.count
+            scannedCount += watchers.reduce(0) { $0 + $1.tableCost }
             scan(.small, for: watchers)
         }
         if !runningScans.contains(.large), let watchers = nextScannedWatchers(.large) { scan(.large, for: watchers) }
@@ -606,7 +613,7 @@ package final class WatchHub {
         recheckPermissions()
         sendPostponedProgress()
         let revision = current
-        for stream in progressStreams.values where stream.nextProgress <= now {
+        for stream in progressStreams.values where stream.nextProgress <= now && !detached.hasWatchers(of: stream) {
             stream.nextProgress = now + stream.progressInterval
             let begun = member.clock()
             defer { recorder.metrics.watchProgress.append(member.clock().nanoseconds &- begun.nanoseconds) }
@@ -661,15 +668,7 @@ package final class WatchHub {
     /// To be called when a leader's snapshot has replaced the store. All watchers continue after the
     /// events that they have received.
     package func storeReplaced() {
-        for stream in streams.values {
-            for watcher in stream.sortedWatchers where watcher.state == .synced {
-                table.remove(watcher)
-                let missed = notifications[watcher.range]?.firstRevision
-                watcher.nextRevision = max(watcher.nextRevision, missed ?? matchedRevision + 1)
-                if watcher.nextRevision > current { markSynced(watcher) } else { markUnsynced(watcher) }
-            }
-        }
-        notifications.removeAll()
+        detachAll(from: matchedRevision + 1)
         matchedRevision = current
         scanHistory()
     }
@@ -678,9 +677,4 @@ package final class WatchHub {
         isStopped = true
         endStreams(.stopped)
     }
-}
-
-extension EtcdError {
-    /// The error as Go prints a gRPC status. Clients get it as the reason why a watch was cancelled.
-    var goDescription: String { "rpc error: code = \(code.name) desc = \(message)" }
 }

@@ -106,6 +106,9 @@ final class Watcher: WatchTableMember {
         return member.isRangePermitted(user ?? "", range) ? nil : .permissionDenied
     }
 
+    /// How long it takes to enter the table, compared with a single key. Ranges are in a search tree.
+    var tableCost: Int { range.isSingleKey ? 1 : 8 }
+
     var request: HistoryRequest {
         HistoryRequest(
             range: range, from: nextRevision, wantsPrevious: wantsPrevious, skipsPuts: skipsPuts, skipsDeletes: skipsDeletes)
@@ -125,6 +128,8 @@ final class WatchStream {
     var watchers: [Int64: Watcher] = [:]
     /// The number of synced watchers.
     fileprivate(set) var syncedCount = 0
+    /// The number of synced watchers that are in the table, and the generation of this table (`DetachedWatchers`).
+    private var inTable = (count: 0, generation: 0)
     /// Watchers that began at a future revision. Some of them may have ended or reached their revision since.
     private var future: [Watcher] = []
     private var nextID: Int64 = 0
@@ -155,6 +160,12 @@ final class WatchStream {
 
     /// Whether no further events may be sent until the client has read some, or until others have if all use too much memory.
     var isFull: Bool { isBlocked || writer.queuedBytes > Self.queuedBytesMax || !writer.hasEventMemory }
+
+    /// The number of watchers in the table. Emptying the table begins a new generation, and need not visit the streams.
+    subscript(tableCountIn generation: Int) -> Int {
+        get { inTable.generation == generation ? inTable.count : 0 }
+        set { inTable = (newValue, generation) }
+    }
 
     /// The watchers sorted by ID, so that the order of responses is deterministic.
     var sortedWatchers: [Watcher] { watchers.sorted { $0.key < $1.key }.map(\.value) }
@@ -192,4 +203,9 @@ final class WatchStream {
         }
         return true
     }
+}
+
+extension EtcdError {
+    /// The error as Go prints a gRPC status. Clients get it as the reason why a watch was cancelled.
+    var goDescription: String { "rpc error: code = \(code.name) desc = \(message)" }
 }

@@ -48,23 +48,36 @@ struct RangeTree<Watcher: WatchTableMember> {
 
     mutating func remove(_ range: KeyRange) { root = removing(range, from: root) }
 
-    /// Calls `body` for each group whose range contains `key`.
-    func forEach(containing key: Bytes, _ body: (Group) -> Void) { visit(root, key, key, body) }
-
-    /// Calls `body` for each group whose range has keys in common with `keys`, or for all if it is nil. They are in the order of the
-    /// ranges.
-    func forEach(overlapping keys: ClosedRange<Bytes>?, _ body: (Group) -> Void) {
-        visit(root, keys?.lowerBound, keys?.upperBound, body)
+    /// Removes and returns the first group, in constant time on average. The tree is not balanced again, so nothing else may be done with
+    /// it afterwards.
+    mutating func takeApart() -> Group? {
+        while let node = root, let left = node.left {
+            node.left = left.right
+            left.right = node
+            root = left
+        }
+        let first = root
+        root = first?.right
+        return first?.group
     }
 
-    private func visit(_ node: Node?, _ first: Bytes?, _ last: Bytes?, _ body: (Group) -> Void) {
-        guard let node else { return }
+    /// Calls `body` for each group whose range has keys from `first` through `last`, in the order of the ranges. Nil stands for no limit.
+    /// - Parameter left: decreases with each group. The search ends when it becomes negative.
+    func forEach(from first: Bytes?, through last: Bytes?, left: inout Int, _ body: (Group) -> Void) {
+        visit(root, first, last, &left, body)
+    }
+
+    private func visit(_ node: Node?, _ first: Bytes?, _ last: Bytes?, _ left: inout Int, _ body: (Group) -> Void) {
+        guard let node, left >= 0 else { return }
         if let first, let end = node.furthestEnd, end <= first { return }
-        visit(node.left, first, last, body)
+        visit(node.left, first, last, &left, body)
         let range = node.group.range
         if let last, range.key > last { return }
-        if first.map({ range.isUnbounded || range.end > $0 }) ?? true { body(node.group) }
-        visit(node.right, first, last, body)
+        if first.map({ range.isUnbounded || range.end > $0 }) ?? true {
+            left -= 1
+            if left >= 0 { body(node.group) }
+        }
+        visit(node.right, first, last, &left, body)
     }
 
     private func isBefore(_ range: KeyRange, _ node: Node) -> Bool {

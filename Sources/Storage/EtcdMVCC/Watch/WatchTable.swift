@@ -46,35 +46,65 @@ package struct WatchTable<Watcher: WatchTableMember> {
         count += 1
     }
 
-    package mutating func remove(_ watcher: Watcher) {
+    /// - Returns: whether the watcher was in the table.
+    @discardableResult
+    package mutating func remove(_ watcher: Watcher) -> Bool {
         guard let group = group(of: watcher.range), group.watchers.indices.contains(watcher.slot),
             group.watchers[watcher.slot] === watcher
-        else { return }
+        else { return false }
         let last = group.watchers.removeLast()
         if last !== watcher {
             group.watchers[watcher.slot] = last
             last.slot = watcher.slot
         }
         count -= 1
-        guard group.watchers.isEmpty else { return }
+        guard group.watchers.isEmpty else { return true }
         if watcher.range.isSingleKey { keys[watcher.range.key] = nil } else { ranges.remove(watcher.range) }
+        return true
     }
 
     /// Calls `body` once for each watcher whose range contains `key`.
     package func forEach(watching key: Bytes, _ body: (Watcher) -> Void) {
-        forEachGroup(watching: key) { for watcher in $0.watchers { body(watcher) } }
+        var rangesLeft = Int.max
+        forEachGroup(watching: key, rangesLeft: &rangesLeft) { for watcher in $0.watchers { body(watcher) } }
     }
 
     /// Calls `body` once for each group of watchers whose range contains `key`.
-    package func forEachGroup(watching key: Bytes, _ body: (Group) -> Void) {
+    /// - Parameter rangesLeft: decreases with each range that is not a single key. If it becomes negative, groups were left out.
+    package func forEachGroup(watching key: Bytes, rangesLeft: inout Int, _ body: (Group) -> Void) {
         if let group = keys[key] { body(group) }
-        ranges.forEach(containing: key, body)
+        ranges.forEach(from: key, through: key, left: &rangesLeft, body)
     }
 
     /// The groups that may watch one of `changed`, or all if it is nil. Their order is deterministic.
-    package func groups(overlapping changed: ClosedRange<Bytes>?) -> [Group] {
+    /// - Returns: nil if more than `rangesMax` of them are not single keys.
+    package func groups(overlapping changed: ClosedRange<Bytes>?, rangesMax: Int) -> [Group]? {
         var groups = keys.values.filter { changed?.contains($0.range.key) ?? true }.sorted { $0.range.key < $1.range.key }
-        ranges.forEach(overlapping: changed) { groups.append($0) }
-        return groups
+        var left = rangesMax
+        ranges.forEach(from: changed?.lowerBound, through: changed?.upperBound, left: &left) { groups.append($0) }
+        return left < 0 ? nil : groups
     }
+
+    /// Empties the table, and returns its groups.
+    package mutating func removeAll() -> RemovedWatchGroups<Watcher> {
+        defer { self = WatchTable() }
+        return RemovedWatchGroups(keys: Array(keys.values), ranges: ranges)
+    }
+}
+
+/// The groups that were in a table. They are freed one by one, because freeing millions of them at once would take long.
+package struct RemovedWatchGroups<Watcher: WatchTableMember> {
+    /// The order of up to this many single keys is deterministic. Sorting more would take too long.
+    private static var sortedMax: Int { 1024 }
+
+    private var keys: [WatchGroup<Watcher>]
+    private var ranges: RangeTree<Watcher>
+
+    fileprivate init(keys: [WatchGroup<Watcher>], ranges: RangeTree<Watcher>) {
+        self.keys = keys.count <= Self.sortedMax ? keys.sorted { $0.range.key > $1.range.key } : keys
+        self.ranges = ranges
+    }
+
+    /// Removes and returns a group. Single keys come first.
+    package mutating func next() -> WatchGroup<Watcher>? { keys.popLast() ?? ranges.takeApart() }
 }
