@@ -13,7 +13,7 @@ LIMITS = "- address: 127.0.0.*\n  requests-per-second: 2\n  watches: 1\n"
 
 
 def write_limits(member, text):
-    """Replaces the file at once, because the member could otherwise read it while it is empty."""
+    """Replaces the file at once, because the member could otherwise read it while it is incomplete."""
     new = member.limits.with_suffix(".new")
     new.write_text(text)
     new.replace(member.limits)
@@ -62,9 +62,12 @@ def test_go_clients_go_on(member):
         watch.wait()
 
 
-def test_a_changed_file_is_read_and_an_invalid_one_is_not_used(member):
+def test_a_changed_file_is_read_and_an_invalid_or_empty_one_is_not_used(member):
     write_limits(member, "- requests: 5\n")
     wait_for(lambda: 'rule 1 has the unknown key \\"requests\\"' in member.log())
     assert refusal(member)
     write_limits(member, "")
+    wait_for(lambda: "the file is empty" in member.log())
+    assert refusal(member)
+    write_limits(member, "[]")
     wait_for(lambda: refusal(member) is None)
