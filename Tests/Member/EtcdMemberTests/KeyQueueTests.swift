@@ -24,12 +24,7 @@ struct KeyQueueTests {
     /// Enables authentication.
     /// - Returns: the metadata of a user who may read and write `locks` by the role "r".
     private func enableAuthentication(_ host: HostedMember) throws -> CallMetadata {
-        let state = try #require(host.state)
-        state.replica.apply.state.auth = AuthStore(
-            isEnabled: true, revision: 2, users: [User(name: "root", roles: ["root"]), User(name: "u", roles: ["r"])],
-            roles: [Role(name: "root"), Role(name: "r", permissions: [Permission(kind: .readWrite, range: Self.locks)])])
-        state.replica.apply.state.tokens.assign("t.1", to: "u", now: Instant(nanoseconds: host.time))
-        return CallMetadata(token: "t.1")
+        try host.enableAuthentication(granting: Permission(kind: .readWrite, range: Self.locks)).user
     }
 
     private func revokePermission(_ host: HostedMember) throws {

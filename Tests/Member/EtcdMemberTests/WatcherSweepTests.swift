@@ -21,18 +21,6 @@ struct WatcherSweepTests {
         return client
     }
 
-    /// - Returns: the metadata of a user who may read `keys` by the role "r", and that of root.
-    private func enableAuthentication(_ host: HostedMember) throws -> (user: CallMetadata, root: CallMetadata) {
-        let state = try #require(host.state)
-        state.replica.apply.state.auth = AuthStore(
-            isEnabled: true, revision: 2, users: [User(name: "root", roles: ["root"]), User(name: "u", roles: ["r"])],
-            roles: [Role(name: "root"), Role(name: "r", permissions: [Permission(kind: .read, range: Self.keys)])])
-        for (token, user) in [("t.1", "u"), ("t.2", "root")] {
-            state.replica.apply.state.tokens.assign(token, to: user, now: Instant(nanoseconds: host.time))
-        }
-        return (CallMetadata(token: "t.1"), CallMetadata(token: "t.2"))
-    }
-
     @Test("the watches of an ended stream are removed in several iterations, and get no events meanwhile")
     func endedStream() throws {
         let host = try HostedMember()
@@ -61,7 +49,7 @@ struct WatcherSweepTests {
     func lostPermissionInHistory() throws {
         let host = try HostedMember()
         _ = try host.response(to: .put, PutRequest(key: "k").encoded())
-        let (user, _) = try enableAuthentication(host)
+        let (user, _) = try host.enableAuthentication(granting: Permission(kind: .read, range: Self.keys))
         // Their scans run on another thread, and have no result yet.
         host.watches?.shortHistoryRevisions = 0
         host.areJobsPaused = true
@@ -77,7 +65,7 @@ struct WatcherSweepTests {
     @Test("watches without permission are cancelled in several iterations, and get no events meanwhile", arguments: [false, true])
     func lostPermission(hasEvent: Bool) throws {
         let host = try HostedMember()
-        let (user, root) = try enableAuthentication(host)
+        let (user, root) = try host.enableAuthentication(granting: Permission(kind: .read, range: Self.keys))
         let client = watch(host, user)
         try host.run([.tick(connections: [:])])
         _ = try host.state?.replica.apply.state.auth.revoke(Self.keys, from: "r")
