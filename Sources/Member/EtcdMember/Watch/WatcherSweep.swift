@@ -2,7 +2,7 @@
 
 /// A queue of streams whose watchers have to be ended or checked. Their order is deterministic only within a small stream.
 struct WatcherSweep {
-    /// The most watchers and streams that an iteration visits. This takes about a millisecond.
+    /// The most watchers and streams that an iteration visits. This takes a millisecond for single keys, and some for ranges.
     static let visitsMax = 1024
 
     /// Whether a stream forgets its watchers when it is their turn, so that they are freed one by one.

@@ -36,7 +36,7 @@ package final class ReadTurns {
     /// Whether the next connection has to wait.
     package var isOver: Bool { hasDoneEnough || !waiting.isEmpty }
 
-    /// Whether enough was done since waiting connections were last read.
+    /// Whether `cost` has reached its limit.
     var hasDoneEnough: Bool { cost >= Self.costMax }
 
     /// Whether the next read of an HTTP/2 connection has to wait.
