@@ -2,7 +2,8 @@
 import Foundation
 import PackageDescription
 
-// The name of every target begins with `Etcd`, because SwiftPM requires names that are unique among all packages of a program.
+// The name of every target begins with `Etcd` or `CEtcd`, because SwiftPM requires names that are unique among all packages of a
+// program. The targets for fuzzing and measuring are exempt: they exist only while `make` builds them.
 
 let strict: [SwiftSetting] = [
     .swiftLanguageMode(.v6),

@@ -8,7 +8,7 @@ import EtcdRaftMessages
 import EtcdWireFormat
 
 extension StateMachine {
-    mutating func applyEncoded(
+    mutating func applyAuth(
         _ kind: RaftRequestKind, _ bytes: Bytes, of entry: Entry, now: Instant
     ) throws(RequestFailure) -> Reply {
         do {

@@ -21,7 +21,9 @@ extension StateMachine {
         case .txn(let txn): try check(txn, subject)
         case .leaseRevoke(let revoke): try checkAttachedKeys(revoke.id, subject)
         case .encoded(let kind, let bytes): try check(kind, bytes, subject)
-        default: break
+        // As in etcd, entries with these requests need no permission. There is no `default`, so that the compiler reports a new request.
+        case .none, .compaction, .leaseGrant, .alarm, .leaseCheckpoint, .clusterVersionSet, .clusterMemberAttributesSet, .downgradeInfoSet:
+            break
         }
     }
 
@@ -143,7 +145,14 @@ extension StateMachine {
             {
                 return
             }
-        default: break
+        case .authEnable, .authDisable, .authUserAdd, .authUserDelete, .authUserChangePassword, .authUserGrantRole, .authUserRevokeRole,
+            .authUserList, .authRoleList, .authRoleAdd, .authRoleDelete, .authRoleGrantPermission, .authRoleRevokePermission,
+            .downgradeVersionTest:
+            break
+        // `InternalRaftRequest` decodes these kinds. There is no `default`, so that the compiler reports a new one.
+        case .range, .put, .deleteRange, .txn, .compaction, .leaseGrant, .leaseRevoke, .alarm, .leaseCheckpoint, .clusterVersionSet,
+            .clusterMemberAttributesSet, .downgradeInfoSet:
+            break
         }
         try auth.checkAdministrator(subject)
     }

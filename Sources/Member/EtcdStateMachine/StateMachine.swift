@@ -210,7 +210,25 @@ package struct StateMachine: ~Copyable {
         case .leaseRevoke(let revoke): return try begin(LeaseRevocation(revoke.id))
         case .leaseCheckpoint(let checkpoints): return applyCheckpoints(checkpoints, now: now)
         case .encoded(let kind, let bytes): return try applyEncoded(kind, bytes, of: entry, now: now)
-        default: return Reply(revision: 0)
+        // The first switch has applied all of these except `none`. There is no `default`, so that the compiler reports a new request.
+        case .none, .clusterVersionSet, .clusterMemberAttributesSet, .downgradeInfoSet, .alarm: return Reply(revision: 0)
+        }
+    }
+
+    /// Applies a request that `InternalRaftRequest` does not decode.
+    private mutating func applyEncoded(
+        _ kind: RaftRequestKind, _ bytes: Bytes, of entry: Entry, now: Instant
+    ) throws(RequestFailure) -> Reply? {
+        switch kind {
+        case .authEnable, .authDisable, .authenticate, .authStatus, .authUserAdd, .authUserDelete, .authUserGet, .authUserChangePassword,
+            .authUserGrantRole, .authUserRevokeRole, .authUserList, .authRoleList, .authRoleAdd, .authRoleDelete, .authRoleGet,
+            .authRoleGrantPermission, .authRoleRevokePermission:
+            return try applyAuth(kind, bytes, of: entry, now: now)
+        case .downgradeVersionTest: return Reply(revision: 0)
+        // These kinds are always decoded. There is no `default`, so that the compiler reports a new one.
+        case .range, .put, .deleteRange, .txn, .compaction, .leaseGrant, .leaseRevoke, .alarm, .leaseCheckpoint, .clusterVersionSet,
+            .clusterMemberAttributesSet, .downgradeInfoSet:
+            return Reply(revision: 0)
         }
     }
 }

@@ -135,6 +135,8 @@ package struct RPCDefinition: Sendable {
 }
 
 extension RPC {
+    private static let definitions = allCases.map(\.row)
+
     package var definition: RPCDefinition { Self.definitions[rawValue] }
 
     private static let streamingKinds = allCases.map(\.definition.streaming)
