@@ -46,6 +46,8 @@ package enum Job: Sendable {
     case signToken(AuthSubject)
     /// Verifies a signed token, which takes as much processor time as a few requests.
     case verifyToken(String)
+    /// Decodes and checks a request that is too large for the event loop of its client.
+    case checkRequest(CheckedRequest, operationsMax: Int)
 
     package var kind: JobKind {
         switch self {
@@ -53,6 +55,7 @@ package enum Job: Sendable {
         case .checkDatabase(_, .some), .searchFreePages, .saveKeyIndex: .check
         case .hashPassword, .checkPassword, .signToken: .password
         case .verifyToken: .token
+        case .checkRequest: .request
         case .range(_, _, _, .small), .history(_, _, .small): .smallRead
         case .txn(let txn, _) where !txn.isLarge: .smallRead
         case .response(let unfinished, _, _) where !unfinished.isLarge: .smallRead
@@ -82,6 +85,8 @@ package enum JobKind: CaseIterable, Sendable {
     /// send one without being logged in.
     case password
     case token
+    /// Checks a large request. Anybody can send one without being logged in.
+    case request
 }
 
 package enum JobResult: Sendable {
@@ -109,6 +114,7 @@ package enum JobResult: Sendable {
     case token(Result<String, EtcdError>)
     /// The user of the token, nil if the token is invalid, and its expiry in seconds since 1970, nil if it never expires.
     case verifiedToken(AuthSubject?, expiry: Double?)
+    case checkedRequest(CheckedRequest)
 }
 
 /// Operations on passwords and tokens, which need the member's keys and settings.
@@ -177,6 +183,9 @@ extension Job {
         case .verifyToken(let token):
             let (subject, expiry) = credentials.verify(token)
             return .verifiedToken(subject, expiry: expiry)
+        case .checkRequest(var request, let operationsMax):
+            request.check(operationsMax: operationsMax)
+            return .checkedRequest(request)
         }
     }
 }

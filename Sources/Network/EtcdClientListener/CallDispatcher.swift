@@ -29,6 +29,7 @@ extension CallResponder {
 /// Passes calls between the clients of one event loop and the member. Confined to this event loop.
 final class CallDispatcher {
     private let eventLoop: any EventLoop
+    private let limits: RequestLimits
     private let post: ([ClientEvent]) -> Void
     private var writers: [CallID: any CallResponder] = [:]
     private var probes: [CallID: (EtcdError?) -> Void] = [:]
@@ -41,22 +42,26 @@ final class CallDispatcher {
     private var lastID: CallID = 0
 
     /// - Parameter post: passes a batch of events to the member.
-    init(_ eventLoop: any EventLoop, post: @escaping ([ClientEvent]) -> Void) {
+    init(_ eventLoop: any EventLoop, _ limits: RequestLimits, post: @escaping ([ClientEvent]) -> Void) {
         self.eventLoop = eventLoop
+        self.limits = limits
         self.post = post
     }
 
     // MARK: To the member
 
+    /// Checks the first request of a call, and passes it to the member.
     /// - Returns: the identifier of the call, to be passed to `request`, `bytesRead` and `end`.
-    func begin(_ call: ClientCall, _ writer: any CallResponder) -> CallID {
+    func begin(
+        _ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata, connection: ConnectionID, trace: CallTrace?, _ writer: any CallResponder
+    ) -> CallID {
         let id = newID()
         writers[id] = writer
-        add(.call(id, call))
+        add(.call(id, ClientCall(CheckedRequest(rpc, request, limits), metadata, connection: connection, trace: trace)))
         return id
     }
 
-    func request(_ id: CallID, _ request: Bytes) { add(.request(id, request)) }
+    func request(_ id: CallID, _ rpc: RPC, _ request: Bytes) { add(.request(id, CheckedRequest(rpc, request, limits))) }
 
     func bytesRead(_ id: CallID, total: Int) { add(.bytesRead(id, total: total)) }
 

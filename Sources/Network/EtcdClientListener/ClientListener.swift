@@ -16,6 +16,7 @@ package struct ClientListenerSettings: Sendable {
     package var hostNames: Set<String>
     /// Whether the common name of a client's certificate authenticates the client as the user with that name.
     package var trustsCertificates = false
+    package var requestLimits = RequestLimits()
     /// The command line, which `/debug/vars` shows without secrets.
     package var commandLine: [String] = []
     /// The limit of open files, for `/debug/vars`.
@@ -112,7 +113,7 @@ package final class ClientListener {
         self.backlog = backlog
         metricsPage = SharedPage(eventLoop, lifetime: .zero, clock: clock)
         self.clock = clock
-        let calls = CallDispatcher(eventLoop) { [reads] events in
+        let calls = CallDispatcher(eventLoop, settings.requestLimits) { [reads] events in
             reads.socketsWereRead()
             post(events)
         }

@@ -194,8 +194,7 @@ final class GRPCApplication: HTTP2ServerApplication {
             case .clientUsage, .prefixUsage: UsageResponder(call, request, clientListener)
             default: call
             }
-        return clientListener.calls.begin(
-            ClientCall(call.rpc, request, call.metadata, connection: origin.connection, trace: call.trace), responder)
+        return clientListener.calls.begin(call.rpc, request, call.metadata, connection: origin.connection, trace: call.trace, responder)
     }
 
     fileprivate var calls: CallDispatcher { clientListener.calls }
@@ -284,7 +283,7 @@ final class GRPCCall: CallResponder {
             guard rpc.isBidirectional else { return }
             observedStream()?.received(bytes, isFirst: false)
             application.usage(of: self)?.received(bytes.count)
-            application.calls.request(id, bytes)
+            application.calls.request(id, rpc, bytes)
             requests.forward()
             if requests.isFull { stream.pauseRequests() }
             return

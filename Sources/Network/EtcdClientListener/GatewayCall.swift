@@ -223,10 +223,9 @@ final class GatewayCall {
         if let id {
             requests.forward()
             if requests.isFull { responder.pauseRequests() }
-            return calls.request(id, message)
+            return calls.request(id, rpc, message)
         }
-        let id = calls.begin(
-            ClientCall(rpc, message, metadata, connection: origin.connection, trace: trace), GatewayResponses(self, conversions))
+        let id = calls.begin(rpc, message, metadata, connection: origin.connection, trace: trace, GatewayResponses(self, conversions))
         self.id = id
         if !rpc.isUnary { flow = StreamFlow(calls, id, responder) }
     }

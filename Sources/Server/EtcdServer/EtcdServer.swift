@@ -562,6 +562,7 @@ extension ClientListenerSettings {
             servesGateway: requests.enableGRPCGateway, corsOrigins: Set(configuration.security.cors),
             hostNames: Set(configuration.security.hostWhitelist.map { IPAddress.normalized($0) }))
         trustsCertificates = configuration.security.client.clientCertAuth
+        requestLimits = RequestLimits(transactionOperationsMax: requests.effectiveTxnOps)
         commandLine = configuration.commandLine
         openFilesMax = UInt64(OpenFiles.limit ?? 0)
         servesProfiles = configuration.monitoring.enablePprof || configuration.logging.level == .debug

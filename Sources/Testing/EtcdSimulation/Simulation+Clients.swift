@@ -92,8 +92,15 @@ extension Simulation {
         let (rpc, message) = operation.message(number)
         let connection = ConnectionID(truncatingIfNeeded: client + 1)
         member.post(.connected(connection, CallerName(user: nil, address: "client \(client)")))
-        member.post(.call(number, ClientCall(rpc, message, metadata, connection: connection, trace: nil)))
+        member.post(.call(number, ClientCall(checked(rpc, message), metadata, connection: connection, trace: nil)))
         scheduleIteration(member)
+    }
+
+    /// Checks a request as the event loop of its client does. In half of the runs, jobs check most transactions.
+    func checked(_ rpc: RPC, _ message: Bytes) -> CheckedRequest {
+        var limits = RequestLimits(transactionOperationsMax: transactionOperationsMax)
+        if settings.seed % 2 == 0 { limits.fieldsMax = 12 }
+        return CheckedRequest(rpc, message, limits)
     }
 
     /// If the planted bug affects this kind of request, handles the request as the bug would.
@@ -102,7 +109,7 @@ extension Simulation {
         switch (settings.bug, operation.kind) {
         case (.readWithoutReadIndex?, .read(let key)):
             let message = RangeRequest(key: key, serializable: true).encoded()
-            member.post(.call(number, ClientCall(.range, message, CallMetadata(), connection: 0, trace: nil)))
+            member.post(.call(number, ClientCall(checked(.range, message), CallMetadata(), connection: 0, trace: nil)))
             scheduleIteration(member)
         case (.respondWithoutProposal?, .put) where number % 16 == 0:
             try succeeded(number, PutResponse(header: ResponseHeader(revision: operation.floor)).encoded(), by: member)

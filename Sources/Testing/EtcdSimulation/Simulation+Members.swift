@@ -50,11 +50,13 @@ extension Simulation {
         return result
     }
 
+    var transactionOperationsMax: Int { settings.quotaBytes == 0 ? 128 : 8 }
+
     private func memberSettings(_ member: SimulatedMember, _ clusterID: ClusterID) -> MemberSettings {
         let services = ServiceSettings(
             clusterID: clusterID, memberID: member.id,
             // An alarm ends only if the largest request fits into the quota. So requests must be small if the quota is small.
-            requestBytesMax: settings.quotaBytes == 0 ? 1536 << 10 : 4096, transactionOperationsMax: settings.quotaBytes == 0 ? 128 : 8,
+            requestBytesMax: settings.quotaBytes == 0 ? 1536 << 10 : 4096, transactionOperationsMax: transactionOperationsMax,
             requestTimeout: .seconds(7), quotaBytes: settings.quotaBytes, electionTimeout: .seconds(1), watchProgressInterval: .seconds(1),
             // The start time is different for every start of every member. The start times are so far apart that no two requests
             // get the same ID.

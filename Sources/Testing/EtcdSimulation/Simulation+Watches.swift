@@ -105,11 +105,11 @@ extension Simulation {
         guard let call = client.call, let slot = client.memberSlot else { return }
         let message = request.encoded()
         if client.hasBegun {
-            members[slot].post(.request(call, message))
+            members[slot].post(.request(call, checked(.watch, message)))
         } else {
             client.hasBegun = true
             let metadata = CallMetadata(token: watchToken(client, at: members[slot]), requiresLeader: client.number == 0)
-            members[slot].post(.call(call, ClientCall(.watch, message, metadata, connection: call, trace: nil)))
+            members[slot].post(.call(call, ClientCall(checked(.watch, message), metadata, connection: call, trace: nil)))
         }
         scheduleIteration(members[slot])
     }

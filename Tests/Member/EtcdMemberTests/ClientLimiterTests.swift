@@ -119,7 +119,7 @@ struct ClientLimiterTests {
         host.responses = []
         let create = WatchRequest.create(WatchCreateRequest(key: "k")).encoded()
         let (watch, event) = host.call(.watch, create, connection: 1)
-        try host.run([.clients(loop: 0, [event, .request(watch, create)])])
+        try host.run([.clients(loop: 0, [event, .request(watch, CheckedRequest(.watch, create))])])
         let watches = try host.responses.compactMap { response -> WatchResponse? in
             guard case .message(watch, let message) = response else { return nil }
             return try WatchResponse(decoding: message)

@@ -1,41 +1,83 @@
 import EtcdBase
+import EtcdMVCC
 import EtcdMember
 import EtcdMessages
 import EtcdWireFormat
 import Testing
 
-/// Anybody can send them without a password. Several in an iteration used to hold up Raft.
+/// Anybody can send them without a password, so they must not hold up Raft.
 @Suite("Requests that take long to decode")
 struct ExpensiveRequestsTests {
     private static let manyOperations = Bytes([UInt8]((0..<5000).flatMap { _ in [0x12, 0] as [UInt8] }))
+    /// Field 20 with the number 0, many times.
+    private static let unknownFields = Bytes([UInt8]((0..<5000).flatMap { _ in [0xa0, 1, 0] as [UInt8] }))
 
-    private static var longName: Bytes {
-        var writer = WireWriter()
-        writer.field(1, Bytes([UInt8](repeating: 97, count: 300_000)))
-        return writer.bytes
+    /// 2,500 puts in nested transactions.
+    private static func manyPuts(keys: Int = 2500) -> TxnRequest {
+        TxnRequest(
+            success: (0..<50).map { outer in
+                .txn(TxnRequest(success: (0..<50).map { .put(PutRequest(key: Bytes("k\((outer * 50 + $0) % keys)"))) }))
+            })
+    }
+
+    private static func outcomes(_ host: HostedMember) -> [EtcdError?] {
+        host.responses.map { if case .end(_, let error) = $0 { error } else { nil } }
     }
 
     @Test(
-        "an iteration begins only one of them",
-        arguments: [(.txn, manyOperations), (.txn, Bytes(manyOperations.array + [0x12])), (.memberAdd, longName)] as [(RPC, Bytes)])
-    func refused(rpc: RPC, request: Bytes) throws {
+        "jobs check them, one at a time",
+        arguments: [
+            (.txn, manyOperations, .tooManyOps), (.txn, manyPuts(keys: 2499).encoded(), .duplicateKey),
+            (.memberList, unknownFields, nil),
+        ] as [(RPC, Bytes, EtcdError?)])
+    func jobs(rpc: RPC, request: Bytes, error: EtcdError?) throws {
         let host = try HostedMember()
-        let calls = (0..<5).map { _ in host.call(rpc, request) }
-        host.endsWithMore = true
-        try host.run([.clients(loop: 0, calls.map(\.event))])
-        #expect(host.responses.count == 1)
-        host.endsWithMore = false
+        (host.areJobsPaused, host.jobKinds) = (true, [])
+        try host.run([.clients(loop: 0, (0..<5).map { _ in host.call(rpc, request).event })])
+        #expect(host.responses.isEmpty)
+        #expect(host.jobKinds == [.request])
+        host.areJobsPaused = false
         try host.run([])
-        #expect(host.responses.count == 5)
+        #expect(Self.outcomes(host) == Array(repeating: error, count: 5))
     }
 
-    @Test("large values cost less than as many bytes of names")
+    @Test("a malformed one gets the same error as a small one", arguments: [RPC.txn, .leaseGrant, .electionObserve])
+    func malformed(rpc: RPC) throws {
+        let host = try HostedMember()
+        for request in [[0x0a], Bytes(Self.unknownFields.array + [0x0a])] as [Bytes] { _ = try host.response(to: rpc, request) }
+        let errors = Self.outcomes(host).compactMap { $0?.message }
+        #expect(errors.count == 2 && errors.first == errors.last)
+    }
+
+    @Test("a valid one is carried out")
+    func valid() throws {
+        let host = try HostedMember()
+        #expect(try host.response(to: .txn, Self.manyPuts().encoded()) != nil)
+        #expect(host.state?.view.keyCount == 2500)
+    }
+
+    @Test("a linearizable read gets its read index after the job")
+    func read() throws {
+        let host = try HostedMember()
+        let read = TxnRequest(success: [.range(RangeRequest(key: "k"))]).encoded()
+        #expect(try host.response(to: .txn, Bytes(read.array + Self.unknownFields.array)) != nil)
+    }
+
+    @Test("a transaction with a large value needs no job")
     func values() throws {
         let host = try HostedMember()
+        host.jobKinds = []
         let put = PutRequest(key: "k", value: Bytes([UInt8](repeating: 97, count: 300_000)))
-        let calls = (0..<5).map { _ in host.call(.txn, TxnRequest(success: [.put(put)]).encoded()) }
-        host.endsWithMore = true
-        try host.run([.clients(loop: 0, calls.map(\.event))])
-        #expect(host.responses.count == 5)
+        #expect(try host.response(to: .txn, TxnRequest(success: [.put(put)]).encoded()) != nil)
+        #expect(host.jobKinds.isEmpty)
+    }
+
+    @Test("calls that wait for the job end when the member stops")
+    func stop() throws {
+        let host = try HostedMember()
+        host.areJobsPaused = true
+        try host.run([.clients(loop: 0, (0..<3).map { _ in host.call(.txn, Self.manyOperations).event })])
+        host.responses = host.stop() ?? []
+        #expect(Self.outcomes(host) == [.stopped, .stopped, .stopped])
     }
 }

@@ -144,7 +144,7 @@ final class HostedMember {
     /// - Parameter connection: nil for a connection of its own.
     func call(_ rpc: RPC, _ request: Bytes, connection: ConnectionID? = nil) -> (id: CallID, event: ClientEvent) {
         nextCall += 1
-        let call = ClientCall(rpc, request, CallMetadata(), connection: connection ?? nextCall, trace: nil)
+        let call = ClientCall(CheckedRequest(rpc, request), CallMetadata(), connection: connection ?? nextCall, trace: nil)
         return (nextCall, .call(nextCall, call))
     }
 
@@ -181,6 +181,19 @@ final class HostedMember {
         try run([.clients(loop: 0, [event])])
         for case .success(id, let message) in responses { return message }
         return nil
+    }
+}
+
+extension CheckedRequest {
+    /// Checks a request with the default limits.
+    init(_ rpc: RPC, _ message: Bytes) { self.init(rpc, message, RequestLimits()) }
+}
+
+extension MemberServices {
+    /// Begins a call at once, also if a job would have to check its request.
+    func call(_ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        let result = Job.checkRequest(CheckedRequest(rpc, request), operationsMax: 128).run(NoPasswords())
+        if case .checkedRequest(let checked) = result { call(checked, metadata, writer) }
     }
 }
 

@@ -108,7 +108,8 @@ struct MemberTests {
         host.responses = []
         let renewal = LeaseKeepAliveRequest(id: 7).encoded()
         let (id, event) = host.call(.leaseKeepAlive, renewal)
-        let others = Array(repeating: ClientEvent.request(id, renewal), count: ClientCalls.requestsPerReport)
+        let others = Array(
+            repeating: ClientEvent.request(id, CheckedRequest(.leaseKeepAlive, renewal)), count: ClientCalls.requestsPerReport)
         try host.run([.clients(loop: 0, [event] + others)])
         let reports = host.responses.indices.filter { if case .handled(id, _) = host.responses[$0] { true } else { false } }
         #expect(reports == [ClientCalls.requestsPerReport + 1])
@@ -212,7 +213,7 @@ struct MemberTests {
         _ = try host.response(to: .put, PutRequest(key: "k", value: "v", lease: 7).encoded())
         host.time += 6_000_000_000
         let client = RecordingClient()
-        host.services?.keepAlive(LeaseKeepAliveRequest(id: 7).encoded(), CallMetadata(), client)
+        host.services?.keepAlive(CheckedRequest(.leaseKeepAlive, LeaseKeepAliveRequest(id: 7).encoded()), CallMetadata(), client)
         try host.run([.tick(connections: [:])])
         #expect(client.isOpen && client.messages.isEmpty)
         try host.run([.runPeriodicTasks(unixOffset: 0)])
@@ -254,7 +255,7 @@ struct MemberTests {
         try host.run([.messages([Message(type: .heartbeat, to: state.raftStatus.id, from: 1, term: 9)])])
         #expect(state.raftStatus.lead == 1)
         let client = RecordingClient()
-        host.services?.keepAlive(LeaseKeepAliveRequest(id: 7).encoded(), CallMetadata(), client)
+        host.services?.keepAlive(CheckedRequest(.leaseKeepAlive, LeaseKeepAliveRequest(id: 7).encoded()), CallMetadata(), client)
         try host.run([])
         try host.run([.leaderResponded(1, .http(status: 409, body: ""))])
         try host.run([.tick(connections: [:])])
@@ -390,7 +391,7 @@ struct MemberTests {
         let client = RecordingClient()
         // The renewal has to wait until the lessor is the primary.
         state.replica.apply.state.lessor.demote()
-        host.services?.keepAlive(LeaseKeepAliveRequest(id: 7).encoded(), CallMetadata(), client)
+        host.services?.keepAlive(CheckedRequest(.leaseKeepAlive, LeaseKeepAliveRequest(id: 7).encoded()), CallMetadata(), client)
         _ = try host.response(to: .put, put("k", "v"))
         #expect(client.messages.isEmpty)
         state.replica.apply.state.lessor.promote(extension: .zero, now: Instant(nanoseconds: host.time))
@@ -482,7 +483,8 @@ struct MemberTests {
         }
         #expect(try value(try host.response(to: .range, RangeRequest(key: "k", serializable: true).encoded())) == nil)
         host.responses = []
-        let other = ClientCall(.put, put("k", Bytes(Array(repeating: 0, count: 1_000_000))), CallMetadata(), connection: 99_999, trace: nil)
+        let other = ClientCall(
+            CheckedRequest(.put, put("k", Bytes(Array(repeating: 0, count: 1_000_000)))), CallMetadata(), connection: 99_999, trace: nil)
         try host.run([.clients(loop: 0, [.connected(99_999, CallerName(user: nil, address: "other")), .call(9999, other)])])
         #expect(host.responses.isEmpty)
         host.isLogPaused = false

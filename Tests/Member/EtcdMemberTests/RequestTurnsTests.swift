@@ -163,7 +163,7 @@ struct RequestTurnsTests {
         state.replica.apply.state.tokens.assign("t.1", to: "u", now: now)
         let request = LeaseQuery(1, wantsKeys: true).encoded
         let calls = (CallID(1)...10).map { id in
-            ClientEvent.call(id, ClientCall(rpc, request, CallMetadata(token: "t.1"), connection: Self.many, trace: nil))
+            ClientEvent.call(id, ClientCall(CheckedRequest(rpc, request), CallMetadata(token: "t.1"), connection: Self.many, trace: nil))
         }
         func refused() -> Int {
             host.responses.count { response in if case .end(_, let error) = response { error == .permissionDenied } else { false } }
@@ -221,7 +221,14 @@ struct RequestTurnsTests {
         let create = WatchRequest.create(WatchCreateRequest(key: "k", watchID: 5)).encoded()
         let (id, event) = host.call(.watch, create, connection: Self.many)
         let cancel = WatchRequest.cancel(watchID: 5).encoded()
-        try host.run([.clients(loop: 0, [event, .request(id, cancel), .request(id, create), .request(id, cancel)])])
+        try host.run([
+            .clients(
+                loop: 0,
+                [
+                    event, .request(id, CheckedRequest(.watch, cancel)), .request(id, CheckedRequest(.watch, create)),
+                    .request(id, CheckedRequest(.watch, cancel)),
+                ])
+        ])
         let responses = try host.responses.compactMap { response -> Bool? in
             guard case .message(id, let message) = response else { return nil }
             return try WatchResponse(decoding: message).canceled

@@ -139,8 +139,9 @@ struct ServicesTests {
         let client = RecordingClient()
         let caller = CallMetadata(token: "t.1000000", requiresLeader: true)
         switch rpc {
-        case .watch: host.services?.watch(WatchRequest.create(WatchCreateRequest(key: "k")).encoded(), caller, client)
-        case .leaseKeepAlive: host.services?.keepAlive([0x08, 7], caller, client)
+        case .watch:
+            host.services?.watch(CheckedRequest(.watch, WatchRequest.create(WatchCreateRequest(key: "k")).encoded()), caller, client)
+        case .leaseKeepAlive: host.services?.keepAlive(CheckedRequest(.leaseKeepAlive, [0x08, 7]), caller, client)
         default: host.services?.call(rpc, Bytes(), caller, client)
         }
         #expect(client.error == .noLeader)

@@ -41,7 +41,7 @@ struct WatcherSweepTests {
         let (id, event) = host.call(.watch, WatchRequest.create(WatchCreateRequest(key: "k")).encoded())
         try host.run([.clients(loop: 0, [event])])
         #expect(host.watches?.counts.watchers == 1)
-        try host.run([.clients(loop: 0, [.request(id, [0xff])])])
+        try host.run([.clients(loop: 0, [.request(id, CheckedRequest(.watch, [0xff]))])])
         #expect(host.watches?.counts.streams == 0 && host.watches?.counts.watchers == 0)
     }
 

@@ -48,7 +48,7 @@ struct JSONConversionsTests {
         #expect(try connection.send("/v3/kv/range", #"{"key":"\#(Self.text)"}"#) == 0 && other.jobs.count == 1)
         other.run()
         let (id, call) = try #require(forwardedCall(connection))
-        #expect(try RangeRequest(decoding: call.request).key.count == 75_000)
+        #expect(try RangeRequest(decoding: call.request.message).key.count == 75_000)
         let response = RangeResponse(kvs: [KeyValue(key: "k", value: Bytes(Self.text)).encoded()], count: 1)
         connection.listener.receive([[.success(id, response.encoded())]])
         #expect(try connection.received().isEmpty && other.jobs.count == 1)

@@ -26,7 +26,7 @@ struct StreamFlowTests {
     func reports() {
         let loop = EmbeddedEventLoop()
         var totals: [Int] = []
-        let calls = CallDispatcher(loop) { events in
+        let calls = CallDispatcher(loop, RequestLimits()) { events in
             for case .bytesRead(_, let total) in events { totals.append(total) }
         }
         let buffer = Buffer()

@@ -62,7 +62,7 @@ package final class ClientCalls {
         case .call(let id, let call): begin(id, call)
         case .request(let id, let request):
             if let call = calls[id] {
-                turns.handled(requestBytes: request.count, hasValues: call.rpc.hasValues)
+                turns.handled(requestBytes: request.message.count, hasValues: call.rpc.hasValues)
                 pass(request, to: call)
                 call.requestPassed()
             }
@@ -79,10 +79,10 @@ package final class ClientCalls {
     }
 
     private func begin(_ id: CallID, _ call: ClientCall) {
-        turns.handled(requestBytes: call.request.count, hasValues: call.rpc.hasValues)
+        turns.handled(requestBytes: call.request.message.count, hasValues: call.rpc.hasValues)
         let connection = connections[call.connection] ?? connect(call.connection)
         if limiter.isOn, let pause = pause(call, connection) { return respond(.refused(id, retryAfter: pause)) }
-        let hasCapacity = requestMemory.hasCapacity(for: call.request.count, callerBytes: connection.requestBytes)
+        let hasCapacity = requestMemory.hasCapacity(for: call.request.memoryBytes, callerBytes: connection.requestBytes)
         let remote = RemoteCall(self, id, call, connection, requestMemory)
         calls[id] = remote
         if hasCapacity { pass(call.request, to: remote) } else { remote.finish(.requestTooManyRequests) }
@@ -95,11 +95,11 @@ package final class ClientCalls {
         return connection
     }
 
-    private func pass(_ request: Bytes, to call: RemoteCall) {
+    private func pass(_ request: CheckedRequest, to call: RemoteCall) {
         switch call.rpc {
         case .leaseKeepAlive: services.keepAlive(request, call.metadata, call)
         case .watch: services.watch(request, call.metadata, call)
-        default: services.call(call.rpc, request, call.metadata, call)
+        default: services.call(request, call.metadata, call)
         }
     }
 
@@ -117,21 +117,24 @@ package final class ClientCalls {
     private func wait(_ event: ClientEvent) {
         switch event {
         case .call(let id, let call):
-            guard requestMemory.hasCapacity(for: call.request.count) else { return respond(.end(id, .requestTooManyRequests)) }
+            guard requestMemory.hasCapacity(for: call.request.memoryBytes) else { return respond(.end(id, .requestTooManyRequests)) }
             waiting[id] = call
-            wait(call.rpc, call.metadata, connections[call.connection] ?? connect(call.connection), requestBytes: call.request.count) {
+            wait(call.rpc, call.metadata, connections[call.connection] ?? connect(call.connection), requestBytes: call.request.memoryBytes)
+            {
                 [self] in
                 if let call = waiting.removeValue(forKey: id) { begin(id, call) }
             }
         case .request(let id, let request):
             // Refusing a small request would end a stream with many watches or leases. The event loop limits their number.
-            guard request.count <= Self.smallRequestBytes || requestMemory.hasCapacity(for: request.count) else { return refuse(id) }
+            guard request.memoryBytes <= Self.smallRequestBytes || requestMemory.hasCapacity(for: request.memoryBytes) else {
+                return refuse(id)
+            }
             // The requests of a stream stay in order, because all of them are equally urgent.
             let body = { [self] in handle(event) }
             if let call = calls[id] {
-                wait(call.rpc, call.metadata, call.connection, requestBytes: request.count, body)
+                wait(call.rpc, call.metadata, call.connection, requestBytes: request.memoryBytes, body)
             } else if let call = waiting[id], let connection = connections[call.connection] {
-                wait(call.rpc, call.metadata, connection, requestBytes: request.count, body)
+                wait(call.rpc, call.metadata, connection, requestBytes: request.memoryBytes, body)
             }
         case .closed(let id): if waiting.removeValue(forKey: id) == nil { closed(id) }
         default: handle(event)
@@ -179,7 +182,7 @@ package final class ClientCalls {
         if !call.rpc.isLimited || call.rpc.isUrgent { return nil }
         let caller = caller(call.metadata, connection)
         if connection.position > limiter.connectionsMax(of: caller) { return .seconds(1) }
-        return limiter.pause(caller, requestBytes: call.request.count, services.now)
+        return limiter.pause(caller, requestBytes: call.request.message.count, services.now)
     }
 
     private func countResponse(of call: RemoteCall) {

@@ -20,7 +20,7 @@ package enum ClientEvent: Sendable {
     /// A new call with its first request. Most calls have only one request.
     case call(CallID, ClientCall)
     /// Another request on a stream.
-    case request(CallID, Bytes)
+    case request(CallID, CheckedRequest)
     /// The number of bytes that the client has read of a stream's responses since the stream began.
     case bytesRead(CallID, total: Int)
     /// The stream of a call is closed, because the client has ended the call or has read a large response.
@@ -35,15 +35,15 @@ package enum ClientEvent: Sendable {
 
 /// A new call.
 package struct ClientCall: Sendable {
-    package let rpc: RPC
-    package let request: Bytes
+    package let request: CheckedRequest
     package let metadata: CallMetadata
     package let connection: ConnectionID
     /// The call's spans; nil if its trace is not sampled.
     package let trace: CallTrace?
 
-    package init(_ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata, connection: ConnectionID, trace: CallTrace?) {
-        self.rpc = rpc
+    package var rpc: RPC { request.rpc }
+
+    package init(_ request: CheckedRequest, _ metadata: CallMetadata, connection: ConnectionID, trace: CallTrace?) {
         self.request = request
         self.metadata = metadata
         self.connection = connection

@@ -39,9 +39,9 @@ final class RemoteCall: ResponseWriter {
         rpc = call.rpc
         metadata = call.metadata
         trace = call.trace
-        requestMessage = call.rpc.isUnary ? call.request : nil
+        requestMessage = call.rpc.isUnary ? call.request.message : nil
         self.requestMemory = requestMemory
-        requestBytes = call.request.count
+        requestBytes = call.request.memoryBytes
         // A keepalive request counts as handled when its response is sent. Event loops do not count the first request of a stream,
         // so its response must not count either.
         handledRequests = call.rpc == .leaseKeepAlive ? -1 : 0

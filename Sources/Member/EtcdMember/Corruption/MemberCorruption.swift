@@ -35,13 +35,13 @@ extension MemberServices {
     ///
     /// etcd's clients repeat reads and watches at another member only after errors with the code `unavailable`. etcd's error
     /// for a corrupt cluster has another code.
-    func checkCorruptMemberServes(_ rpc: RPC, _ request: Bytes) throws(EtcdError) {
-        switch rpc {
+    func checkCorruptMemberServes(_ request: CheckedRequest) throws(EtcdError) {
+        switch request.rpc {
         case .range, .rangeStream, .txn, .deleteRange, .watch, .snapshot, .lock, .electionCampaign, .electionProclaim, .electionLeader,
             .electionObserve:
             throw .unhealthy
         case .put:
-            let put = try decode(request, PutRequest.init(decoding:))
+            let put = try request.put().request
             if put.prevKV || put.ignoreValue || put.ignoreLease { throw .unhealthy }
         default: return
         }

@@ -53,6 +53,8 @@ final class AdmissionControl {
     /// Limits the hashes of the whole store that clients request. They run one at a time, because each uses the processor and the
     /// disk for a long time.
     var hashes = ConcurrencyLimiter(underWayMax: 1)
+    /// Limits the requests that a job checks. A decoded request may be fifty times as large as the encoded one.
+    var requestChecks = ConcurrencyLimiter(underWayMax: 1)
     /// Watch streams that wait until their clients, or others, have read enough events.
     var watchStreams = WaitingStreams()
     /// Calls that wait until their token is known or verified.
@@ -145,6 +147,12 @@ final class AdmissionControl {
         startWaitingCalls()
     }
 
+    /// To be called when a job ends that has entered `requestChecks`.
+    func requestCheckEnded() {
+        requestChecks.leave()
+        startWaitingCalls()
+    }
+
     /// Continues waiting calls as far as the limits and the unread responses of their clients permit.
     func startWaitingCalls() {
         // A continued call may end immediately and call this method again. With many waiting calls, that recursion could overflow
@@ -153,7 +161,7 @@ final class AdmissionControl {
         isStarting = true
         defer { isStarting = false }
         while let next = smallReads.next() ?? streamPieces.next() ?? largeReads.next() ?? largeWrites.next() ?? hashes.next()
-            ?? watchStreams.next()
+            ?? requestChecks.next() ?? watchStreams.next()
         {
             next()
         }
@@ -165,7 +173,7 @@ final class AdmissionControl {
         for writer in passwords.takeAll() { writer.finish(.stopped) }
         // The waiting calls continue, find that the member has stopped, and end with that error.
         let reads = smallReads.takeAll() + streamPieces.takeAll() + largeReads.takeAll()
-        for call in reads + largeWrites.takeAll() + hashes.takeAll() { call() }
+        for call in reads + largeWrites.takeAll() + hashes.takeAll() + requestChecks.takeAll() { call() }
         // The streams themselves have already ended.
         watchStreams.removeAll()
     }

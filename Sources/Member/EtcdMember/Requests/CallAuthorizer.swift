@@ -75,7 +75,7 @@ final class CallAuthorizer {
 
     /// The reason to refuse a write; nil if it is permitted. Takes the decoded request, because decoding 1.5 MiB again can take
     /// several milliseconds.
-    func refusal(of write: RequestOp, _ metadata: CallMetadata) -> EtcdError? {
+    private func refusal(of write: RequestOp, _ metadata: CallMetadata) -> EtcdError? {
         guard member.isAuthEnabled else { return nil }
         switch write {
         case .put(let put): return refusal(ofDecoded: .put(put), metadata)
@@ -96,6 +96,17 @@ final class CallAuthorizer {
         }
     }
 
+    /// The same for a decoded write.
+    /// - Parameter memoryBytes: the memory that the request needs while it waits.
+    func whenPermitted(
+        _ write: RequestOp, memoryBytes: Int, _ metadata: CallMetadata, _ writer: any ResponseWriter, _ body: @escaping () -> Void
+    ) {
+        guard let first = refusal(of: write, metadata) else { return body() }
+        confirm(first, memoryBytes: memoryBytes, writer.caller, check: { [self] in refusal(of: write, metadata) }) { [self] error in
+            if let error { recorder.abandon(writer, error) } else { body() }
+        }
+    }
+
     /// Checks a refused request again when this member has applied everything that is committed now. One of these entries may grant
     /// the missing role.
     /// - Parameter body: gets the reason to refuse the request, or nil if it is permitted.
@@ -103,13 +114,20 @@ final class CallAuthorizer {
         _ refusal: EtcdError, of kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, _ caller: CallerName,
         _ body: @escaping (EtcdError?) -> Void
     ) {
+        confirm(refusal, memoryBytes: request.count, caller, check: { [self] in self.refusal(of: kind, request, metadata) }, body)
+    }
+
+    private func confirm(
+        _ refusal: EtcdError, memoryBytes: Int, _ caller: CallerName, check: @escaping () -> EtcdError?,
+        _ body: @escaping (EtcdError?) -> Void
+    ) {
         // Waiting cannot help: the call has already waited for its token.
         if refusal == .invalidAuthToken { return body(refusal) }
-        guard admission.refusedWrites.enter(caller, requestBytes: request.count) else { return body(.requestTooManyRequests) }
+        guard admission.refusedWrites.enter(caller, requestBytes: memoryBytes) else { return body(.requestTooManyRequests) }
         let again: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-            admission.refusedWrites.leave(caller, requestBytes: request.count)
+            admission.refusedWrites.leave(caller, requestBytes: memoryBytes)
             if case .failure(let error) = outcome { return body(error) }
-            body(self.refusal(of: kind, request, metadata))
+            body(check())
         }
         reads.wait(.callback(again), now: member.now)
     }

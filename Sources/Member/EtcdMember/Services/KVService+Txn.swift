@@ -9,7 +9,7 @@ import EtcdTracing
 /// A read-only transaction of a client.
 private struct ReadOnlyCall {
     let request: TxnRequest
-    /// The size of the encoded request.
+    /// The memory that the request needs, in bytes.
     let requestBytes: Int
     let metadata: CallMetadata
     let writer: any ResponseWriter
@@ -19,33 +19,30 @@ private struct ReadOnlyCall {
 }
 
 extension KVService {
-    func txn(_ encoded: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let request = try decodeTxn(encoded)
-        try RequestChecks.check(request, operationsMax: member.settings.services.transactionOperationsMax)
-        let isReadOnly = ReadOnlyTxn.isReadOnly(request)
-        recorder.trace(writer) { $0.begin("txn", request.spanAttributes(isReadOnly: isReadOnly)) }
-        guard isReadOnly else { return write(.txn, .txn(request), LoggedRequest.make(from: encoded, request), metadata, writer) }
-        let call = ReadOnlyCall(
-            request: request, requestBytes: encoded.count, metadata: metadata, writer: writer, times: ReadTimes(arrived: member.now))
-        if ReadOnlyTxn.isSerializable(request) { return respond(to: call) }
+    func txn(_ txn: CheckedTxn, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        // The permission is checked for each operation.
+        if txn.operationCount > ReadCost.smallKeysMax { admission.turns.read(keys: txn.operationCount, bytes: 0) }
+        recorder.trace(writer) { $0.begin("txn", txn.request.spanAttributes(isReadOnly: txn.isReadOnly)) }
+        switch txn.effect {
+        case .write(let logged): write(.txn, .txn(txn.request), logged, memoryBytes: txn.memoryBytes, metadata, writer)
+        case .conflict(let error):
+            authorizer.whenPermitted(.txn(txn.request), memoryBytes: txn.memoryBytes, metadata, writer) { writer.finish(error) }
+        case .read(let isSerializable):
+            let call = ReadOnlyCall(
+                request: txn.request, requestBytes: txn.memoryBytes, metadata: metadata, writer: writer,
+                times: ReadTimes(arrived: member.now))
+            if isSerializable { respond(to: call) } else { respondWhenCurrent(to: call) }
+        }
+    }
+
+    private func respondWhenCurrent(to call: ReadOnlyCall) {
         let read: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-            if case .failure(let error) = outcome { return writer.finish(error) }
+            if case .failure(let error) = outcome { return call.writer.finish(error) }
             var call = call
             call.times = ReadTimes(arrived: call.times.arrived, readIndexApplied: member.now)
             respond(to: call)
         }
         reads.wait(.callback(read), now: member.now)
-    }
-
-    /// Decodes a transaction. Counts its operations if there are many: anybody can send a request with hundreds of thousands, which
-    /// is refused only after this.
-    private func decodeTxn(_ encoded: Bytes) throws(EtcdError) -> TxnRequest {
-        // A malformed request may have an operation in every two bytes before its end.
-        var operations = encoded.count / 2
-        defer { if operations > ReadCost.smallKeysMax { admission.turns.read(keys: operations, bytes: 0) } }
-        let request = try decode(encoded, TxnRequest.init(decoding:))
-        operations = request.operationCount
-        return request
     }
 
     private func respond(to call: ReadOnlyCall) {
@@ -112,16 +109,5 @@ extension KVService {
         recorder.metrics.readOnlyTxns.add(ranges: response.reads)
         recorder.recordResponse(.readonlyTxn, begun: times.arrived, now: member.now)
         writer.succeed(response.message)
-    }
-}
-
-extension TxnRequest {
-    /// The number of comparisons and operations, including those of nested transactions.
-    fileprivate var operationCount: Int {
-        var count = compare.count + success.count + failure.count
-        for operations in [success, failure] {
-            for case .txn(let nested) in operations { count += nested.operationCount }
-        }
-        return count
     }
 }

@@ -13,39 +13,32 @@ extension KVService {
     private static let sizedKeysMax = 256
 
     /// Proposes a write if it is permitted, as soon as there is memory for its response.
+    /// - Parameter memoryBytes: the memory that the request needs while it waits; nil if that is the size of `encoded`.
     func write(
-        _ kind: RaftRequestKind, _ operation: RequestOp, _ encoded: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter
+        _ kind: RaftRequestKind, _ operation: RequestOp, _ encoded: Bytes, memoryBytes: Int? = nil, _ metadata: CallMetadata,
+        _ writer: any ResponseWriter
     ) {
-        guard let refusal = authorizer.refusal(of: operation, metadata) else {
-            return writePermitted(kind, operation, encoded, metadata, writer)
+        let memoryBytes = memoryBytes ?? encoded.count
+        // This case needs no closure.
+        guard member.isAuthEnabled else { return writeWhenReady(kind, operation, encoded, memoryBytes, metadata, writer) }
+        authorizer.whenPermitted(operation, memoryBytes: memoryBytes, metadata, writer) { [self] in
+            writeWhenReady(kind, operation, encoded, memoryBytes, metadata, writer)
         }
-        authorizer.confirm(refusal, of: kind, encoded, metadata, writer.caller) { [self] error in
-            if let error { return recorder.abandon(writer, error) }
-            writePermitted(kind, operation, encoded, metadata, writer)
-        }
-    }
-
-    private func writePermitted(
-        _ kind: RaftRequestKind, _ operation: RequestOp, _ encoded: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter
-    ) {
-        if case .txn(let txn) = operation {
-            do throws(EtcdError) { try WriteOverlap.check(txn) } catch { return writer.finish(error) }
-        }
-        writeWhenReady(kind, operation, encoded, metadata, writer)
     }
 
     private func writeWhenReady(
-        _ kind: RaftRequestKind, _ operation: RequestOp, _ encoded: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter
+        _ kind: RaftRequestKind, _ operation: RequestOp, _ encoded: Bytes, _ memoryBytes: Int, _ metadata: CallMetadata,
+        _ writer: any ResponseWriter
     ) {
         var cost = ReadCost(keysMax: Self.sizedKeysMax)
         let size = responseSize(of: operation, ownBytes: encoded.count, &cost)
         if size.bytes > 0 || size.isLarge {
-            let again: () -> Void = { [self] in writeWhenReady(kind, operation, encoded, metadata, writer) }
+            let again: () -> Void = { [self] in writeWhenReady(kind, operation, encoded, memoryBytes, metadata, writer) }
             if writer.isBacklogFull {
-                return admission.park(writer, requestBytes: encoded.count, until: writer.whenBacklogShrinks, again)
+                return admission.park(writer, requestBytes: memoryBytes, until: writer.whenBacklogShrinks, again)
             }
             if size.isLarge, admission.largeWrites.isFull {
-                return admission.park(writer, requestBytes: encoded.count, until: { admission.largeWrites.wait(writer, $0) }, again)
+                return admission.park(writer, requestBytes: memoryBytes, until: { admission.largeWrites.wait(writer, $0) }, again)
             }
         }
         let isSmall = !size.isLarge && size.bytes <= Self.smallResponseBytes

@@ -30,22 +30,16 @@ final class KVService {
 
     // MARK: Writes
 
-    func put(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let put = try decode(request, PutRequest.init(decoding:))
-        try RequestChecks.check(put)
-        recorder.trace(writer) { $0.begin("put", put.spanAttributes) }
-        let encoded = LoggedRequest.make(from: request, size: put.encodedSize, encoded: put.encoded())
-        if put.prevKV { return write(.put, .put(put), encoded, metadata, writer) }
-        proposer.propose(.put, encoded, metadata, for: .client(writer))
+    func put(_ put: CheckedWrite<PutRequest>, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        recorder.trace(writer) { $0.begin("put", put.request.spanAttributes) }
+        if put.request.prevKV { return write(.put, .put(put.request), put.logged, metadata, writer) }
+        proposer.propose(.put, put.logged, metadata, for: .client(writer))
     }
 
-    func deleteRange(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let delete = try decode(request, DeleteRangeRequest.init(decoding:))
-        try RequestChecks.check(delete)
-        recorder.trace(writer) { $0.begin("delete_range", delete.spanAttributes) }
-        let encoded = LoggedRequest.make(from: request, size: delete.encodedSize, encoded: delete.encoded())
-        if delete.prevKV { return write(.deleteRange, .deleteRange(delete), encoded, metadata, writer) }
-        proposer.propose(.deleteRange, encoded, metadata, for: .client(writer))
+    func deleteRange(_ delete: CheckedWrite<DeleteRangeRequest>, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        recorder.trace(writer) { $0.begin("delete_range", delete.request.spanAttributes) }
+        if delete.request.prevKV { return write(.deleteRange, .deleteRange(delete.request), delete.logged, metadata, writer) }
+        proposer.propose(.deleteRange, delete.logged, metadata, for: .client(writer))
     }
 
     func compact(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -58,9 +52,7 @@ final class KVService {
 
     // MARK: Range
 
-    func range(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let request = try decode(request, RangeRequest.init(decoding:))
-        try RequestChecks.check(request)
+    func range(_ request: RangeRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         recorder.trace(writer) { $0.begin("range", request.spanAttributes) }
         if request.serializable {
             recorder.recordResponse(.range, begun: member.now, now: member.now)
@@ -160,9 +152,7 @@ final class KVService {
 
     // MARK: Streams of ranges
 
-    func rangeStream(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let request = try decode(request, ofStream: true, RangeRequest.init(decoding:))
-        try RequestChecks.checkStream(request)
+    func rangeStream(_ request: RangeRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         // As in etcd, the spans of streams do not contain `keys_only`.
         recorder.trace(writer) { $0.begin("range_streaming", request.spanAttributes.dropLast()) }
         if request.serializable { return try startStream(request, metadata, writer) }

@@ -191,10 +191,10 @@ final class LeaseService {
     // MARK: Keepalives
 
     /// Handles one request of a keepalive stream. The stream stays open even if the lease does not exist.
-    func keepAlive(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    func keepAlive(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if metadata.requiresLeader, !registerForLeaderLoss(writer) { return writer.finish(.noLeader) }
         if metadata.token == nil || !member.isAuthEnabled { return renew(request, metadata, writer) }
-        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.count) { [self] in renew(request, metadata, writer) }
+        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.memoryBytes) { [self] in renew(request, metadata, writer) }
     }
 
     /// Registers a stream that ends after a while without a leader.
@@ -218,31 +218,31 @@ final class LeaseService {
         if !streamsRequiringLeader.isEmpty { streamsRequiringLeader = streamsRequiringLeader.filter { $0.value.isOpen } }
     }
 
-    private func renew(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
-        let query: LeaseQuery
+    private func renew(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        let id: LeaseID
         do throws(EtcdError) {
-            query = try decode(request, ofStream: true, LeaseQuery.init(_:))
+            id = try request.renewedLease()
             // A renewal keeps the lease's keys alive, so it needs permission to write them.
-            try authorize(.write, keysOf: query.id, metadata)
+            try authorize(.write, keysOf: id, metadata)
         } catch {
             return writer.finish(error)
         }
         var traceKey: Int64?
         recorder.trace(writer) { trace in
             let key = trace.newRequestKey()
-            trace.beginRequest(key, "lease_renew", [SpanAttribute("id", query.id)])
+            trace.beginRequest(key, "lease_renew", [SpanAttribute("id", id)])
             traceKey = key
         }
         // The header has the revision from before the renewal. At a later one, another client may have revoked the lease.
         let revision = member.latestRevision
-        if let ttl = renewAtOnce(query.id) {
+        if let ttl = renewAtOnce(id) {
             if let traceKey { writer.trace?.endRequest(traceKey) }
-            return writer.send(renewed(query.id, ttl: ttl, revision))
+            return writer.send(renewed(id, ttl: ttl, revision))
         }
-        renew(query.id, for: writer, deadline: member.now + member.settings.services.requestTimeout) { [self, traceKey] outcome in
+        renew(id, for: writer, deadline: member.now + member.settings.services.requestTimeout) { [self, traceKey] outcome in
             if let traceKey { writer.trace?.endRequest(traceKey) }
             switch outcome {
-            case .success(let ttl): writer.send(renewed(query.id, ttl: ttl, revision))
+            case .success(let ttl): writer.send(renewed(id, ttl: ttl, revision))
             case .failure(let error): writer.finish(error)
             }
         }

@@ -1,19 +1,17 @@
 // Passes calls to the services.
 
-package import EtcdBase
-package import EtcdMessages
+import EtcdBase
+import EtcdMessages
 import EtcdRaft
 
 extension MemberServices {
     /// Begins a call with one request. Its response may be a stream.
-    package func call(_ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
-        if metadata.token == nil || !member.isAuthEnabled || !rpc.needsUser { return start(rpc, request, metadata, writer) }
+    package func call(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        if metadata.token == nil || !member.isAuthEnabled || !request.rpc.needsUser { return start(request, metadata, writer) }
         // A learner, or a member without a leader, may learn of a new token much later. It refuses the calls that it does not serve
         // before that, so that their clients can try another member at once.
-        do throws(EtcdError) { try checkServes(rpc, request, metadata) } catch { return writer.finish(error) }
-        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.count) { [self] in
-            start(rpc, request, metadata, writer)
-        }
+        do throws(EtcdError) { try checkServes(request, metadata) } catch { return writer.finish(error) }
+        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.memoryBytes) { [self] in start(request, metadata, writer) }
     }
 
     /// Finds the user to whom a token was given. Verifies a new signed token on another thread.
@@ -28,106 +26,126 @@ extension MemberServices {
     }
 
     /// Handles one request of a keepalive stream.
-    package func keepAlive(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    package func keepAlive(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isStopped { return writer.finish(.stopped) }
         if isLearner { return writer.finish(.notSupportedForLearner) }
         leases.keepAlive(request, metadata, writer)
     }
 
     /// Handles one request of a watch stream.
-    package func watch(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    package func watch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isLearner { return writer.finish(.notSupportedForLearner) }
         if member.corruption != nil { return writer.finish(.unhealthy) }
         watchService.watch(request, metadata, writer)
     }
 
-    private func start(_ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    private func start(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         do throws(EtcdError) {
-            try checkServes(rpc, request, metadata)
-            try dispatch(rpc, request, metadata, writer)
+            try checkServes(request, metadata)
+            if request.isUnchecked { return check(request, metadata, writer) }
+            try dispatch(request, metadata, writer)
         } catch {
             writer.finish(error)
         }
     }
 
+    /// Has a job check a large request, and then starts the call again. The callers take turns, because anybody can send such requests.
+    private func check(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        if isStopped { return writer.finish(.stopped) }
+        let admission = shared.admission
+        guard admission.requestChecks.enter() else {
+            return admission.park(writer, requestBytes: request.memoryBytes, until: { admission.requestChecks.wait(writer, $0) }) {
+                [self] in check(request, metadata, writer)
+            }
+        }
+        shared.jobs.run(.checkRequest(request, operationsMax: member.settings.services.transactionOperationsMax)) { [self] result in
+            if case .checkedRequest(let checked) = result, writer.isOpen { start(checked, metadata, writer) }
+            admission.requestCheckEnded()
+            closeBurst()
+        }
+    }
+
     /// Throws if this member does not serve the call in its current state. The caller's permissions are checked later.
-    private func checkServes(_ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata) throws(EtcdError) {
-        if isLearner { try checkLearnerServes(rpc, request) }
-        if member.corruption != nil { try checkCorruptMemberServes(rpc, request) }
+    private func checkServes(_ request: CheckedRequest, _ metadata: CallMetadata) throws(EtcdError) {
+        if isLearner { try checkLearnerServes(request) }
+        if member.corruption != nil { try checkCorruptMemberServes(request) }
         if metadata.requiresLeader, member.raftStatus.lead == 0 { throw .noLeader }
     }
 
     /// A learner may lag far behind, so it only serves its status and usage, snapshots and serializable ranges.
-    private func checkLearnerServes(_ rpc: RPC, _ request: Bytes) throws(EtcdError) {
-        switch rpc {
+    private func checkLearnerServes(_ request: CheckedRequest) throws(EtcdError) {
+        switch request.rpc {
         case .status, .snapshot, .clientUsage, .prefixUsage: return
-        case .range: if try decode(request, RangeRequest.init(decoding:)).serializable { return }
+        case .range: if try request.range().serializable { return }
         default: break
         }
         throw .notSupportedForLearner
     }
 
     /// Lists every RPC instead of using `default`, so that the compiler reports a missing one.
-    private func dispatch(_ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
+    private func dispatch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
+        let rpc = request.rpc
         switch rpc {
-        case .range: try kv.range(request, metadata, writer)
-        case .rangeStream: try kv.rangeStream(request, metadata, writer)
-        case .put: try kv.put(request, metadata, writer)
-        case .deleteRange: try kv.deleteRange(request, metadata, writer)
-        case .txn: try kv.txn(request, metadata, writer)
-        case .compact: try kv.compact(request, metadata, writer)
+        case .range: try kv.range(request.range(), metadata, writer)
+        case .rangeStream: try kv.rangeStream(request.range(), metadata, writer)
+        case .put: try kv.put(request.put(), metadata, writer)
+        case .deleteRange: try kv.deleteRange(request.deleteRange(), metadata, writer)
+        case .txn: try kv.txn(request.txn(), metadata, writer)
+        case .compact: try kv.compact(request.encoded(), metadata, writer)
 
         case .watch: watch(request, metadata, writer)
 
-        case .leaseGrant: try leases.grant(request, metadata, writer)
-        case .leaseRevoke: try leases.revoke(request, metadata, writer)
+        case .leaseGrant: try leases.grant(request.encoded(), metadata, writer)
+        case .leaseRevoke: try leases.revoke(request.encoded(), metadata, writer)
         case .leaseKeepAlive: keepAlive(request, metadata, writer)
-        case .leaseTimeToLive: try leases.timeToLive(request, metadata, writer)
+        case .leaseTimeToLive: try leases.timeToLive(request.encoded(), metadata, writer)
         case .leaseLeases: try leases.leases(metadata, writer)
 
-        case .memberAdd: try cluster.memberAdd(request, metadata, writer)
-        case .memberRemove: try cluster.memberRemove(request, metadata, writer)
-        case .memberUpdate: try cluster.memberUpdate(request, metadata, writer)
-        case .memberList: try cluster.memberList(request, metadata, writer)
-        case .memberPromote: try cluster.memberPromote(request, metadata, writer)
+        case .memberAdd: try cluster.memberAdd(request.encoded(), metadata, writer)
+        case .memberRemove: try cluster.memberRemove(request.encoded(), metadata, writer)
+        case .memberUpdate: try cluster.memberUpdate(request.encoded(), metadata, writer)
+        case .memberList: try cluster.memberList(request.encoded(), metadata, writer)
+        case .memberPromote: try cluster.memberPromote(request.encoded(), metadata, writer)
 
-        case .alarm: try maintenance.alarm(request, metadata, writer)
+        case .alarm: try maintenance.alarm(request.encoded(), metadata, writer)
         case .status: try maintenance.status(metadata, writer)
         case .defragment: try maintenance.defragment(metadata, writer)
         case .hash: try maintenance.hash(metadata, writer)
-        case .hashKV: try maintenance.hashKV(request, metadata, writer)
+        case .hashKV: try maintenance.hashKV(request.encoded(), metadata, writer)
         case .snapshot: try maintenance.snapshot(metadata, writer)
-        case .moveLeader: try maintenance.moveLeader(request, metadata, writer)
-        case .downgrade: try maintenance.downgrade(request, metadata, writer)
+        case .moveLeader: try maintenance.moveLeader(request.encoded(), metadata, writer)
+        case .downgrade: try maintenance.downgrade(request.encoded(), metadata, writer)
 
-        case .authenticate: try auth.authenticate(request, metadata, writer)
-        case .authUserAdd: try auth.addUser(request, metadata, writer)
-        case .authUserChangePassword: try auth.changePassword(request, metadata, writer)
-        case .authStatus, .authUserGet, .authUserList, .authRoleGet, .authRoleList: try auth.respond(rpc, request, metadata, writer)
+        case .authenticate: try auth.authenticate(request.encoded(), metadata, writer)
+        case .authUserAdd: try auth.addUser(request.encoded(), metadata, writer)
+        case .authUserChangePassword: try auth.changePassword(request.encoded(), metadata, writer)
+        case .authStatus, .authUserGet, .authUserList, .authRoleGet, .authRoleList:
+            try auth.respond(rpc, request.encoded(), metadata, writer)
         case .authEnable, .authDisable, .authUserDelete, .authUserGrantRole, .authUserRevokeRole, .authRoleAdd, .authRoleDelete,
             .authRoleGrantPermission, .authRoleRevokePermission:
-            try auth.change(rpc, request, metadata, writer)
+            try auth.change(rpc, request.encoded(), metadata, writer)
 
         case .electionCampaign:
-            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.campaign(request, metadata, writer) }
+            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.campaign(request.encoded(), metadata, writer) }
         case .electionProclaim:
-            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.proclaim(request, metadata, writer) }
+            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.proclaim(request.encoded(), metadata, writer) }
         case .electionLeader:
-            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.leader(request, metadata, writer) }
+            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.leader(request.encoded(), metadata, writer) }
         case .electionObserve:
-            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.observe(request, metadata, writer) }
+            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.observe(request.encoded(), metadata, writer) }
         case .electionResign:
-            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.resign(request, metadata, writer) }
+            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try elections.resign(request.encoded(), metadata, writer) }
 
-        case .lock: PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try locks.lock(request, metadata, writer) }
-        case .unlock: PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try locks.unlock(request, metadata, writer) }
+        case .lock: PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try locks.lock(request.encoded(), metadata, writer) }
+        case .unlock:
+            PlainErrorWriter.run(for: writer) { writer throws(EtcdError) in try locks.unlock(request.encoded(), metadata, writer) }
 
-        case .healthCheck: try health.check(request, writer)
-        case .healthWatch: try health.watch(request, writer)
-        case .healthList: try health.list(request, writer)
+        case .healthCheck: try health.check(request.encoded(), writer)
+        case .healthWatch: try health.watch(request.encoded(), writer)
+        case .healthList: try health.list(request.encoded(), writer)
 
         case .clientUsage: try usage.clients(metadata, writer)
-        case .prefixUsage: try usage.prefixes(request, metadata, writer)
+        case .prefixUsage: try usage.prefixes(request.encoded(), metadata, writer)
 
         // The client listener itself responds to reflection requests.
         case .reflectionV1, .reflectionV1Alpha:

@@ -14,7 +14,7 @@ package import EtcdStateMachine
 /// Confined to the member's thread. It has more than 15 properties because it holds each service and the objects that they share.
 package final class MemberServices {
     let member: MemberState
-    private let shared: SharedComponents
+    let shared: SharedComponents
     let kv: KVService
     package let watches: WatchHub
     let watchService: WatchService

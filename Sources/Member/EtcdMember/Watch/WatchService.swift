@@ -1,4 +1,4 @@
-// The watch service: decodes the requests of watch streams and passes them to `WatchHub`.
+// The watch service: passes the requests of watch streams to `WatchHub` when their token is known.
 
 import EtcdBase
 import EtcdMessages
@@ -16,16 +16,16 @@ final class WatchService {
     }
 
     /// Handles one request of a watch stream. The stream begins with its first request.
-    func watch(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    func watch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if metadata.token == nil || !member.isAuthEnabled { return take(request, metadata, writer) }
         // Without a leader, this member does not learn of a new token.
         if metadata.requiresLeader, member.raftStatus.lead == 0, !hub.hasStream(of: writer) { return writer.finish(.noLeader) }
-        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.count) { [self] in take(request, metadata, writer) }
+        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.memoryBytes) { [self] in take(request, metadata, writer) }
     }
 
-    private func take(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    private func take(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         do throws(EtcdError) {
-            hub.received(try decode(request, ofStream: true, WatchRequest.init(decoding:)), metadata, writer)
+            hub.received(try request.watch(), metadata, writer)
         } catch {
             writer.finish(error)
         }

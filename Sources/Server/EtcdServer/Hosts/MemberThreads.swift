@@ -147,6 +147,7 @@ extension JobKind {
         case .check: "etcd-check"
         case .password: "etcd-passwords"
         case .token: "etcd-tokens"
+        case .request: "etcd-requests"
         }
     }
 
