@@ -15,7 +15,7 @@ from test_grpc import dict_of, field, fields, unary
 KV, LEASE = "/etcdserverpb.KV/", "/etcdserverpb.Lease/"
 COUNT = 20_000
 # The threads for expensive requests.
-OTHERS = ("etcd-reads", "etcd-hashes", "etcd-passwords", "etcd-tokens", "etcd-requests")
+OTHERS = ("etcd-reads", "etcd-hashes", "etcd-passwords", "etcd-tokens", "etcd-requests", "etcd-entries")
 
 
 def processor_seconds(member):

@@ -48,6 +48,7 @@ package enum Job: Sendable {
     case verifyToken(String)
     /// Decodes and checks a request that is too large for the event loop of its client.
     case checkRequest(CheckedRequest, operationsMax: Int)
+    case entry(EntryJob)
 
     package var kind: JobKind {
         switch self {
@@ -56,6 +57,7 @@ package enum Job: Sendable {
         case .hashPassword, .checkPassword, .signToken: .password
         case .verifyToken: .token
         case .checkRequest: .request
+        case .entry: .entry
         case .range(_, _, _, .small), .history(_, _, .small): .smallRead
         case .txn(let txn, _) where !txn.isLarge: .smallRead
         case .response(let unfinished, _, _) where !unfinished.isLarge: .smallRead
@@ -87,6 +89,8 @@ package enum JobKind: CaseIterable, Sendable {
     case token
     /// Checks a large request. Anybody can send one without being logged in.
     case request
+    /// Prepares a committed entry. All later entries wait for it.
+    case entry
 }
 
 package enum JobResult: Sendable {
@@ -115,6 +119,7 @@ package enum JobResult: Sendable {
     /// The user of the token, nil if the token is invalid, and its expiry in seconds since 1970, nil if it never expires.
     case verifiedToken(AuthSubject?, expiry: Double?)
     case checkedRequest(CheckedRequest)
+    case entry(EntryJob.Result)
 }
 
 /// Operations on passwords and tokens, which need the member's keys and settings.
@@ -186,6 +191,7 @@ extension Job {
         case .checkRequest(var request, let operationsMax):
             request.check(operationsMax: operationsMax)
             return .checkedRequest(request)
+        case .entry(let job): return .entry(job.run())
         }
     }
 }

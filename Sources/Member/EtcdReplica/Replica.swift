@@ -107,18 +107,23 @@ package struct Replica: ~Copyable {
     package var isInstalling: Bool { !installing.isEmpty }
 
     /// Whether entries are left to be applied. The host should then handle what has arrived, and call `process` again.
-    package var hasMore: Bool { !waiting.isEmpty && installing.isEmpty }
+    package var hasMore: Bool { !waiting.isEmpty && installing.isEmpty && !apply.state.isWaitingForJob }
 
     /// Call this after each heartbeat interval.
     package mutating func tick(now: Instant) {
         consensus.tick(now: now)
         let status = consensus.fullStatus
         if sending.isCatchingUp { releaseLog(status, now: now) }
-        let target = stall.tick(
-            status, lastIndex: consensus.window.last, applied: apply.appliedIndex, isBusy: isInstalling || apply.state.isUnfinished)
+        let target = stall.tick(status, lastIndex: consensus.window.last, applied: apply.appliedIndex, applying)
         guard let target else { return }
         consensus.transferLeadership(to: target)
         outbox.stallSuccessor = target
+    }
+
+    private var applying: StallMonitor.Applying {
+        if isInstalling { return .busy }
+        if apply.state.isWaitingForJob { return .waitingForJob }
+        return apply.state.isUnfinished ? .busy : .ordinary
     }
 
     package mutating func logReplied(_ replies: [LogReply]) {
@@ -213,7 +218,7 @@ package struct Replica: ~Copyable {
     private mutating func applyWaiting(_ budget: inout Int, now: Instant) throws(StateMachineFailure) {
         // After a snapshot is installed, no entries are applied until the host has taken `snapshotInstalled` from the outbox. So
         // the host can first notify watchers of the changes up to the snapshot.
-        while budget > 0, !waiting.isEmpty, installing.isEmpty, outbox.snapshotInstalled == nil {
+        while budget > 0, hasMore, outbox.snapshotInstalled == nil {
             var committed = waiting.removeFirst()
             let applied = try applyEntries(committed.entries, &budget, now: now)
             if applied < committed.entries.count {
@@ -232,6 +237,7 @@ package struct Replica: ~Copyable {
         for (position, entry) in entries.enumerated() {
             if budget <= 0 { return position }
             guard case .applied(let change, let keys) = try apply.apply(entry, now: now) else {
+                stall.sliceEnded()
                 budget = 0
                 return position
             }

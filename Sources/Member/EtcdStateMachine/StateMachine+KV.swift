@@ -8,7 +8,12 @@ package import EtcdMessages
 import EtcdWireFormat
 
 extension StateMachine {
-    mutating func applyPut(_ request: PutRequest, wantsReply: Bool) throws(RequestFailure) -> Reply {
+    /// - Returns: nil if the entry waits for a job.
+    mutating func applyPut(_ request: PutRequest, wantsReply: Bool) throws(RequestFailure) -> Reply? {
+        if needsJob(request), mayRequestJob {
+            self.request(.loadRows([request.key], view))
+            return nil
+        }
         let hadCapacity = hasCapacity(for: Quota.cost(request))
         try check(request)
         var reads = ResponseReads(isWanted: wantsReply)

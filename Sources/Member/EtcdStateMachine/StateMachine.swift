@@ -64,7 +64,7 @@ package struct StateMachine: ~Copyable {
     package var view: StoreView { progress.write?.viewBefore ?? store.currentView(backend) }
     package var latestRevision: Int64 { store.currentRevision }
     /// Whether an entry has begun and needs more slices.
-    package var isUnfinished: Bool { progress.request != nil }
+    package var isUnfinished: Bool { progress.request != nil || isWaitingForJob }
     /// Whether the changes that are not sealed belong to an unfinished entry.
     package var isWriting: Bool { progress.write?.viewBefore != nil }
 
@@ -74,14 +74,14 @@ package struct StateMachine: ~Copyable {
     ///     requests, reads that only the response needs are skipped.
     ///   - now: for the deadlines of leases, if this member is the primary.
     /// - Returns: nil if the entry needs more slices. The caller then seals the backend's batch, unless `isWriting`, and passes
-    ///   the same entry again.
+    ///   the same entry again. If `isWaitingForJob`, it has another thread run the job first.
     package mutating func apply(_ entry: Entry, respondingTo prefix: UInt64?, now: Instant) throws(StateMachineFailure) -> Applied? {
         var applied = Applied()
         // A leader's database can already have changes that follow its snapshot, because Go etcd may send one before it has
         // replayed its log after a restart. Only the members are those of the snapshot, in Raft and after `correctMembership`. They
         // change in memory only, because their rows already have the changes.
         let isStored = entry.index <= backend.consistentIndex
-        progress.isStored = isStored
+        (progress.index, progress.isStored) = (entry.index, isStored)
         if isStored, entry.type == .normal {
             if !entry.data.isEmpty, case .attributes(let id, let name, let clientURLs) = MembershipHistory.attributeChange(entry) {
                 _ = membership.update(id) { ($0.name, $0.clientURLs) = (name, clientURLs) }
@@ -118,9 +118,13 @@ package struct StateMachine: ~Copyable {
     private mutating func applyNormal(
         _ entry: Entry, respondingTo prefix: UInt64?, now: Instant, _ reply: inout AppliedReply?
     ) throws(StateMachineFailure) -> Bool {
+        defer { if case .finished = progress.job { progress.job = .none } }
         let request: InternalRaftRequest
         if let begun = progress.request {
             request = begun
+        } else if FieldCount.exceeds(limits.entryFieldsMax, in: entry.data, .entry), mayRequestJob {
+            self.request(.decode(entry.data))
+            return false
         } else {
             do throws(WireError) {
                 request = try InternalRaftRequest(decoding: entry.data)
@@ -235,6 +239,8 @@ package struct StateMachine: ~Copyable {
 
 /// The entry that is being applied.
 struct EntryProgress: Sendable {
+    var index: LogIndex = 0
+    var job = EntryJobState.none
     /// Whether the database already had the entry's changes.
     var isStored = false
     /// The user who sent the request.
@@ -277,6 +283,10 @@ package struct StateMachineLimits: Sendable {
     package var learnersMax: Int
     /// How many keys one slice of an entry writes, which takes about a millisecond. Members may use different values.
     package var keysPerSlice = 500
+    /// Whether entries leave slow work to an `EntryJob`. Programs that do not run Raft need none.
+    package var usesJobs = false
+    /// A job decodes an entry with more fields than this.
+    package var entryFieldsMax = FieldCount.smallMax
     /// How often a leader proposes checkpoints of the leases' remaining times; nil for never.
     package var leaseCheckpointInterval: Duration?
     /// Whether the database stores checkpoints of leases even in clusters before 3.6.

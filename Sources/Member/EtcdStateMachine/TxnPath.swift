@@ -23,7 +23,7 @@ struct TxnPath: Sendable {
     }
 
     /// Continues the comparisons until all branches are chosen or `cost` is used up.
-    /// - Returns: whether all branches are chosen.
+    /// - Returns: whether all branches are chosen. After the error `notInMemory`, another call continues with the same comparison.
     mutating func advance(on view: StoreView, _ cost: inout ReadCost) throws(RequestFailure) -> Bool {
         while let request = waiting.last {
             guard let holds = try holds(request.compare, on: view, &cost) else { return false }
@@ -46,8 +46,8 @@ struct TxnPath: Sendable {
                 comparisons += 1
                 if !holds { return false }
             } catch {
-                guard error == .costExceeded else { throw RequestFailure(error) }
                 self.scan = scan
+                guard error == .costExceeded else { throw RequestFailure(error) }
                 return nil
             }
             succeeded += 1

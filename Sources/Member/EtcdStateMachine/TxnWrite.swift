@@ -84,6 +84,8 @@ struct TxnWrite: SlicedWrite {
     private var keys = 0
     /// The checked deletes without an upper bound delete all keys from this one on; nil if there are none.
     private var deletedFrom: Bytes?
+    /// The keys whose value or lease is kept, and is not in memory.
+    private var missingKeys: [Bytes] = []
     private var operations = TxnOperations()
     /// The delete that is being carried out.
     private var deletion: RangeDeletion?
@@ -100,13 +102,16 @@ struct TxnWrite: SlicedWrite {
         let keysMax = state.limits.keysPerSlice
         let view = state.view
         if cursor == nil {
-            var cost = ReadCost(keysMax: keysMax * Self.comparedKeysPerWrite, bytesMax: Self.comparedBytesMax)
-            defer { state.progress.keys += cost.keys / Self.comparedKeysPerWrite }
-            guard try path.advance(on: view, &cost) else { return nil }
+            guard try compare(&state) else { return nil }
             cursor = TxnCursor(request, path)
         }
         for _ in 0..<keysMax {
             guard let operation = cursor?.next() else {
+                if !missingKeys.isEmpty {
+                    state.request(.loadRows(missingKeys, view))
+                    missingKeys = []
+                    return nil
+                }
                 cursor?.restart(request)
                 return keys
             }
@@ -116,6 +121,7 @@ struct TxnWrite: SlicedWrite {
             case .range(let range): try mapStoreError { () throws(MVCCError) in try view.checkWithinTxn(range) }
             case .put(let put):
                 try state.check(put)
+                if state.needsJob(put) { missingKeys.append(put.key) }
                 // No other delete can come before a put of the same key; see `WriteOverlap`.
                 let isDeleted = deletedFrom.map { $0 <= put.key } ?? false
                 if isDeleted, put.ignoreValue || put.ignoreLease { throw .response(.keyNotFound) }
@@ -126,6 +132,22 @@ struct TxnWrite: SlicedWrite {
             }
         }
         return nil
+    }
+
+    /// Makes the next slice of comparisons.
+    /// - Returns: whether all branches are chosen.
+    private mutating func compare(_ state: inout StateMachine) throws(RequestFailure) -> Bool {
+        let slice = ReadCost(keysMax: state.limits.keysPerSlice * Self.comparedKeysPerWrite, bytesMax: Self.comparedBytesMax)
+        var (view, cost) = (state.view, slice)
+        view.waitsForDisk = !state.mayRequestJob
+        defer { state.progress.keys += cost.keys / Self.comparedKeysPerWrite }
+        do throws(RequestFailure) {
+            return try path.advance(on: view, &cost)
+        } catch {
+            guard case .store(.notInMemory) = error else { throw error }
+            state.request(.loadComparedRows(path, state.view, slice))
+            return false
+        }
     }
 
     mutating func write(_ state: inout StateMachine, keysMax: Int) throws(RequestFailure) -> Bool {

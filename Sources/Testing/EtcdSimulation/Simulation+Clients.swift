@@ -72,8 +72,10 @@ extension Simulation {
             ? checkers.reference.modRevision(of: key) : Int64.random(in: 0...5, using: &clientRNG)
         // The transaction writes several keys, so that one revision has several changes.
         let keys = Set([key, randomKey(), randomKey()]).sorted()
-        let compare = Compare(result: .equal, target: .mod, key: key, targetUnion: .modRevision(guess))
-        return TxnRequest(compare: [compare], success: keys.map { .put(PutRequest(key: $0, value: newValue())) })
+        var compares = [Compare(result: .equal, target: .mod, key: key, targetUnion: .modRevision(guess))]
+        // This comparison holds for every key that exists. It needs the key's row, which may be on the disk.
+        if guess > 0 { compares.append(Compare(result: .notEqual, target: .value, key: key, targetUnion: .value("none"))) }
+        return TxnRequest(compare: compares, success: keys.map { .put(PutRequest(key: $0, value: newValue())) })
     }
 
     /// - Parameter client: −1 for an operator, and lower numbers for watch clients that log in. Neither sends another request after

@@ -143,7 +143,8 @@ extension Simulation {
         let number = newNumber()
         member.jobs[number] = (token, job)
         if job.kind == .smallRead { counts.diskReads += 1 }
-        let delay = UInt64.random(in: 50_000...50_000_000, using: &rng)
+        if job.kind == .entry { counts.entryJobs += 1 }
+        let delay = UInt64.random(in: 50_000...(job.kind == .entry ? 10_000_000 : 50_000_000), using: &rng)
         scheduler.schedule(.job(slot: member.slot, incarnation: member.incarnation, number: number), after: delay)
     }
 

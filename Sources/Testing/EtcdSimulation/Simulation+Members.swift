@@ -111,6 +111,8 @@ extension Simulation {
         if member.slot % 2 == 0 { member.running?.services.turns.costMax = RequestTurns.requestCost }
         // The number of keys per slice differs between members, because it must not affect the state.
         member.state?.replica.apply.state.limits.keysPerSlice = 1 + member.slot % 3
+        // On one member, jobs decode the entries of transactions.
+        if member.slot == 1 { member.state?.replica.apply.state.limits.entryFieldsMax = 14 }
         record("\(member.name) starts \(hexadecimal(member.id)) life \(member.incarnation)")
         observed[member.id] = member.state?.appliedIndex ?? 0
         if wasInitialized { try checkRestart(member) }

@@ -172,6 +172,8 @@ package struct SimulationCounts: Sendable, Hashable {
     package var catchUpScans = 0
     /// Reads that another thread executed, because they needed a page from the disk.
     package var diskReads = 0
+    /// Jobs that entries have waited for.
+    package var entryJobs = 0
     package var keepAlives = 0
     package var followerKeepAlives = 0
     package var locks = 0

@@ -49,11 +49,13 @@ struct ExpensiveRequestsTests {
         #expect(errors.count == 2 && errors.first == errors.last)
     }
 
-    @Test("a valid one is carried out")
+    @Test("a valid one is carried out, and another job decodes its entry")
     func valid() throws {
         let host = try HostedMember()
+        host.jobKinds = []
         #expect(try host.response(to: .txn, Self.manyPuts().encoded()) != nil)
         #expect(host.state?.view.keyCount == 2500)
+        #expect(host.jobKinds == [.request, .entry])
     }
 
     @Test("a linearizable read gets its read index after the job")

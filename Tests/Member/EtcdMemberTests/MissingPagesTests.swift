@@ -22,6 +22,8 @@ struct MissingPagesTests {
     private static let large = RangeRequest(key: "k0", rangeEnd: "l")
     private static let comparison = Compare(result: .notEqual, target: .value, key: "k1", targetUnion: .value("v"))
 
+    private static let largeComparison = Compare(result: .notEqual, target: .value, key: "k0", targetUnion: .value("v"), rangeEnd: "l")
+
     /// Requests with the jobs that they need if no page is in memory.
     private static let requests: [(RPC, Bytes, [JobKind])] = [
         (.range, RangeRequest(key: "k1").encoded(), [.smallRead]),
@@ -33,6 +35,11 @@ struct MissingPagesTests {
         (.put, PutRequest(key: "k1", value: "new", prevKV: true).encoded(), [.smallRead]),
         (.deleteRange, DeleteRangeRequest(key: "k0", rangeEnd: "k3", prevKV: true).encoded(), [.smallRead]),
         (.txn, TxnRequest(success: [.put(PutRequest(key: "a", value: "b")), .range(small)]).encoded(), [.smallRead]),
+        (.txn, TxnRequest(compare: [comparison], success: [.put(PutRequest(key: "a"))]).encoded(), [.entry]),
+        // The values of this range are more than one slice may compare.
+        (.txn, TxnRequest(compare: [largeComparison], success: [.put(PutRequest(key: "a"))]).encoded(), [.entry, .entry]),
+        (.put, PutRequest(key: "k1", ignoreValue: true).encoded(), [.entry]),
+        (.txn, TxnRequest(success: ["k1", "k4"].map { .put(PutRequest(key: $0, ignoreLease: true)) }).encoded(), [.entry]),
     ]
 
     @Test("other threads read missing pages, and the responses are the same", arguments: requests.indices)
@@ -40,9 +47,40 @@ struct MissingPagesTests {
         let (rpc, request, jobs) = Self.requests[index]
         let (present, missing) = (try Self.host(missing: 0), try Self.host(missing: 100))
         let expected = try #require(try present.response(to: rpc, request))
-        #expect(present.jobKinds == jobs.filter { $0 != .smallRead })
+        #expect(present.jobKinds == jobs.filter { $0 == .read })
         #expect(try missing.response(to: rpc, request) == expected)
         #expect(missing.jobKinds == jobs)
+        let all = RangeRequest(key: "a", rangeEnd: "l").encoded()
+        #expect(try missing.response(to: .range, all) == present.response(to: .range, all))
+    }
+
+    @Test("while an entry waits for the disk, later ones wait, earlier ones can be read, and the member is idle")
+    func waitingEntry() throws {
+        let host = try Self.host(missing: 100)
+        (host.areJobsPaused, host.responses) = (true, [])
+        let writes = [PutRequest(key: "k1", ignoreValue: true), PutRequest(key: "new")].map { host.call(.put, $0.encoded()) }
+        try host.run([.clients(loop: 0, writes.map(\.event))])
+        #expect(host.responses.isEmpty && !host.hasMore)
+        #expect(try host.response(to: .range, RangeRequest(key: "new", serializable: true).encoded()) != nil)
+        (host.areJobsPaused, host.responses) = (false, [])
+        try host.run([])
+        #expect(host.responses.compactMap { if case .success(let id, _) = $0 { id } else { nil } } == writes.map(\.id))
+    }
+
+    @Test("a disk that never returns the row counts as hanging, although the log takes further entries")
+    func hangingDatabase() throws {
+        let host = try Self.host(missing: 100)
+        host.areJobsPaused = true
+        _ = try host.response(to: .put, PutRequest(key: "k1", ignoreValue: true).encoded())
+        for _ in 0..<12 {
+            _ = try host.response(to: .put, PutRequest(key: "new").encoded())
+            try host.run([.tick(connections: [:])])
+        }
+        #expect(host.state?.isStalled == true)
+        host.areJobsPaused = false
+        try host.run([])
+        try host.run([.tick(connections: [:])])
+        #expect(host.state?.isStalled == false)
     }
 
     @Test("once the page is in memory, the member's thread reads it again")

@@ -55,7 +55,7 @@ struct SimulationTests {
             settings.missingPagesPercent = percent
             let result = Simulation(settings).run()
             #expect(result.violation == nil, "seed \(seed): \(String(describing: result.violation))")
-            #expect(result.counts.diskReads > 0, "seed \(seed)")
+            #expect(result.counts.diskReads > 0 && result.counts.entryJobs > 0, "seed \(seed)")
         }
     }
 

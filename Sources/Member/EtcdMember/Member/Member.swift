@@ -191,6 +191,7 @@ package struct Member: ~Copyable {
         } catch {
             return fail(.state(error))
         }
+        if let job = state.replica.apply.state.takeJob() { services.run(job) }
         services.setDatabaseBehind(state.replica.apply.isDatabaseBehind)
         passResults()
         recordFirstCommit()

@@ -69,6 +69,7 @@ package final class MemberState {
         head = MessageHead(clusterID: settings.services.clusterID, memberID: settings.services.memberID)
         unixOffset = settings.unixOffset
         self.replica.apply.clock = clock
+        self.replica.apply.state.limits.usesJobs = true
         self.replica.apply.state.tokens = SimpleTokens(lifetime: settings.tokenLifetime)
     }
 

@@ -186,6 +186,13 @@ package final class MemberServices {
         shared.proposer.proposeInternally(body, finish: finish)
     }
 
+    /// Runs the job that the current entry waits for.
+    func run(_ job: EntryJob) {
+        shared.jobs.run(.entry(job)) { [member] result in
+            if case .entry(let result) = result { member.replica.apply.state.jobFinished(result) }
+        }
+    }
+
     /// To be called when applying an entry has exceeded the quota.
     func raiseNoSpace() { shared.proposer.raiseNoSpace() }
     /// To be called periodically.

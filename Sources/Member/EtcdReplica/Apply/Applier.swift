@@ -42,7 +42,7 @@ package enum ApplyOutcome: Sendable {
     ///   - change: a change of the configuration that Raft must apply before the next entry.
     ///   - keys: about how many keys were read or written, at least 1.
     case applied(ConfChangeV2?, keys: Int)
-    /// The entry touches many keys and needs more slices.
+    /// The entry touches many keys and needs more slices, or it waits for a job.
     case unfinished
 }
 
@@ -137,7 +137,7 @@ package struct Applier: ~Copyable {
     /// that of the previous entry. So snapshots, flushes and a stop of the member need not wait for it.
     package mutating func apply(_ entry: Entry, now: Instant) throws(StateMachineFailure) -> ApplyOutcome {
         guard let applied = try state.apply(entry, respondingTo: localPrefix, now: now) else {
-            seal()
+            if !state.isWaitingForJob { seal() }
             return .unfinished
         }
         if !applied.events.isEmpty { outbox.events += applied.events }

@@ -14,6 +14,16 @@ package struct StallMonitor: Sendable {
     /// the disks of several members hang together.
     private static let timeoutsBetweenTransfers = 10
 
+    /// What the state machine is doing.
+    package enum Applying: Sendable {
+        case ordinary
+        /// Applying takes long for another reason than the disk: a snapshot is about to replace the state, or an entry touches many
+        /// keys.
+        case busy
+        /// An entry waits for a job. If this lasts, the disk with the database hangs, even if the log works.
+        case waitingForJob
+    }
+
     private struct Follower {
         var match: LogIndex
         /// The tick at which `match` last rose; 0 if it has not risen yet.
@@ -29,6 +39,8 @@ package struct StallMonitor: Sendable {
     private var durable: LogIndex?
     private var followers: [MemberID: Follower] = [:]
     private var transferredAt: Int?
+    /// Whether `sliceEnded` was called since the last tick.
+    private var hasEndedSlice = false
 
     /// - Parameter electionTicks: the length of an election timeout, in ticks.
     package init(electionTicks: Int) {
@@ -39,20 +51,26 @@ package struct StallMonitor: Sendable {
     package var stalledTicks: Int { ticks - progressedAt }
     package var isStalled: Bool { stalledTicks >= electionTicks }
 
+    /// Call this when an entry has done a slice of its work, and is not finished.
+    package mutating func sliceEnded() { hasEndedSlice = true }
+
     /// Call this once per tick.
     /// - Parameters:
     ///   - lastIndex: the index of the last entry in memory.
-    ///   - isBusy: whether applying takes long for another reason than the disk: a snapshot is about to replace the state, or an
-    ///     entry touches many keys.
     /// - Returns: the member that leadership should be transferred to now; nil to keep it.
     package mutating func tick(
-        _ status: RaftStatus, lastIndex: LogIndex, applied: LogIndex, isBusy: Bool = false
+        _ status: RaftStatus, lastIndex: LogIndex, applied: LogIndex, _ applying: Applying = .ordinary
     ) -> MemberID? {
         ticks += 1
         let own = status.progress[status.basic.id]?.match
         let isWaiting = applied < status.basic.commit || (own ?? lastIndex) < lastIndex
         let hasProgressed = applied != self.applied || (own != nil && durable != nil && own != durable)
-        if !isWaiting || hasProgressed || isBusy { progressedAt = ticks }
+        switch applying {
+        case .ordinary: if !isWaiting || hasProgressed { progressedAt = ticks }
+        case .busy: progressedAt = ticks
+        case .waitingForJob: if hasEndedSlice { progressedAt = ticks }
+        }
+        hasEndedSlice = false
         (self.applied, durable) = (applied, own)
         recordFollowers(status)
         guard isStalled, status.basic.role == .leader, status.basic.leadTransferee == 0, mayTransfer,

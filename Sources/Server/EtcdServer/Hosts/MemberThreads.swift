@@ -82,7 +82,8 @@ final class MemberThreads: Sendable {
             }
         }
         let kinds = JobKind.allCases.map { kind in
-            let threads = WorkerThreads<(UInt64, Job)>(name: kind.threadName, count: kind.threadCount) { token, job in
+            let threads = WorkerThreads<(UInt64, Job)>(name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry) {
+                token, job in
                 let begun = DispatchTime.now().uptimeNanoseconds
                 let result = job.run(authenticator)
                 inbox.post(.job(token, result, seconds: secondsSince(begun)))
@@ -148,6 +149,7 @@ extension JobKind {
         case .password: "etcd-passwords"
         case .token: "etcd-tokens"
         case .request: "etcd-requests"
+        case .entry: "etcd-entries"
         }
     }
 

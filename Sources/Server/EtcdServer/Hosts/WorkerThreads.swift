@@ -19,14 +19,15 @@ final class WorkerThreads<Message: Sendable>: Sendable {
     private let running = DispatchGroup()
 
     /// - Parameters:
+    ///   - isUrgent: whether the threads keep the ordinary priority, because all clients wait for them.
     ///   - stackBytes: the size of each stack; nil for the system's default. Most recursion follows trees of limited depth, for which
     ///     one megabyte is enough.
     ///   - run: handles one message; called on any of the threads.
-    init(name: String, count: Int, stackBytes: Int? = 1 << 20, run: @escaping @Sendable (Message) -> Void) {
+    init(name: String, count: Int, isUrgent: Bool = false, stackBytes: Int? = 1 << 20, run: @escaping @Sendable (Message) -> Void) {
         for _ in 0..<count {
             running.enter()
             startThread(named: name, stackBytes: stackBytes) { [self] in
-                lowerThreadPriority()
+                if !isUrgent { lowerThreadPriority() }
                 while let message = next() { run(message) }
                 // Wakes the next thread, which has to end as well.
                 signal.signal()

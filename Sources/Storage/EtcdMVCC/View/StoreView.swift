@@ -32,6 +32,15 @@ package struct StoreView: Sendable {
     /// The number of keys in `range` that exist now, computed without visiting each key.
     package func liveCount(_ range: KeyRange) -> Int { index.liveCount(in: range) }
 
+    /// Whether the current row of a key can be read without waiting for the disk. Also true if there is no such key.
+    package func isInMemory(_ key: Bytes) -> Bool {
+        guard let revision = index.history(of: key)?.revision(at: currentRevision) else { return true }
+        var view = self
+        view.waitsForDisk = false
+        do throws(BBoltError) { _ = try view.rows.withValue(at: revision) { _ in } } catch { return MVCCError(error) != .notInMemory }
+        return true
+    }
+
     /// Whether the key exists now.
     package func contains(_ key: Bytes) -> Bool {
         index.history(of: key)?.revision(at: currentRevision) != nil

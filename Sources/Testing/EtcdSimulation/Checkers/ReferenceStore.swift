@@ -117,13 +117,14 @@ struct ReferenceStore {
         }
     }
 
-    /// Supports only the transactions of the simulated clients and of locks: they compare revisions, and then put keys or
-    /// change nothing.
+    /// Supports only the transactions of the simulated clients and of locks: they require equal revisions or different values, and
+    /// then put keys or change nothing.
     private mutating func txn(_ txn: TxnRequest) -> (Bool, Bool) {
         let holds = txn.compare.allSatisfy { compare in
             switch compare.targetUnion {
             case .modRevision(let wanted): (pairs[compare.key]?.modRevision ?? 0) == wanted
             case .createRevision(let wanted): (pairs[compare.key]?.createRevision ?? 0) == wanted
+            case .value(let other): pairs[compare.key].map { $0.value != other } ?? false
             default: false
             }
         }
