@@ -103,8 +103,8 @@ let modules: [Target] = [
     module(
         "EtcdMember", in: "Member",
         [
-            "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdRaftMessages", "EtcdMessages", "EtcdBBolt", "EtcdBackend", "EtcdMVCC",
-            "EtcdRaft", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica",
+            "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdRaftMessages", "EtcdMessages", "EtcdBBolt", "EtcdBackend",
+            "EtcdMVCC", "EtcdRaft", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica",
         ]),
     // A separate module, because the client library and the member share it.
     module("EtcdHostLookup", in: "Network", [nioCore, nioPosix]),

@@ -39,12 +39,15 @@ class Busy:
         self.end = threading.Event()
         self.thread = threading.Thread(target=self.run)
 
+    def request(self, number):
+        return "/v3/kv/put", {"key": b64(self.keys[number % len(self.keys)]), "value": b64("v" * 100)}
+
     def run(self):
         connection = http.client.HTTPConnection("127.0.0.1", self.member.client, source_address=(self.address, 0), timeout=60)
         number = 0
         while not self.end.is_set():
-            key = self.keys[number % len(self.keys)]
-            connection.request("POST", "/v3/kv/put", json.dumps({"key": b64(key), "value": b64("v" * 100)}))
+            path, body = self.request(number)
+            connection.request("POST", path, json.dumps(body))
             connection.getresponse().read()
             number += 1
             self.end.wait(self.pause)
@@ -57,6 +60,24 @@ class Busy:
     def __exit__(self, *_):
         self.end.set()
         self.thread.join()
+
+
+class Hashing(Busy):
+    """A client that sends few, small requests, for each of which the member hashes a password."""
+
+    def request(self, number):
+        return "/v3/auth/user/add", {"name": f"user{number}", "password": "secret"}
+
+
+def test_processor_time_shows_a_client_with_few_expensive_requests(member):
+    with Hashing(member, "127.0.0.3"), Busy(member, "127.0.0.4", pause=0.01):
+        def check():
+            first, second = top(member, "clients", "--sort", "cpu")["clients"][:2]
+            assert (first["address"], second["address"]) == ("127.0.0.3", "127.0.0.4")
+            assert first["requests_per_second"] < second["requests_per_second"]
+            assert 130 > first["cpu_percent"] > 5 * second["cpu_percent"] > 0
+
+        retry(check, PATIENCE)
 
 
 def test_the_busiest_client_comes_first(member):

@@ -44,6 +44,13 @@ package func sleepThread(_ duration: Duration) {
     while nanosleep(&wanted, &rest) != 0, errno == EINTR { wanted = rest }
 }
 
+/// The processor time that the calling thread has used since it began, in nanoseconds.
+package func threadProcessorNanoseconds() -> UInt64 {
+    var time = timespec()
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+    return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+}
+
 /// Lowers the priority of the calling thread, so that other threads run first when all cores are busy.
 package func lowerThreadPriority() { thread_set_nice(10) }
 

@@ -67,13 +67,16 @@ final class KeyHasher {
 
     /// Computes the hash at `revision`, or at the newest revision if it is 0. For the revision of a recent compaction, the
     /// result is the hash from before that compaction.
-    func hash(_ view: StoreView, at revision: Int64, _ body: @escaping (Result<HashKVResult, MVCCError>) -> Void) {
+    func hash(
+        _ view: StoreView, at revision: Int64, for caller: CallerName = .unknown,
+        _ body: @escaping (Result<HashKVResult, MVCCError>) -> Void
+    ) {
         if revision > 0 {
             if let kept = compactions.hashes.first(where: { $0.revision == revision }) { return body(.success(kept)) }
             if compactions.wait(revision, body) { return }
             if revision < view.compactRevision { return body(.failure(.compacted)) }
         }
-        run(view, at: revision, isCompaction: false, body)
+        run(view, at: revision, isCompaction: false, for: caller, body)
     }
 
     /// Hashes the keys as they are before a compaction at `revision`.
@@ -113,9 +116,10 @@ final class KeyHasher {
     }
 
     private func run(
-        _ view: StoreView, at revision: Int64, isCompaction: Bool, _ body: @escaping (Result<HashKVResult, MVCCError>) -> Void
+        _ view: StoreView, at revision: Int64, isCompaction: Bool, for caller: CallerName = .unknown,
+        _ body: @escaping (Result<HashKVResult, MVCCError>) -> Void
     ) {
-        jobs.run(.hashKV(view, revision: revision, isCompaction: isCompaction)) { result in
+        jobs.run(.hashKV(view, revision: revision, isCompaction: isCompaction), for: caller) { result in
             if case .hashKV(let outcome) = result { body(outcome) }
         }
     }

@@ -31,6 +31,8 @@ package struct AppliedReply: Sendable {
     package var awaitsCompaction: Int64?
     /// When the physical compaction was applied, by the host's clock for metrics.
     package var compactionAppliedAt: Instant?
+    /// How long applying took, without the pauses between slices, by the same clock.
+    package var workNanoseconds: UInt64 = 0
 }
 
 /// Events that applied entries cause. The member acts on them or logs them.

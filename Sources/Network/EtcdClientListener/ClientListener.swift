@@ -83,6 +83,8 @@ package final class ClientListener {
     package var tracer: Tracer?
     /// Returns the current time in HTTP's format; an empty text leaves the `Date` field out.
     package var date: () -> String = { "" }
+    /// Returns the processor time that the event loop's thread has used, in nanoseconds.
+    package var threadNanoseconds: () -> UInt64 = { 0 }
     /// Called with each event of the health pages that has to be logged.
     package var healthEvent: (HealthEvent) -> Void = { _ in }
     /// Called when a request without TLS is refused because of its host name. Receives this name.

@@ -93,21 +93,19 @@ final class ConnectionUsage {
         usage.receivedBytes += UInt64(bytes)
     }
 
-    func sent(_ bytes: Int) { usage.sentBytes += UInt64(bytes) }
+    func sent(_ bytes: Int) {
+        usage.responses += 1
+        usage.sentBytes += UInt64(bytes)
+    }
 }
 
 /// Counts cheaply: each connection has numbers of its own, which are added when somebody asks. Confined to an event loop.
 package final class UsageCounter {
-    /// Counting ends when nobody has asked for this long.
-    private static let idleNanoseconds: UInt64 = 60_000_000_000
-    /// The most clients without a connection, and the most prefixes of each depth, that one event loop remembers.
-    private static let tableMax = 1024
-
     private struct PrefixSession {
         let depth: Int
         let begun: Instant
         var asked: Instant
-        var table = SpaceSaving<Bytes, PrefixUsage>(countMax: UsageCounter.tableMax, empty: PrefixUsage())
+        var table = SpaceSaving<Bytes, PrefixUsage>(countMax: UsageLimits.tableMax, empty: PrefixUsage())
     }
 
     private let observers: CallObservers
@@ -121,7 +119,8 @@ package final class UsageCounter {
     /// The watch streams of the JSON gateway. Those of gRPC are found through their connections.
     var gatewayWatches: [ObjectIdentifier: GatewayCall] = [:]
     /// The usage of connections that were closed.
-    private var former = SpaceSaving<CallerName, ClientUsage>(countMax: UsageCounter.tableMax, empty: ClientUsage())
+    private var former = SpaceSaving<CallerName, ClientUsage>(countMax: UsageLimits.tableMax, empty: ClientUsage())
+    private var shares = ProcessorShares(threadNanoseconds: 0)
     private var prefixes: [PrefixSession] = []
     private var sampler = CallSampler()
     /// The last counts of clients with their watches, for questions that follow soon.
@@ -134,7 +133,9 @@ package final class UsageCounter {
     /// A client that transfers much data counts as much as one that sends many requests.
     static func weight(_ usage: ClientUsage) -> UInt64 { usage.requests + (usage.receivedBytes + usage.sentBytes) >> 12 }
 
-    private static func isIdle(_ asked: Instant, _ now: Instant) -> Bool { now.nanoseconds > asked.nanoseconds + idleNanoseconds }
+    private static func isIdle(_ asked: Instant, _ now: Instant) -> Bool {
+        now.nanoseconds > asked.nanoseconds + UsageLimits.idleNanoseconds
+    }
 
     // MARK: Clients
 
@@ -172,12 +173,14 @@ package final class UsageCounter {
     private func name(_ connection: ConnectionUsage) -> CallerName { observers.name(connection.caller, token: connection.token) }
 
     /// The counts since the first question. Begins to count if necessary.
-    func clients(now: Instant) -> UsageReport {
+    /// - Parameter threadNanoseconds: the processor time that the event loop has used.
+    func clients(now: Instant, threadNanoseconds: UInt64 = 0) -> UsageReport {
         if !countsClients || Self.isIdle(asked, now) {
             countsClients = true
             begun = now
             session += 1
-            former = SpaceSaving(countMax: Self.tableMax, empty: ClientUsage())
+            shares = ProcessorShares(threadNanoseconds: threadNanoseconds)
+            former = SpaceSaving(countMax: UsageLimits.tableMax, empty: ClientUsage())
         }
         asked = now
         var report = UsageReport(countedNanoseconds: now.nanoseconds - begun.nanoseconds)
@@ -185,6 +188,7 @@ package final class UsageCounter {
         for connection in open.values where connection.session == session && connection.usage != ClientUsage() {
             report.clients[name(connection), default: ClientUsage()].add(connection.usage)
         }
+        shares.assign(&report.clients, threadNanoseconds: threadNanoseconds)
         return report
     }
 
@@ -262,7 +266,7 @@ extension ClientListener {
         if case .prefixes(let depth) = question { return usageCounter.prefixes(depth: depth, now: now) }
         // Visiting all streams for each question would let a flood of questions delay other clients.
         if let last = usageCounter.lastClients, now - last.time < .milliseconds(500) { return last.report }
-        var report = usageCounter.clients(now: now)
+        var report = usageCounter.clients(now: now, threadNanoseconds: threadNanoseconds())
         func add(watchers: Int, _ caller: CallerName, _ metadata: CallMetadata) {
             report.clients[observers.name(caller, token: metadata.token), default: ClientUsage()].watchers += UInt64(watchers)
         }

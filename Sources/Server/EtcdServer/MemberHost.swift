@@ -208,13 +208,13 @@ final class MemberHost {
             for commit in commits { metrics.record(commit) }
             for case .defragmented in replies { metrics.defragmentation.observe(seconds) }
             iterations.add(.committed(replies))
-        case .job(let token, let result, let seconds):
+        case .job(let token, let result, let seconds, let processorNanoseconds):
             switch result {
             case .hashKV: metrics.hashAtRevision.observe(seconds)
             case .backendHash: metrics.hash.observe(seconds)
             default: break
             }
-            iterations.add(.finished(token, result))
+            iterations.add(.finished(token, result, nanoseconds: processorNanoseconds))
         case .clients(let loop, let batch):
             metrics.record(clientBatch: batch.count)
             iterations.add(.clients(loop: loop, batch))

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Jobs for other threads")
 struct WorkerJobsTests {
-    private let jobs = WorkerJobs()
+    private let jobs = WorkerJobs(ProcessorUsage { Instant(nanoseconds: 0) })
     private final class Log { var results: [Bool] = [] }
     private let log = Log()
 

@@ -55,6 +55,24 @@ struct UsageCounterTests {
         #expect(a.slowest?.rpc == .put && a.slowest?.nanoseconds == 20)
     }
 
+    @Test("the time between two questions is divided among the clients that were active in it, up to a limit")
+    func processorTime() {
+        func times(_ threadNanoseconds: UInt64) -> [UInt64?] {
+            let report = counter.clients(now: at(0), threadNanoseconds: threadNanoseconds)
+            return ["a", "b"].map { usage($0, report)?.processorNanoseconds }
+        }
+        _ = times(1_000_000)
+        let (a, b) = (connect("a"), connect("b"))
+        for _ in 0..<3 { a.received(0) }
+        b.sent(0)
+        #expect(times(1_008_192) == [6144, 2048])
+        b.sent(2048)
+        #expect(times(1_012_288) == [6144, 6144])
+        // A whole second cannot be due to one small request.
+        a.received(0)
+        #expect(times(1_000_000_000) == [6144 + 51_200, 6144])
+    }
+
     @Test("a client whose watch is older than the count sends no requests, but gets events")
     func events() {
         _ = counter.clients(now: at(0))

@@ -44,7 +44,7 @@ struct MemberThreadsTests {
         threads.post([.pin(7)])
         let isCommitted = if case .committed(let replies, _, _)? = next() { replies.count == 1 } else { false }
         threads.post(.verifyToken("t"), token: 9)
-        let isVerified = if case .job(9, _, _)? = next() { true } else { false }
+        let isVerified = if case .job(9, _, _, _)? = next() { true } else { false }
         #expect(isLogged && isCommitted && isVerified)
         threads.stop()
     }

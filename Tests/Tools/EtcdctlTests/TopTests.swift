@@ -30,6 +30,19 @@ import Testing
         #expect(rates[0].meanSeconds == 0.003 && rates[0].slowestSeconds == 0.14)
     }
 
+    @Test("the processor time of a client is the sum of its two entries")
+    func processorTime() {
+        func response(_ seconds: UInt64, member: UInt64, loops: UInt64) -> [String: Swiftetcd_ClientUsageResponse] {
+            var response = clients(seconds, ["a": 10 * seconds])
+            response.clients[0].processorNanoseconds = loops * 1_000_000
+            response.clients.insert(.with { ($0.address, $0.processorNanoseconds) = ("a", member * 1_000_000) }, at: 0)
+            return ["m1": response]
+        }
+        let rates = ClientRates.all(before: response(10, member: 3000, loops: 100), after: response(12, member: 3500, loops: 600))
+        #expect(rates.map(\.processorSeconds) == [0.5] && rates.map(\.requests) == [10])
+        #expect(UsageTable.clients(rates).rows[0][3] == "50.0" && rates[0].json.contains("\"cpu_percent\":50.0,"))
+    }
+
     @Test("a member that has begun to count anew, and a client that it had forgotten, count from the beginning")
     func restart() {
         let rates = ClientRates.all(before: ["m1": clients(60, ["a": 1000])], after: ["m1": clients(2, ["a": 10])])

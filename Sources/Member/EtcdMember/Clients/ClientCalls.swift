@@ -27,6 +27,7 @@ package final class ClientCalls {
     private let requestMemory: RequestMemory
     private let turns: RequestTurns
     private let limiter: ClientLimiter
+    private let processorUsage: ProcessorUsage
     private var calls: [CallID: RemoteCall] = [:]
     /// New calls that wait for their caller's turn.
     private var waiting: [CallID: ClientCall] = [:]
@@ -41,6 +42,7 @@ package final class ClientCalls {
         self.requestMemory = requestMemory
         turns = services.turns
         limiter = services.limiter
+        processorUsage = services.shared.processorUsage
     }
 
     // MARK: Events
@@ -96,10 +98,12 @@ package final class ClientCalls {
     }
 
     private func pass(_ request: CheckedRequest, to call: RemoteCall) {
-        switch call.rpc {
-        case .leaseKeepAlive: services.keepAlive(request, call.metadata, call)
-        case .watch: services.watch(request, call.metadata, call)
-        default: services.call(request, call.metadata, call)
+        processorUsage.measure(for: call) {
+            switch call.rpc {
+            case .leaseKeepAlive: services.keepAlive(request, call.metadata, call)
+            case .watch: services.watch(request, call.metadata, call)
+            default: services.call(request, call.metadata, call)
+            }
         }
     }
 

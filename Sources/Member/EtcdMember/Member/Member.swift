@@ -108,7 +108,7 @@ package struct Member: ~Copyable {
         case .clients(let loop, let events): clientCalls[loop].receive(events)
         case .logged(let replies): state.replica.logReplied(replies)
         case .committed(let replies): for reply in replies { committed(reply) }
-        case .finished(let token, let result): services.jobDone(token, result)
+        case .finished(let token, let result, let nanoseconds): services.jobDone(token, result, nanoseconds: nanoseconds)
         case .messages(let messages): for message in messages { state.replica.receive(message) }
         case .unreachable(let id): state.replica.consensus.reportUnreachable(id)
         case .snapshotReported(let id, let succeeded): state.replica.reportSnapshot(id, success: succeeded, now: state.now)

@@ -20,7 +20,8 @@ package enum MemberEvent: Sendable {
     /// The backend writer has completed requests.
     case committed([CommitReply])
     /// The job with this token has finished.
-    case finished(UInt64, JobResult)
+    /// - Parameter nanoseconds: the job's processor time.
+    case finished(UInt64, JobResult, nanoseconds: UInt64 = 0)
     /// Raft messages from other members.
     case messages([Message])
     case unreachable(MemberID)

@@ -160,7 +160,7 @@ final class CallAuthorizer {
         guard admission.unverifiedCalls.enter(caller, requestBytes: requestBytes) else { return writer.finish(.requestTooManyRequests) }
         callsByToken[token, default: []].append((writer, caller, requestBytes, body))
         if isUnderWay { return }
-        jobs.run(.verifyToken(token)) { [self] result in
+        jobs.run(.verifyToken(token), for: writer.caller) { [self] result in
             guard case .verifiedToken(let subject, let expiry) = result else { return }
             member.tokenVerified(token, subject, expiry: expiry)
             for call in callsByToken.removeValue(forKey: token) ?? [] {

@@ -21,10 +21,11 @@ final class RequestProposer {
     private let jobs: WorkerJobs
     private let recorder: RequestRecorder
     private let limiter: ClientLimiter
+    private let processorUsage: ProcessorUsage
 
     init(
         _ member: MemberState, _ proposals: ProposalTracker, _ authorizer: CallAuthorizer, _ admission: AdmissionControl,
-        _ jobs: WorkerJobs, _ recorder: RequestRecorder, _ limiter: ClientLimiter
+        _ jobs: WorkerJobs, _ recorder: RequestRecorder, _ limiter: ClientLimiter, _ processorUsage: ProcessorUsage
     ) {
         self.member = member
         self.proposals = proposals
@@ -33,6 +34,7 @@ final class RequestProposer {
         self.jobs = jobs
         self.recorder = recorder
         self.limiter = limiter
+        self.processorUsage = processorUsage
     }
 
     // MARK: Requests
@@ -169,6 +171,7 @@ final class RequestProposer {
         let ended = max(member.now, done)
         for reply in replies {
             guard let call = proposals.applied(reply.requestID, now: member.now) else { continue }
+            processorUsage.add(reply.workNanoseconds, to: call.recipient.caller)
             if let kind = call.kind {
                 // Requests that were refused when they were applied are recorded, too, because they also went through the log.
                 recorder.recordResponse(.replicated(kind), begun: call.begun, now: member.now)
@@ -198,7 +201,7 @@ final class RequestProposer {
     private func finish(_ call: ProposalTracker.Pending, _ reply: Reply, _ unfinished: UnfinishedResponse) {
         var head: MessageHead?
         if case .client = call.recipient { head = member.responseHead }
-        jobs.run(.response(unfinished, revision: reply.revision ?? 0, head)) { [self] result in
+        jobs.run(.response(unfinished, revision: reply.revision ?? 0, head), for: call.recipient.caller) { [self] result in
             guard case .response(let outcome) = result else { return }
             switch outcome {
             case .success(let response):

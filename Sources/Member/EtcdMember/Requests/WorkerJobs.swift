@@ -1,6 +1,7 @@
 // Passes the services' work for other threads to the host, and the results back to the services.
 
 import EtcdBBolt
+import EtcdBase
 
 /// The host takes the requests, and reports each result with the token of its request.
 final class WorkerJobs {
@@ -12,9 +13,12 @@ final class WorkerJobs {
     }
 
     private var lastToken: UInt64 = 1
-    private var jobCallbacks: [UInt64: (JobResult) -> Void] = [:]
+    private var jobCallbacks: [UInt64: (caller: CallerName, finish: (JobResult) -> Void)] = [:]
     private var readerCallbacks: [UInt64: (ReadTransaction) -> Void] = [:]
     private var requests = Requests()
+    private let processorUsage: ProcessorUsage
+
+    init(_ processorUsage: ProcessorUsage) { self.processorUsage = processorUsage }
 
     private func newToken() -> UInt64 {
         lastToken += 1
@@ -22,10 +26,12 @@ final class WorkerJobs {
     }
 
     /// Runs a job on another thread.
-    /// - Parameter finish: gets the result; never runs if the member stops before.
-    func run(_ job: Job, _ finish: @escaping (JobResult) -> Void) {
+    /// - Parameters:
+    ///   - caller: the client for which the job's processor time counts; unknown if the job serves several or none.
+    ///   - finish: gets the result; never runs if the member stops before.
+    func run(_ job: Job, for caller: CallerName = .unknown, _ finish: @escaping (JobResult) -> Void) {
         let token = newToken()
-        jobCallbacks[token] = finish
+        jobCallbacks[token] = (caller, finish)
         requests.jobs.append((token, job))
     }
 
@@ -52,7 +58,12 @@ final class WorkerJobs {
         return taken
     }
 
-    func finished(_ token: UInt64, _ result: JobResult) { jobCallbacks.removeValue(forKey: token)?(result) }
+    /// - Parameter nanoseconds: the processor time of the job.
+    func finished(_ token: UInt64, _ result: JobResult, nanoseconds: UInt64 = 0) {
+        guard let (caller, finish) = jobCallbacks.removeValue(forKey: token) else { return }
+        processorUsage.add(nanoseconds, to: caller)
+        finish(result)
+    }
 
     func flushed(_ token: UInt64, _ reader: ReadTransaction) { readerCallbacks.removeValue(forKey: token)?(reader) }
 

@@ -149,7 +149,7 @@ final class AuthService {
         _ finish: @escaping (JobResult) -> Void
     ) {
         let isAdded = admission.passwords.add(owner, writer, bytes: bytes) { [self] in
-            jobs.run(job) { [self] result in
+            jobs.run(job, for: writer.caller) { [self] result in
                 admission.passwords.done()
                 finish(result)
                 admission.passwords.next()?()
@@ -222,7 +222,7 @@ final class AuthService {
             case .success(let reply):
                 if member.authRevision != revision { return retry() }
                 if member.tokenKind == .simple { return writer.succeed(member.message(reply)) }
-                jobs.run(.signToken(AuthSubject(user: name, revision: revision))) { [self] result in
+                jobs.run(.signToken(AuthSubject(user: name, revision: revision)), for: writer.caller) { [self] result in
                     guard case .token(let outcome) = result else { return }
                     do throws(EtcdError) {
                         var fields = WireWriter()

@@ -59,7 +59,7 @@ extension KVService {
         }
         let view = member.view
         let release = size == .large ? writer.expectLargeRead(expectedBytes(request, view)) : nil
-        runRead(.range(view, request, head, size), size) { [self] result in
+        runRead(.range(view, request, head, size), size, for: writer.caller) { [self] result in
             guard case .range(let outcome) = result else { return nil }
             if size == .small, case .failure(.costExceeded) = outcome {
                 runRange(request, .large, for: writer, head: head, whenFree: whenFree, body)
@@ -83,9 +83,9 @@ extension KVService {
 
     /// Runs a read on another thread. Requires that `AdmissionControl.beginRead` has returned true for it.
     /// - Parameter next: gets the result, and returns the next job or nil at the end.
-    func runRead(_ job: Job, _ size: ReadSize, _ next: @escaping (JobResult) -> Job?) {
-        jobs.run(job) { [self] result in
-            if let job = next(result) { runRead(job, size, next) } else { admission.readEnded(size) }
+    func runRead(_ job: Job, _ size: ReadSize, for caller: CallerName, _ next: @escaping (JobResult) -> Job?) {
+        jobs.run(job, for: caller) { [self] result in
+            if let job = next(result) { runRead(job, size, for: caller, next) } else { admission.readEnded(size) }
         }
     }
 }

@@ -40,7 +40,7 @@ extension KVService {
             if case .failure(let error) = outcome { return call.writer.finish(error) }
             var call = call
             call.times = ReadTimes(arrived: call.times.arrived, readIndexApplied: member.now)
-            respond(to: call)
+            processorUsage.measure(for: call.writer) { respond(to: call) }
         }
         reads.wait(.callback(read), now: member.now)
     }
@@ -56,7 +56,9 @@ extension KVService {
             }
         }
         if admission.turns.isOverForReads {
-            return admission.waitForTurn(writer, requestBytes: call.requestBytes) { [self] in respond(to: call) }
+            return admission.waitForTurn(writer, requestBytes: call.requestBytes) { [self] in
+                processorUsage.measure(for: writer) { respond(to: call) }
+            }
         }
         do throws(EtcdError) {
             try member.authorize(.request(.txn(call.request)), call.metadata)
@@ -85,7 +87,7 @@ extension KVService {
                 respond(to: call)
             }
         }
-        runRead(.txn(txn, head), size) { [self] result in
+        runRead(.txn(txn, head), size, for: writer.caller) { [self] result in
             guard case .txn(let txn, let outcome) = result else { return nil }
             if member.isOutdated(stamp) {
                 writer.finish(.authOldRevision)

@@ -17,6 +17,7 @@ final class KVService {
     let admission: AdmissionControl
     let jobs: WorkerJobs
     let recorder: RequestRecorder
+    let processorUsage: ProcessorUsage
 
     init(_ shared: SharedComponents) {
         member = shared.member
@@ -26,6 +27,7 @@ final class KVService {
         admission = shared.admission
         jobs = shared.jobs
         recorder = shared.recorder
+        processorUsage = shared.processorUsage
     }
 
     // MARK: Writes
@@ -80,7 +82,7 @@ final class KVService {
         }
         if admission.turns.isOverForReads {
             return admission.waitForTurn(writer, requestBytes: requestBytes) { [self] in
-                respond(request, metadata, writer, times, member.context)
+                processorUsage.measure(for: writer) { respond(request, metadata, writer, times, member.context) }
             }
         }
         var times = times
@@ -204,7 +206,7 @@ final class KVService {
         guard admission.streamPieces.enter() else {
             return admission.park(writer, requestBytes: 0, until: { admission.streamPieces.wait(writer, $0) }, again)
         }
-        jobs.run(.rangeStream(member.view, streamer, member.responseHead)) { [self] result in
+        jobs.run(.rangeStream(member.view, streamer, member.responseHead), for: writer.caller) { [self] result in
             if case .rangeStream(let streamer, let piece) = result { send(piece, of: streamer, stamp, writer, memory) }
             admission.streamPieceEnded()
         }

@@ -64,7 +64,7 @@ final class LeaseService {
         if leases.count <= ReadCost.smallKeysMax {
             return writer.succeed(LeaseDeadline.list(leases, revision: revision, head: head))
         }
-        jobs.run(.leases(leases, revision: revision, head)) { result in
+        jobs.run(.leases(leases, revision: revision, head), for: writer.caller) { result in
             if case .leases(let message) = result { writer.succeed(message) }
         }
     }

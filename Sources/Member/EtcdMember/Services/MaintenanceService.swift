@@ -127,7 +127,7 @@ final class MaintenanceService {
         let revision = try decode(request, Self.hashRevision)
         whenHashMayBegin(writer) { [self] in
             let view = member.view
-            hasher.hash(view, at: revision) { [self] outcome in
+            hasher.hash(view, at: revision, for: writer.caller) { [self] outcome in
                 defer { admission.hashEnded() }
                 switch outcome {
                 case .success(let hash):
@@ -164,7 +164,7 @@ final class MaintenanceService {
         whenHashMayBegin(writer) { [self] in
             let revision = member.view.latestRevision
             jobs.whenFlushed { [self] reader in
-                jobs.run(.backendHash(reader)) { [self] result in
+                jobs.run(.backendHash(reader), for: writer.caller) { [self] result in
                     defer { admission.hashEnded() }
                     guard case .backendHash(let outcome) = result else { return }
                     switch outcome {
@@ -201,7 +201,7 @@ final class MaintenanceService {
         if writer.queuedBytes > Self.snapshotQueueBytesMax {
             return writer.whenWritable { [self] in sendSnapshot(stream, begun: begun, writer) }
         }
-        jobs.run(.snapshotPiece(stream)) { [self] result in
+        jobs.run(.snapshotPiece(stream), for: writer.caller) { [self] result in
             guard case .snapshotPiece(let stream, let messages) = result else { return }
             for message in messages { writer.send(message) }
             guard stream.isFinished else { return sendSnapshot(stream, begun: begun, writer) }

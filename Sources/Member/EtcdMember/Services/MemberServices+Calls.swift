@@ -58,7 +58,8 @@ extension MemberServices {
                 [self] in check(request, metadata, writer)
             }
         }
-        shared.jobs.run(.checkRequest(request, operationsMax: member.settings.services.transactionOperationsMax)) { [self] result in
+        shared.jobs.run(.checkRequest(request, operationsMax: member.settings.services.transactionOperationsMax), for: writer.caller) {
+            [self] result in
             if case .checkedRequest(let checked) = result, writer.isOpen { start(checked, metadata, writer) }
             admission.requestCheckEnded()
             closeBurst()

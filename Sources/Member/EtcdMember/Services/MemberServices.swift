@@ -142,14 +142,17 @@ package final class MemberServices {
         switch waiting.read {
         case .range(let request, let metadata, let writer):
             shared.recorder.recordResponse(.range, begun: waiting.arrived, now: now)
-            kv.respond(request, metadata, writer, ReadTimes(arrived: waiting.arrived, readIndexApplied: now), context)
+            let times = ReadTimes(arrived: waiting.arrived, readIndexApplied: now)
+            shared.processorUsage.measure(for: writer) { kv.respond(request, metadata, writer, times, context) }
         case .callback(let body): body(.success(()))
         case .leadership(let attempt):
             shared.reads.leadershipConfirmed(attempt, requested: waiting.arrived, leads: member.isLeader)
         }
     }
 
-    package func jobDone(_ token: UInt64, _ result: JobResult) { shared.jobs.finished(token, result) }
+    func jobDone(_ token: UInt64, _ result: JobResult, nanoseconds: UInt64) {
+        shared.jobs.finished(token, result, nanoseconds: nanoseconds)
+    }
     package func flushed(_ token: UInt64, _ reader: ReadTransaction) { shared.jobs.flushed(token, reader) }
     package func defragmented(_ token: UInt64, _ error: EtcdError?) { maintenance.defragmented(token, error) }
 

@@ -8,7 +8,8 @@ struct SharedComponents {
     let admission = AdmissionControl()
     let limiter = ClientLimiter()
     let forwarder = LeaderForwarder()
-    let jobs = WorkerJobs()
+    let processorUsage: ProcessorUsage
+    let jobs: WorkerJobs
     let authorizer: CallAuthorizer
     let proposer: RequestProposer
 
@@ -16,9 +17,11 @@ struct SharedComponents {
         self.member = member
         let settings = member.settings.services
         recorder = RequestRecorder(settings)
+        processorUsage = ProcessorUsage(clock: member.clock)
+        jobs = WorkerJobs(processorUsage)
         proposals = ProposalTracker(settings)
         reads = ReadIndexQueue(settings, recorder)
         authorizer = CallAuthorizer(member, reads, admission, jobs, recorder)
-        proposer = RequestProposer(member, proposals, authorizer, admission, jobs, recorder, limiter)
+        proposer = RequestProposer(member, proposals, authorizer, admission, jobs, recorder, limiter, processorUsage)
     }
 }

@@ -1,5 +1,5 @@
-// The usage service, for `etcdctl top`. The member checks the permission, and knows the sizes of prefixes and their watchers. The
-// client listener adds what it has counted on its event loops.
+// The usage service, for `etcdctl top`. The member checks the permission, and knows the sizes of prefixes, their watchers and its own
+// processor time. The client listener adds what it has counted on its event loops.
 
 package import EtcdBase
 import EtcdMVCC
@@ -29,17 +29,19 @@ final class UsageService {
     private let member: MemberState
     private let jobs: WorkerJobs
     private let hub: WatchHub
+    private let processorUsage: ProcessorUsage
     private var sizes: [Int: Sizes] = [:]
 
     init(_ shared: SharedComponents, _ hub: WatchHub) {
         member = shared.member
         jobs = shared.jobs
+        processorUsage = shared.processorUsage
         self.hub = hub
     }
 
     func clients(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        respond(Bytes(), writer)
+        respond(processorUsage.fields(now: member.now), writer)
     }
 
     func prefixes(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -83,6 +85,7 @@ final class UsageService {
 
     /// Responds to calls that have waited too long. Called with every tick.
     func expire(now: Instant) {
+        processorUsage.expire(now: now)
         for depth in sizes.keys.sorted() {
             while let first = sizes[depth]?.waiting.first, first.deadline <= now {
                 sizes[depth]?.waiting.removeFirst()

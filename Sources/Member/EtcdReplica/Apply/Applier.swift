@@ -103,6 +103,8 @@ package struct Applier: ~Copyable {
     package private(set) var begunApplying = Instant(nanoseconds: 0)
     /// When the last entry was applied.
     package private(set) var lastApplied = Instant(nanoseconds: 0)
+    /// When the current entry's last slice ended, and how long the entry has waited between its slices.
+    private var pauses = (begun: Instant(nanoseconds: 0), nanoseconds: UInt64(0))
     /// Set while a leader's snapshot is about to replace the state.
     package private(set) var isReplaced = false
     private var flushWaiters: [(token: UInt64, batch: BatchNumber)] = []
@@ -119,9 +121,12 @@ package struct Applier: ~Copyable {
 
     /// Call this before a run of entries is applied. It records when the first entry begins, to measure how long the entries take.
     package mutating func beginsApplying() {
-        guard let clock, !state.isUnfinished else { return }
-        begunApplying = clock()
-        lastApplied = begunApplying
+        guard let now = clock?() else { return }
+        if state.isUnfinished {
+            pauses.nanoseconds += now.nanoseconds &- pauses.begun.nanoseconds
+        } else {
+            (begunApplying, lastApplied, pauses.nanoseconds) = (now, now, 0)
+        }
     }
 
     private mutating func timeSinceLast() -> UInt64 {
@@ -138,13 +143,16 @@ package struct Applier: ~Copyable {
     package mutating func apply(_ entry: Entry, now: Instant) throws(StateMachineFailure) -> ApplyOutcome {
         guard let applied = try state.apply(entry, respondingTo: localPrefix, now: now) else {
             if !state.isWaitingForJob { seal() }
+            if let clock { pauses.begun = clock() }
             return .unfinished
         }
         if !applied.events.isEmpty { outbox.events += applied.events }
         if let changes = applied.changes { outbox.changes.append(changes) }
         if applied.removesLocalMember { outbox.removesLocalMember = true }
+        var workNanoseconds: UInt64 = 0
         if let reply = applied.reply {
             let took = timeSinceLast()
+            (workNanoseconds, pauses.nanoseconds) = (took - min(took, pauses.nanoseconds), 0)
             outbox.applied.append((AppliedRequest(reply), took))
             let isReportedFailure = reply.failure != nil && outbox.reported.count < Self.failuresMax
             if reply.kind != nil, took > slowNanoseconds || isReportedFailure {
@@ -152,6 +160,7 @@ package struct Applier: ~Copyable {
             }
         }
         if var reply = applied.reply, reply.requestID >> 48 == localPrefix {
+            reply.workNanoseconds = workNanoseconds
             if reply.awaitsCompaction != nil, case .success = reply.outcome {
                 reply.compactionAppliedAt = lastApplied
                 compactionWaiters.append(reply)

@@ -54,6 +54,7 @@ package nonisolated struct Swiftetcd_ClientUsageResponse: Sendable {
   /// the time since the member began to count
   package var countedNanoseconds: UInt64 = 0
 
+  /// a client may occur twice; its numbers must then be added
   package var clients: [Swiftetcd_ClientUsage] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -92,6 +93,9 @@ package nonisolated struct Swiftetcd_ClientUsage: Sendable {
   package var slowestMethod: String = String()
 
   package var slowestNanoseconds: UInt64 = 0
+
+  /// estimated; without the work that all clients share, such as writing the log
+  package var processorNanoseconds: UInt64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -233,7 +237,7 @@ nonisolated extension Swiftetcd_ClientUsageResponse: SwiftProtobuf.Message, Swif
 
 nonisolated extension Swiftetcd_ClientUsage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClientUsage"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}address\0\u{1}requests\0\u{3}received_bytes\0\u{3}sent_bytes\0\u{1}calls\0\u{3}handling_nanoseconds\0\u{1}watchers\0\u{3}slowest_method\0\u{3}slowest_nanoseconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}address\0\u{1}requests\0\u{3}received_bytes\0\u{3}sent_bytes\0\u{1}calls\0\u{3}handling_nanoseconds\0\u{1}watchers\0\u{3}slowest_method\0\u{3}slowest_nanoseconds\0\u{3}processor_nanoseconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -251,6 +255,7 @@ nonisolated extension Swiftetcd_ClientUsage: SwiftProtobuf.Message, SwiftProtobu
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.watchers) }()
       case 9: try { try decoder.decodeSingularStringField(value: &self.slowestMethod) }()
       case 10: try { try decoder.decodeSingularUInt64Field(value: &self.slowestNanoseconds) }()
+      case 11: try { try decoder.decodeSingularUInt64Field(value: &self.processorNanoseconds) }()
       default: break
       }
     }
@@ -287,6 +292,9 @@ nonisolated extension Swiftetcd_ClientUsage: SwiftProtobuf.Message, SwiftProtobu
     if self.slowestNanoseconds != 0 {
       try visitor.visitSingularUInt64Field(value: self.slowestNanoseconds, fieldNumber: 10)
     }
+    if self.processorNanoseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.processorNanoseconds, fieldNumber: 11)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -301,6 +309,7 @@ nonisolated extension Swiftetcd_ClientUsage: SwiftProtobuf.Message, SwiftProtobu
     if lhs.watchers != rhs.watchers {return false}
     if lhs.slowestMethod != rhs.slowestMethod {return false}
     if lhs.slowestNanoseconds != rhs.slowestNanoseconds {return false}
+    if lhs.processorNanoseconds != rhs.processorNanoseconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

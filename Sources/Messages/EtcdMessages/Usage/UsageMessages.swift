@@ -24,11 +24,22 @@ package struct SlowestCall: Sendable, Equatable {
     package let nanoseconds: UInt64
 }
 
+/// The limits of counting.
+package enum UsageLimits {
+    /// Counting ends when nobody has asked for this long.
+    package static let idleNanoseconds: UInt64 = 60_000_000_000
+    /// The most clients or prefixes in one table of a thread.
+    package static let tableMax = 1024
+}
+
 /// The usage of one client.
 package struct ClientUsage: Sendable, Equatable {
     package var requests: UInt64 = 0
     package var receivedBytes: UInt64 = 0
     package var sentBytes: UInt64 = 0
+    /// The number of responses, including those of streams. It is not encoded.
+    package var responses: UInt64 = 0
+    package var processorNanoseconds: UInt64 = 0
     /// The number of finished calls with one response, and the time that they have taken together.
     package var calls: UInt64 = 0
     package var handlingNanoseconds: UInt64 = 0
@@ -41,6 +52,8 @@ package struct ClientUsage: Sendable, Equatable {
         requests += other.requests
         receivedBytes += other.receivedBytes
         sentBytes += other.sentBytes
+        responses += other.responses
+        processorNanoseconds += other.processorNanoseconds
         calls += other.calls
         handlingNanoseconds += other.handlingNanoseconds
         watchers += other.watchers
@@ -67,6 +80,7 @@ package struct ClientUsage: Sendable, Equatable {
             writer.field(9, slowest.rpc.definition.method)
             writer.field(10, slowest.nanoseconds)
         }
+        writer.field(11, processorNanoseconds)
         return writer.bytes
     }
 }

@@ -192,6 +192,7 @@ extension ClientListener {
             statistics.recordHandlingTime = { rpc, took in handling.histograms.observe(rpc, Double(took) / 1e9) }
         }
         if !configuration.monitoring.prefixMetrics.isEmpty { measure(prefixes: configuration.monitoring.prefixMetrics) }
+        threadNanoseconds = threadProcessorNanoseconds
         let date = HTTPDate()
         self.date = { date.now }
         hostRefused = { host in

@@ -6,6 +6,7 @@ import EtcdBackend
 import EtcdBase
 import EtcdMember
 import EtcdReplica
+import EtcdThreads
 import NIOCore
 
 /// Messages of other threads to the member's event loop.
@@ -13,7 +14,7 @@ enum LoopMessage: Sendable {
     /// - Parameter requests: how many requests the log's thread has carried out.
     case log(LogResult, requests: Int)
     case committed([CommitReply], [CommitTimes], seconds: Double)
-    case job(UInt64, JobResult, seconds: Double)
+    case job(UInt64, JobResult, seconds: Double, processorNanoseconds: UInt64)
     /// Requests and other events of clients, with the number of the event loop that they come from.
     case clients(loop: Int, [ClientEvent])
     /// Writing the WAL or the database failed, and the member must stop.
@@ -84,9 +85,9 @@ final class MemberThreads: Sendable {
         let kinds = JobKind.allCases.map { kind in
             let threads = WorkerThreads<(UInt64, Job)>(name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry) {
                 token, job in
-                let begun = DispatchTime.now().uptimeNanoseconds
+                let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
                 let result = job.run(authenticator)
-                inbox.post(.job(token, result, seconds: secondsSince(begun)))
+                inbox.post(.job(token, result, seconds: secondsSince(begun), processorNanoseconds: threadProcessorNanoseconds() - used))
             }
             return (kind, threads)
         }

@@ -33,8 +33,8 @@ enum TopCommand {
     private typealias Order<Row> = (name: String, value: @Sendable (Row) -> Double)
 
     private static let clientOrders: [Order<ClientRates>] = [
-        ("requests", { $0.requests }), ("bytes", { $0.receivedBytes + $0.sentBytes }), ("watches", { Double($0.watchers) }),
-        ("mean", { $0.meanSeconds ?? 0 }), ("slowest", { $0.slowestSeconds }),
+        ("requests", { $0.requests }), ("bytes", { $0.receivedBytes + $0.sentBytes }), ("cpu", { $0.processorSeconds }),
+        ("watches", { Double($0.watchers) }), ("mean", { $0.meanSeconds ?? 0 }), ("slowest", { $0.slowestSeconds }),
     ]
 
     private static let prefixOrders: [Order<PrefixRates>] = [
@@ -50,10 +50,11 @@ enum TopCommand {
     private static let clients = Command(
         "clients",
         "",
-        "Shows the requests, bytes and watches of each client",
+        "Shows the requests, bytes, processor time and watches of each client",
         long: """
-            Shows for each client: requests, received and sent bytes per second, open watches, the mean duration of its calls, its
-            slowest call since the members began to count, its user or the name in its certificate, and its address.
+            Shows for each client: requests, received and sent bytes per second, the estimated processor time in percent of a core,
+            open watches, the mean duration of its calls, its slowest call since the members began to count, its user or the name in
+            its certificate, and its address.
             """,
         example: "  etcdctl top clients",
         flags: [sortFlag(clientOrders)]

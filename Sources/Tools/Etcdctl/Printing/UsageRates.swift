@@ -17,6 +17,7 @@ package struct ClientRates: Sendable, Equatable {
     package var requests = 0.0
     package var receivedBytes = 0.0
     package var sentBytes = 0.0
+    package var processorSeconds = 0.0
     package var watchers: UInt64 = 0
     /// The mean duration of calls with one response, in seconds; nil if there were none.
     package var meanSeconds: Double?
@@ -31,14 +32,16 @@ package struct ClientRates: Sendable, Equatable {
         var all: [Name: (rates: ClientRates, calls: UInt64, nanoseconds: UInt64)] = [:]
         for (endpoint, response) in after {
             let interval = SampleInterval(before[endpoint]?.countedNanoseconds, response.countedNanoseconds)
-            let earlier = Dictionary(
-                (before[endpoint]?.clients ?? []).map { (Name($0), $0) }, uniquingKeysWith: { first, _ in first })
+            // A client may occur twice: one entry has only processor time, and the other one has its requests.
+            let earlier = Dictionary(grouping: before[endpoint]?.clients ?? [], by: Name.init)
             for client in response.clients {
-                let (name, last) = (Name(client), earlier[Name(client)])
+                let name = Name(client)
+                let last = earlier[name]?.first { $0.hasMessages == client.hasMessages }
                 var (rates, calls, nanoseconds) = all[name] ?? (ClientRates(name: name), 0, 0)
                 rates.requests += interval.rate(last?.requests, client.requests)
                 rates.receivedBytes += interval.rate(last?.receivedBytes, client.receivedBytes)
                 rates.sentBytes += interval.rate(last?.sentBytes, client.sentBytes)
+                rates.processorSeconds += interval.rate(last?.processorNanoseconds, client.processorNanoseconds) / 1e9
                 rates.watchers += client.watchers
                 calls += interval.growth(last?.calls, client.calls)
                 nanoseconds += interval.growth(last?.handlingNanoseconds, client.handlingNanoseconds)
@@ -54,6 +57,10 @@ package struct ClientRates: Sendable, Equatable {
             return rates
         }
     }
+}
+
+extension Swiftetcd_ClientUsage {
+    fileprivate var hasMessages: Bool { requests + sentBytes + calls + watchers > 0 }
 }
 
 extension ClientRates.Name {
@@ -136,11 +143,12 @@ package struct UsageTable: Sendable {
 
     package static func clients(_ rates: [ClientRates]) -> UsageTable {
         UsageTable(
-            header: ["REQ/S", "IN/S", "OUT/S", "WATCHES", "MEAN", "SLOWEST", "CALL", "CLIENT"],
+            header: ["REQ/S", "IN/S", "OUT/S", "%CPU", "WATCHES", "MEAN", "SLOWEST", "CALL", "CLIENT"],
             rows: rates.map { client in
                 let name = (client.name.user.isEmpty ? "" : printable(client.name.user) + " ") + printable(client.name.address)
                 return [
-                    number(client.requests), size(client.receivedBytes), size(client.sentBytes), "\(client.watchers)",
+                    number(client.requests), size(client.receivedBytes), size(client.sentBytes), number(client.processorSeconds * 100),
+                    "\(client.watchers)",
                     client.meanSeconds.map(duration) ?? "-", client.slowestMethod.isEmpty ? "-" : duration(client.slowestSeconds),
                     client.slowestMethod.isEmpty ? "-" : client.slowestMethod, name,
                 ]
@@ -196,6 +204,7 @@ extension ClientRates {
     package var json: String {
         "{\"user\":\(jsonText(name.user)),\"address\":\(jsonText(name.address)),\"requests_per_second\":\(rounded(requests)),"
             + "\"received_bytes_per_second\":\(rounded(receivedBytes)),\"sent_bytes_per_second\":\(rounded(sentBytes)),"
+            + "\"cpu_percent\":\(rounded(processorSeconds * 100)),"
             + "\"watches\":\(watchers),\"mean_seconds\":\(meanSeconds.map { "\($0)" } ?? "null"),"
             + "\"slowest_method\":\(jsonText(slowestMethod)),\"slowest_seconds\":\(slowestSeconds)}"
     }
