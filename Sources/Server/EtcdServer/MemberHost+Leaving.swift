@@ -112,9 +112,8 @@ extension MemberHost {
     /// Finishes the calls in progress, and asks clients to begin no new ones.
     /// - Parameter done: called when no call is in progress any more, at the latest after the request timeout.
     func drain(_ done: @escaping @Sendable () -> Void) {
-        services.beginDraining()
         clientLoops?.announceShutDown()
-        iterate()
+        iterate(.beginDraining)
         let begun = NIODeadline.now()
         let heartbeat = TimeAmount.milliseconds(Int64(configuration.raft.heartbeatMilliseconds))
         finishCalls(earliest: begun + lifecycle.drainTimeMin(heartbeat: heartbeat), latest: begun + requestTimeout, done)

@@ -175,7 +175,7 @@ extension MemberHost {
         else { return }
         let kind = "auto \(name) compaction"
         logger.info("starting \(kind)", [.int("revision", revision)])
-        services.proposeInternally(.compaction(CompactionRequest(revision: revision))) { [weak self] outcome in
+        propose(.compaction(CompactionRequest(revision: revision))) { [weak self] outcome in
             guard let self else { return }
             let took = LogField.duration("took", Self.now() - now)
             switch outcome {

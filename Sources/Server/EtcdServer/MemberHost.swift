@@ -23,7 +23,8 @@ import EtcdStateMachine
 import NIOCore
 import NIOPosix
 
-/// Runs a `Member` in the server: passes events to it, and carries out its effects. Confined to the member's event loop.
+/// Runs a `Member` in the server: passes events to it, and carries out its effects. Confined to the member's event loop. With
+/// `PeerComponents` and `ServerCallbacks`, it has more than 15 properties because it connects the member to every other part of the server.
 final class MemberHost {
     let eventLoop: any EventLoop
     let configuration: ServerConfiguration
@@ -179,6 +180,7 @@ final class MemberHost {
         passToPeers(effects)
         if !effects.commit.isEmpty { threads.post(effects.commit) }
         metrics.record(effects.measurements)
+        iterations.deliver(effects.hostResponses)
         guard let serviceMetrics = effects.measurements.services else { return }
         respond(effects)
         recordMetrics(serviceMetrics)
@@ -278,6 +280,7 @@ final class MemberHost {
             threads.post(effects.commit)
         }
         lifecycle.end()
+        iterations.dropRequests()
         threads.stop(waitsForJobs: waitsForJobs) { writer in
             // After a failure, the key index may be wrong. The next start then reads the database.
             if !hasFailed, state.corruption == nil { saveKeyIndex(writer) }

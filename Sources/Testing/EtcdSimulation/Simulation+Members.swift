@@ -117,8 +117,8 @@ extension Simulation {
         observed[member.id] = member.state?.appliedIndex ?? 0
         if wasInitialized { try checkRestart(member) }
         if hasKeyIndex { try checkKeyIndex(member, isComplete: isKeyIndexComplete) }
-        if let unsearchedDatabase { searchFreePages(unsearchedDatabase, of: member) }
-        member.running?.services.checkDatabase(pause: {}) { [self] problem in if problem == nil { counts.databaseChecks += 1 } }
+        if let unsearchedDatabase { member.post(.request(DatabaseTask.search.rawValue, .searchFreePages(unsearchedDatabase, pause: {}))) }
+        member.post(.request(DatabaseTask.check.rawValue, .checkDatabase(pause: {})))
         let (slot, incarnation) = (member.slot, member.incarnation)
         scheduler.schedule(.tick(slot: slot, incarnation: incarnation), after: UInt64.random(in: 0...100_000_000, using: &rng))
         scheduler.schedule(.seal(slot: slot, incarnation: incarnation), after: .milliseconds(100))
@@ -158,10 +158,15 @@ extension Simulation {
         else { throw Violation(checker: "durability", text: "\(member.name) has started with a wrong key index") }
     }
 
-    private func searchFreePages(_ database: ReadTransaction, of member: SimulatedMember) {
-        member.running?.services.searchFreePages(of: database, pause: {}) { [self] error in
-            if let error { record("\(member.name) cannot search its free pages: \(error)") } else { counts.searchesOfFreePages += 1 }
-        }
+    /// The tokens of the requests that the simulator makes as a host.
+    private enum DatabaseTask: UInt64 {
+        case check, search, saveKeyIndex
+    }
+
+    private func finished(_ task: DatabaseTask?, _ problem: String?, of member: SimulatedMember) {
+        if let problem { return record("\(member.name) has a problem with its database: \(problem)") }
+        if task == .check { counts.databaseChecks += 1 }
+        if task == .search { counts.searchesOfFreePages += 1 }
     }
 
     // MARK: Stops and crashes
@@ -279,8 +284,10 @@ extension Simulation {
         scheduler.schedule(.runPeriodicTasks(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(500))
         // Disconnected members count as members that may not support checkpoints, so that checkpoints often stop and begin again.
         member.post(.runPeriodicTasks(unixOffset: 0, supportingCheckpoints: Set(member.connections.keys)))
-        if Int.random(in: 0..<4, using: &rng) == 0, let file = member.keyIndexFile {
-            _ = member.running?.services.saveKeyIndex(to: file, pause: {}) { _ in }
+        if Int.random(in: 0..<4, using: &rng) == 0, let file = member.keyIndexFile,
+            let checkpoint = member.state?.replica.apply.keyIndexCheckpoint
+        {
+            member.post(.request(DatabaseTask.saveKeyIndex.rawValue, .saveKeyIndex(checkpoint, to: file, pause: {})))
         }
         if member.state?.quota.isAlarmRaised == true { member.post(.defragment) }
         removeSegments(member)
@@ -349,6 +356,9 @@ extension Simulation {
         for (token, job) in effects.jobs { begin(job, token, of: member) }
         for (token, request) in effects.forwardedRequests { forward(request, token, from: member) }
         for (number, response) in effects.forwardedResponses { respond(number, response) }
+        for case (let token, .finished(let problem)) in effects.hostResponses {
+            finished(DatabaseTask(rawValue: token), problem, of: member)
+        }
         if settings.bug == .progressBeforeEvents, !effects.measurements.changes.isEmpty { try reportProgressEarly(member) }
         for (_, responses) in effects.responses { try receive(responses, from: member) }
     }

@@ -111,12 +111,11 @@ struct CorruptionTests {
         #expect(try host.response(to: .put, PutRequest(key: "k", value: "v").encoded()) != nil)
         host.areJobsPaused = true
         #expect(try host.response(to: .compact, CompactionRequest(revision: 2).encoded()) != nil)
-        var isWaiting = true
-        host.services?.hash(try #require(host.state).view, at: 2) { _ in isWaiting = false }
+        try host.run([.request(1, .hash(try #require(host.state).view, revision: 2))])
         if isReplaced { host.services?.storeReplaced() }
         host.areJobsPaused = false
         try host.run([])
-        #expect(!isWaiting && host.services?.compactionHashes.hashes.count == (isReplaced ? 0 : 1))
+        #expect(host.hostResponses.count == 1 && host.services?.compactionHashes.hashes.count == (isReplaced ? 0 : 1))
     }
 
     private func error(_ host: HostedMember, _ rpc: RPC, _ request: Bytes) throws -> EtcdError? {
@@ -154,14 +153,12 @@ struct CorruptionTests {
 
     /// Returns the problems that the checks find.
     private func checkDatabase(_ host: HostedMember, isReplaced: Bool = false) throws -> [String?] {
-        var found: [String?] = []
-        host.areJobsPaused = true
-        host.services?.checkDatabase(pause: {}) { found.append($0) }
-        try host.run([])
+        (host.areJobsPaused, host.hostResponses) = (true, [])
+        try host.run([.request(1, .checkDatabase(pause: {}))])
         if isReplaced { host.services?.storeReplaced() }
         host.areJobsPaused = false
         try host.run([])
-        return found
+        return host.problems
     }
 
     /// Overwrites each occurrence of `old` in the database file.

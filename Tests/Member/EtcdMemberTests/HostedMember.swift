@@ -26,6 +26,8 @@ final class HostedMember {
     private(set) var forwardedResponses: [UInt64: ForwardedResponse] = [:]
     /// The requests that this member has forwarded to the leader, in order. Their tokens are 1, 2 and so on.
     private(set) var forwardedRequests: [ForwardedRequest] = []
+    /// The responses to the host's requests, in order.
+    var hostResponses: [HostResponse] = []
     /// While this is true, the log handles no requests.
     var isLogPaused = false
     /// While this is true, `run` ends although requests wait for another iteration.
@@ -91,6 +93,8 @@ final class HostedMember {
     var state: MemberState? { member?.state }
     var services: MemberServices? { member?.services }
     var watches: WatchHub? { services?.watches }
+    /// The outcome of each finished task on the database; nil if it had no problem.
+    var problems: [String?] { hostResponses.flatMap { if case .finished(let problem) = $0 { [problem] } else { [String?]() } } }
     /// Whether work is left for another iteration.
     var hasMore: Bool { member?.hasMore == true }
 
@@ -105,6 +109,7 @@ final class HostedMember {
             for (_, batch) in effects.responses { responses += batch }
             for (token, response) in effects.forwardedResponses { forwardedResponses[token] = response }
             forwardedRequests += effects.forwardedRequests.map(\.1)
+            hostResponses += effects.hostResponses.map(\.1)
             snapshots += effects.snapshots
             jobKinds += effects.jobs.map(\.1.kind)
             for case .history(_, let requests, _) in effects.jobs.map(\.1) { scanSizes.append(requests.count) }

@@ -89,9 +89,8 @@ struct KeyIndexFileTests {
         try Self.expectRightKeys(next)
 
         _ = try next.response(to: .compact, CompactionRequest(revision: 33).encoded())
-        let file = try #require(next.keyIndexFile)
-        let isBegun = next.services?.saveKeyIndex(to: file, pause: {}) { _ in }
-        #expect(isBegun == false)
+        let checkpoint = next.state?.replica.apply.keyIndexCheckpoint
+        #expect(checkpoint == nil)
         while next.state?.replica.apply.isCompacting == true { try next.run([.compactionSlice]) }
         try next.run([.seal])
         // The file is older than the compaction, which could have removed a newer key together with its tombstone.
@@ -105,11 +104,11 @@ struct KeyIndexFileTests {
     }
 
     private static func save(_ host: HostedMember) throws {
-        var problems: [String?] = []
-        let file = try #require(host.keyIndexFile)
-        let isBegun = host.services?.saveKeyIndex(to: file, pause: {}) { problems.append($0) }
-        try host.run([])
-        #expect(isBegun == true && problems == [nil])
+        let current = host.state?.replica.apply.keyIndexCheckpoint
+        let (file, checkpoint) = (try #require(host.keyIndexFile), try #require(current))
+        host.hostResponses = []
+        try host.run([.request(1, .saveKeyIndex(checkpoint, to: file, pause: {}))])
+        #expect(host.problems == [nil])
     }
 
     @Test("a running member does not replace the file of the same member's stop")

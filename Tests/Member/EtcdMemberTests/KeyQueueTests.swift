@@ -91,7 +91,7 @@ struct KeyQueueTests {
         try host.run([])
         #expect(locking.messages.isEmpty && observing.messages.count == 1)
         host.state?.replica.apply.state.tokens.removeAll()
-        host.services?.proposeInternally(.deleteRange(DeleteRangeRequest(key: "l/holder")))
+        try host.run([.propose(.deleteRange(DeleteRangeRequest(key: "l/holder")))])
         try host.run([])
         #expect(locking.messages.count == 1 && locking.error == nil)
         #expect(observing.messages.count == 2 && observing.isOpen)

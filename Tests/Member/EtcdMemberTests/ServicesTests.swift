@@ -299,7 +299,7 @@ struct ServicesTests {
         let (first, second) = (host.call(.lock, lock), host.call(.lock, lock))
         try host.run([.clients(loop: 0, [first.event])])
         try host.run([.clients(loop: 0, [second.event])])
-        host.services?.beginDraining()
+        try host.run([.beginDraining])
         try host.run([])
         guard case .end(second.id, .stopped?)? = host.responses.last else {
             Issue.record("\(host.responses)")

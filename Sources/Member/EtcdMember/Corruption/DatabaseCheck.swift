@@ -107,15 +107,6 @@ final class DatabaseCheck {
 }
 
 extension MemberServices {
-    /// Checks the database file on a thread of its own.
-    /// - Parameters:
-    ///   - pause: called there after each megabyte, so that the host can slow down the check.
-    ///   - finish: gets the first problem, or nil if the whole file is sound. Never called if a leader's snapshot replaces the
-    ///     database before.
-    package func checkDatabase(pause: @escaping @Sendable () -> Void, _ finish: @escaping (String?) -> Void) {
-        maintenance.databaseCheck.run(pause: pause, finish)
-    }
-
     /// The problem that the check has found in the database file; nil if there is none, as far as is known.
     package var databaseProblem: String? { maintenance.databaseCheck.problem }
 }

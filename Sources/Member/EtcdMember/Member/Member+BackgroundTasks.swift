@@ -131,7 +131,7 @@ extension Member {
         let took = Duration.nanoseconds(Int64(clamping: state.clock().nanoseconds &- running.begun.nanoseconds))
         report.work = (took, state.replica.apply.compactedRows - running.removedBefore)
         // The hash is computed while the compaction runs, and may be ready only after the compaction has ended.
-        services.hash(state.view, at: revision) { [state, report] outcome in
+        services.hasher.hash(state.view, at: revision) { [state, report] outcome in
             var report = report
             if case .success(let hash) = outcome { report.hash = hash.hash }
             state.record(.compacted(report))

@@ -82,8 +82,7 @@ package struct Member: ~Copyable {
     private mutating func takeEffects() -> Effects {
         var taken = Effects()
         swap(&taken, &effects)
-        swap(&taken.notices, &state.notices)
-        swap(&taken.forwardedResponses, &state.forwardedResponses)
+        state.effects.move(to: &taken)
         swap(&taken.snapshots, &services.maintenance.databaseCheck.checkedSnapshots)
         return taken
     }
@@ -130,11 +129,14 @@ package struct Member: ~Copyable {
         case .defragment: defragment(0)
         case .corruptionChanged(let corruption): corruptionChanged(corruption)
         case .limitsChanged(let limits): services.setLimits(limits)
+        case .request(let token, let request): services.begin(request, token: token)
+        case .propose(let body): services.proposeInternally(body)
+        case .beginDraining: services.beginDraining()
         }
     }
 
     private func respond(_ token: UInt64, _ request: ForwardedRequest) {
-        services.respond(request) { [state] response in state.forwardedResponses.append((token, response)) }
+        services.respond(request) { [state] response in state.effects.forwardedResponses.append((token, response)) }
     }
 
     private func leaderResponded(_ token: UInt64, _ response: ForwardedResponse) {

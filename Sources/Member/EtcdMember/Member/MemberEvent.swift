@@ -56,6 +56,12 @@ package enum MemberEvent: Sendable {
     case corruptionChanged(MemberCorruption?)
     /// The file of `--client-limits` has changed.
     case limitsChanged(ClientLimits)
+    /// A request of the host itself. The response has the same token.
+    case request(UInt64, HostRequest)
+    /// Proposes a request with the permissions of root. Nobody needs its outcome, so it is lost if there is no leader.
+    case propose(InternalRaftRequest.Body)
+    /// The member is about to stop. It still serves running and new calls. Only calls that wait for other clients end now.
+    case beginDraining
 }
 
 /// Work for the host. The host passes on the requests for the WAL, the database and other members before
@@ -73,6 +79,8 @@ package struct Effects {
     package var forwardedRequests: [(UInt64, ForwardedRequest)] = []
     /// Responses to requests that other members have forwarded, with the requests' tokens.
     package var forwardedResponses: [(UInt64, ForwardedResponse)] = []
+    /// Responses to the requests of the host, with their tokens.
+    package var hostResponses: [(UInt64, HostResponse)] = []
     /// Responses for clients, by the number of their event loop.
     package var responses: [(loop: Int, responses: [ClientResponse])] = []
     /// Events for the host, in the order in which they occurred.

@@ -27,7 +27,21 @@ package struct ReadContext {
     package let isAuthEnabled: Bool
 }
 
-/// Confined to the member's thread. It is a class because `Member` and its services share it.
+/// The parts of `Effects` that services produce.
+struct ServiceEffects {
+    var notices: [MemberNotice] = []
+    var forwardedResponses: [(UInt64, ForwardedResponse)] = []
+    var hostResponses: [(UInt64, HostResponse)] = []
+
+    mutating func move(to effects: inout Effects) {
+        swap(&effects.notices, &notices)
+        swap(&effects.forwardedResponses, &forwardedResponses)
+        swap(&effects.hostResponses, &hostResponses)
+    }
+}
+
+/// Confined to the member's thread. It is a class because `Member` and its services share it. With its settings, it has more than 15
+/// properties because every service reads some of them, and none owns them.
 package final class MemberState {
     package let settings: MemberSettings
     package var replica: Replica
@@ -44,9 +58,8 @@ package final class MemberState {
     package internal(set) var corruption: MemberCorruption?
     /// The other members that are connected, and since when.
     var connections: [MemberID: Instant] = [:]
-    /// Notices for the host, which gets them with the next effects.
-    var notices: [MemberNotice] = []
-    var forwardedResponses: [(UInt64, ForwardedResponse)] = []
+    /// Notices and responses that the host gets with the next effects.
+    var effects = ServiceEffects()
     /// The time of the current step.
     package var now = Instant(nanoseconds: 0)
     /// Measures durations for metrics. Unlike `now`, its time advances during a step, so no decision may depend on it.
@@ -73,7 +86,7 @@ package final class MemberState {
         self.replica.apply.state.tokens = SimpleTokens(lifetime: settings.tokenLifetime)
     }
 
-    func record(_ notice: MemberNotice) { notices.append(notice) }
+    func record(_ notice: MemberNotice) { effects.notices.append(notice) }
 
     // MARK: Raft and the store
 

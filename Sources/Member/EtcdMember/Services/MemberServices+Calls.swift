@@ -16,7 +16,7 @@ extension MemberServices {
 
     /// Finds the user to whom a token was given. Verifies a new signed token on another thread.
     /// - Parameter finish: receives nil if the token is invalid.
-    package func findUser(ofToken token: String, _ finish: @escaping (String?) -> Void) {
+    func findUser(ofToken token: String, _ finish: @escaping (String?) -> Void) {
         // There is no need to wait for a simple token that this member does not know yet: it has not accepted any call with it.
         guard member.tokenKind == .signed else { return finish(member.owner(ofToken: token)) }
         let writer = CallbackWriter(onFinish: { _ in finish(nil) })

@@ -3,13 +3,13 @@
 //
 // Uses no socket, thread or clock: time is an argument. Requests that wait for the cluster end after the request timeout.
 
-package import EtcdBBolt
+import EtcdBBolt
 package import EtcdBase
-package import EtcdMVCC
-package import EtcdMessages
-package import EtcdRaft
-package import EtcdReplica
-package import EtcdStateMachine
+import EtcdMVCC
+import EtcdMessages
+import EtcdRaft
+import EtcdReplica
+import EtcdStateMachine
 
 /// Confined to the member's thread. It has more than 15 properties because it holds each service and the objects that they share.
 package final class MemberServices {
@@ -27,14 +27,14 @@ package final class MemberServices {
     let health: HealthService
     let usage: UsageService
     private let queues: KeyQueues
-    private let hasher: KeyHasher
+    let hasher: KeyHasher
     private var leaderAbsence: LeaderAbsence
     /// Whether there has been no leader for three election timeouts.
     package private(set) var hasLostLeader = false
     /// Whether this member is a learner, and serves only the requests that learners may serve.
     package var isLearner = false
 
-    package init(_ member: MemberState) {
+    init(_ member: MemberState) {
         self.member = member
         shared = SharedComponents(member)
         kv = KVService(shared)
@@ -86,7 +86,7 @@ package final class MemberServices {
     /// - Parameter isBehind: whether so many changes wait for the database that further writes have to wait.
     func setDatabaseBehind(_ isBehind: Bool) { shared.proposals.isDatabaseBehind = isBehind }
 
-    package func takeRequests() -> ServiceOutbox {
+    func takeRequests() -> ServiceOutbox {
         var taken = ServiceOutbox()
         let proposals = shared.proposals.takeRequests()
         (taken.proposals, taken.configurationChanges, taken.refusedProposals) =
@@ -99,19 +99,19 @@ package final class MemberServices {
     }
 
     /// Returns what was recorded since the last call.
-    package func takeMetrics() -> ServiceMetrics { shared.recorder.take() }
+    func takeMetrics() -> ServiceMetrics { shared.recorder.take() }
 
     /// Continues calls that waited because their clients had too many unread responses.
     func clientsHaveRead() { shared.admission.startWaitingCalls() }
 
     /// Ends a burst of requests. All linearizable reads of the burst share one read index.
-    package func closeBurst() { shared.reads.closeBurst() }
+    func closeBurst() { shared.reads.closeBurst() }
 
     // MARK: Results
 
     /// Passes the outcomes of applied entries to their recipients.
     /// - Parameter applied: when the member began to apply the entries, and when the last one was applied, by the host's clock.
-    package func deliver(_ replies: [AppliedReply], applied: (begun: Instant, done: Instant)) {
+    func deliver(_ replies: [AppliedReply], applied: (begun: Instant, done: Instant)) {
         shared.proposer.applied(replies, begunApplying: applied.begun, done: applied.done)
     }
 
@@ -121,9 +121,9 @@ package final class MemberServices {
     /// Continues calls whose token is known now.
     func resumeCalls() { shared.authorizer.resumeParkedCalls() }
 
-    package func compactionsBegan(_ ids: [UInt64]) { shared.proposals.compactionsBegan(ids, now: now) }
+    func compactionsBegan(_ ids: [UInt64]) { shared.proposals.compactionsBegan(ids, now: now) }
 
-    package func readIndexesConfirmed(_ readIndexes: [(ReadIndexID, ReadIndexOutcome)]) {
+    func readIndexesConfirmed(_ readIndexes: [(ReadIndexID, ReadIndexOutcome)]) {
         for (id, outcome) in readIndexes {
             switch outcome {
             case .confirmed(let index):
@@ -153,13 +153,13 @@ package final class MemberServices {
     func jobDone(_ token: UInt64, _ result: JobResult, nanoseconds: UInt64) {
         shared.jobs.finished(token, result, nanoseconds: nanoseconds)
     }
-    package func flushed(_ token: UInt64, _ reader: ReadTransaction) { shared.jobs.flushed(token, reader) }
-    package func defragmented(_ token: UInt64, _ error: EtcdError?) { maintenance.defragmented(token, error) }
+    func flushed(_ token: UInt64, _ reader: ReadTransaction) { shared.jobs.flushed(token, reader) }
+    func defragmented(_ token: UInt64, _ error: EtcdError?) { maintenance.defragmented(token, error) }
 
     // MARK: Leaders
 
     /// To be called when the leader has changed or was lost.
-    package func leaderChanged(_ status: RaftBasicStatus, now: Instant) {
+    func leaderChanged(_ status: RaftBasicStatus, now: Instant) {
         guard status.lead != 0 else { return }
         shared.proposals.leaderElected(status, now: now)
         shared.forwarder.leaderChanged()
@@ -168,12 +168,12 @@ package final class MemberServices {
     /// The number of proposals that wait to be applied.
     package var pendingProposals: Int { shared.proposals.pendingCount }
 
-    package func refused(_ proposals: [RefusedProposal]) { shared.proposals.refused(proposals) }
-    package func forwardedRequestDone(_ token: UInt64, _ response: ForwardedResponse) { shared.forwarder.received(token, response) }
-    package func retry(_ body: @escaping () -> Void) { shared.forwarder.retry(body) }
+    func refused(_ proposals: [RefusedProposal]) { shared.proposals.refused(proposals) }
+    func forwardedRequestDone(_ token: UInt64, _ response: ForwardedResponse) { shared.forwarder.received(token, response) }
+    func retry(_ body: @escaping () -> Void) { shared.forwarder.retry(body) }
 
     /// Responds to a request that another member has forwarded for its client.
-    package func respond(_ request: ForwardedRequest, _ reply: @escaping (ForwardedResponse) -> Void) {
+    func respond(_ request: ForwardedRequest, _ reply: @escaping (ForwardedResponse) -> Void) {
         switch request {
         case .renewLease(let id, let waits): leases.respond(LeaseQuery(id, wantsKeys: false), isRenewal: true, waits: waits, reply)
         case .timeToLive(let id, let wantsKeys): leases.respond(LeaseQuery(id, wantsKeys: wantsKeys), isRenewal: false, reply)
@@ -185,7 +185,7 @@ package final class MemberServices {
 
     /// Proposes a request of the member itself, with the permissions of root.
     /// - Parameter finish: gets the outcome; nil if nobody needs it.
-    package func proposeInternally(_ body: InternalRaftRequest.Body, finish: ((Result<Reply, EtcdError>) -> Void)? = nil) {
+    func proposeInternally(_ body: InternalRaftRequest.Body, finish: ((Result<Reply, EtcdError>) -> Void)? = nil) {
         shared.proposer.proposeInternally(body, finish: finish)
     }
 
@@ -201,23 +201,11 @@ package final class MemberServices {
     /// To be called periodically.
     func updateQuota() { shared.proposer.updateQuota() }
 
-    /// Runs `body` when everything that is committed now is applied here.
-    package func whenCurrent(_ body: @escaping (Result<Void, EtcdError>) -> Void) { shared.reads.whenCurrent(now: now, body) }
-
     /// Proposes the revocation of expired leases, except those that are renewed in the meantime.
     /// - Parameter time: returns the current time of the lessor's clock.
-    package func revoke(expired: [LeaseID], time: @escaping () -> Instant) { leases.revoke(expired: expired, time: time) }
+    func revoke(expired: [LeaseID], time: @escaping () -> Instant) { leases.revoke(expired: expired, time: time) }
 
-    /// Passes `body` a read transaction with everything applied so far. Does not call `body` if the member stops first.
-    package func readDatabase(_ body: @escaping (ReadTransaction) -> Void) { shared.jobs.whenFlushed(body) }
-
-    /// Computes the hash at `revision`, or at the newest revision if it is 0. For the revision of a recent compaction, the
-    /// result is the hash from before that compaction.
-    package func hash(_ view: StoreView, at revision: Int64, _ body: @escaping (Result<HashKVResult, MVCCError>) -> Void) {
-        hasher.hash(view, at: revision, body)
-    }
-
-    package func compactionBegins(
+    func compactionBegins(
         at revision: Int64, _ before: StoreView, hashed: @escaping (Result<HashKVResult, MVCCError>) -> Void
     ) {
         hasher.compactionBegins(at: revision, before, hashed: hashed)
@@ -266,12 +254,12 @@ package final class MemberServices {
 
     /// To be called when the member is about to stop. It still serves running and new calls. Only calls that
     /// wait for other clients end now.
-    package func beginDraining() { queues.beginDraining() }
+    func beginDraining() { queues.beginDraining() }
     package var hasPendingProposals: Bool { shared.proposals.hasPending }
 
     /// Ends waiting calls with the error that the member has stopped. Later calls get the same error. Calls whose job is running or
     /// whose request was forwarded get no response.
-    package func stop() {
+    func stop() {
         watches.stop()
         shared.proposer.stop()
         shared.reads.stop(now: now)

@@ -45,8 +45,7 @@ extension MemberHost {
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         // The timeout has no effect if the promise already has its value.
         eventLoop.scheduleTask(in: Self.currentTimeout) { promise.succeed(bound.value.position(isCurrent: false)) }
-        services.whenCurrent { [self] outcome in promise.succeed(position(isCurrent: (try? outcome.get()) != nil)) }
-        iterate()
+        whenCurrent { [self] outcome in promise.succeed(position(isCurrent: (try? outcome.get()) != nil)) }
         return promise.futureResult
     }
 
@@ -62,12 +61,11 @@ extension MemberHost {
         let promise = eventLoop.makePromise(of: RevocableReader.self)
         // The timeout has no effect if the promise already has its value.
         eventLoop.scheduleTask(in: Self.databaseTimeout) { promise.fail(BackupInterruption.databaseBusy) }
-        services.readDatabase { [self] reader in
+        readDatabase { [self] reader in
             let revocable = RevocableReader(reader, quotaBytes: state.quota.policy.bytes, now: Self.now())
             checkProgress(of: revocable)
             promise.succeed(revocable)
         }
-        iterate()
         return promise.futureResult
     }
 

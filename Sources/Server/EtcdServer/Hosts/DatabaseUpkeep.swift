@@ -40,15 +40,17 @@ final class DatabaseUpkeep {
             schedule.isDue(view, databaseBytes: member.statistics.sizeBytes, now: now)
         else { return }
         guard hasSpace(keyCount: view.keyCount) else { return schedule.failed(now: now) }
+        // There is none while a compaction is under way.
+        guard let checkpoint = member.state.replica.apply.keyIndexCheckpoint else { return }
         let pace = BackgroundPace(until: member.threads.isStopping)
-        isSaving = member.services.saveKeyIndex(to: file, pause: { pace.pause() }) { [weak self] problem in
+        isSaving = true
+        member.run(.saveKeyIndex(checkpoint, to: file, pause: { pace.pause() })) { [weak self] problem in
             guard let self else { return }
             isSaving = false
             guard let problem else { return schedule.saved(view, now: MemberHost.now()) }
             schedule.failed(now: MemberHost.now())
             member.logger.warn("failed to save the key index, so a start after a crash reads the whole database", [.error(problem)])
         }
-        if isSaving { member.scheduleIteration() }
     }
 
     /// Without space for its log, the member would stop.
@@ -62,11 +64,10 @@ final class DatabaseUpkeep {
     private func searchFreePages(_ database: ReadTransaction) {
         // Until the search has ended, each commit makes the file larger, so it may use half of the time.
         let pace = BackgroundPace(pauseFactor: 1, until: member.threads.isStopping)
-        member.services.searchFreePages(of: database, pause: { pace.pause() }) { [weak self] error in
+        member.run(.searchFreePages(database, pause: { pace.pause() })) { [weak self] error in
             guard let self, let error else { return }
             member.logger.error("cannot search the free pages of the database, so it only grows", [.error(error), member.repair])
         }
-        member.scheduleIteration()
     }
 }
 

@@ -5,15 +5,16 @@ import EtcdMember
 
 /// Owns a `Member`, and the events that wait for its next step.
 final class MemberIterations {
-    /// Nothing may use this property during a step: the member's services then call the host, and Swift forbids overlapping access
-    /// to the member.
     private var member: Member
-    /// The member's state and services, for the other parts of the server.
+    /// The member's state and services, which the other parts of the server read between steps.
     let state: MemberState
     let services: MemberServices
     /// The events for the next step, in order of arrival.
     private var events: [MemberEvent] = []
     private(set) var isRunning = false
+    /// The closures that wait for responses to the host's requests, by token.
+    private var requests: [UInt64: (HostResponse) -> Void] = [:]
+    private var lastToken: UInt64 = 0
 
     init(_ member: consuming Member) {
         (state, services) = (member.state, member.services)
@@ -22,6 +23,21 @@ final class MemberIterations {
 
     /// Adds an event for the next step.
     func add(_ event: MemberEvent) { events.append(event) }
+
+    /// Makes the event for a request of the host.
+    /// - Parameter finish: gets the response from `deliver`.
+    func event(for request: HostRequest, _ finish: @escaping (HostResponse) -> Void) -> MemberEvent {
+        lastToken += 1
+        requests[lastToken] = finish
+        return .request(lastToken, request)
+    }
+
+    func deliver(_ responses: [(UInt64, HostResponse)]) {
+        for (token, response) in responses { requests.removeValue(forKey: token)?(response) }
+    }
+
+    /// Drops what waits for a member that has ended. The closures would keep the host in memory, and the events the database.
+    func dropRequests() { (requests, events) = ([:], []) }
 
     /// Runs an iteration: at least one step, and further ones while there are new events or the member has work.
     /// - Parameter carryOut: carries out the effects of a step. Returns false to end the iteration.

@@ -86,7 +86,7 @@ final class CorruptionMonitor {
         hashLocally { [self] outcome in
             guard case .success(let before) = outcome else { return fail("failed to hash the keys") }
             requestPeerHashes(before.revision) { [self] responses in
-                member.services.whenCurrent { [self] outcome in
+                member.whenCurrent { [self] outcome in
                     if case .failure(let error) = outcome { return fail(error.message) }
                     let latest = member.view.latestRevision
                     hashLocally { [self] outcome in
@@ -95,7 +95,6 @@ final class CorruptionMonitor {
                         compare(before, after, latest: latest, responses)
                     }
                 }
-                member.scheduleIteration()
             }
         }
     }
@@ -231,8 +230,7 @@ final class CorruptionMonitor {
     }
 
     private func raise(_ id: MemberID) {
-        member.services.proposeInternally(.alarm(AlarmRequest(action: .activate, memberID: id, alarm: .corrupt)))
-        member.scheduleIteration()
+        member.post(.propose(.alarm(AlarmRequest(action: .activate, memberID: id, alarm: .corrupt))))
     }
 
     private func warn(_ text: String, _ own: HashKVResult, _ theirs: PeerHash) {
@@ -249,7 +247,7 @@ final class CorruptionMonitor {
     // MARK: Hashes
 
     private func hashLocally(_ body: @escaping (Result<HashKVResult, MVCCError>) -> Void) {
-        member.services.hash(member.view, at: 0, body)
+        member.hash(member.view, at: 0, body)
     }
 
     private func requestPeerHashes(_ revision: Int64, _ body: @escaping ([HashOutcome]) -> Void) {

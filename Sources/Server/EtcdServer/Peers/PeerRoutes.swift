@@ -39,7 +39,6 @@ final class PeerRoutes {
             guard request.path.hasPrefix(Self.promotePrefix) else { return reply(.notFound) }
             promote(request, reply)
         }
-        member.scheduleIteration()
     }
 
     private var clusterHeader: HTTPHeaders { ["X-Etcd-Cluster-ID": hexadecimal(member.clusterID)] }
@@ -67,7 +66,7 @@ final class PeerRoutes {
 
     private func downgrade(_ request: PeerRequest, _ reply: PeerReply) {
         guard request.method == "GET" else { return reply(.methodNotAllowed("GET")) }
-        member.services.whenCurrent { [member, clusterHeader] outcome in
+        member.whenCurrent { [member, clusterHeader] outcome in
             switch outcome {
             case .failure(let error):
                 reply(.text(500, "failed linearized read: \(error.message)", headers: clusterHeader))
@@ -151,7 +150,7 @@ final class PeerRoutes {
             case .failure(let error): reply(.text(400, EtcdError(error).message))
             }
         }
-        member.services.hash(view, at: revision, respond)
+        member.hash(view, at: revision, respond)
     }
 
     /// The revision that the request asks for, 0 for the newest. Nil if Go's decoder would reject the body.

@@ -92,12 +92,11 @@ final class SelfCheck {
         guard !member.state.quota.isNearlyReached, member.alarms.members.isEmpty else { return }
         hasCheckedDatabase = true
         let pace = BackgroundPace(until: member.threads.isStopping)
-        member.services.checkDatabase(pause: { pace.pause() }) { [weak self] problem in
+        member.run(.checkDatabase(pause: { pace.pause() })) { [weak self] problem in
             guard let self, let problem else { return }
             member.logger.error(
                 "the check after the start has found a problem in the database", [localID, .error(problem), member.repair])
         }
-        member.scheduleIteration()
     }
 
     /// Called when the member has stopped serving reads, or serves them again.

@@ -44,8 +44,7 @@ final class VersionMonitor {
                 member.logger.info(
                     "setting up initial cluster version using v3 API", [.string("cluster-version", next.minorDescription)])
             }
-            member.services.proposeInternally(.clusterVersionSet(ClusterVersionSetRequest(version: next.description)))
-            member.scheduleIteration()
+            member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: next.description))))
         }
     }
 
@@ -58,8 +57,7 @@ final class VersionMonitor {
         fetchVersions { [self] versions in
             guard member.membership.downgrade.isEnabled, versions.allSatisfy({ $0?.withoutPatch == target.withoutPatch }) else { return }
             member.logger.info("the cluster has been downgraded", [.string("cluster-version", target.description)])
-            member.services.proposeInternally(.downgradeInfoSet(DowngradeInfoSetRequest()))
-            member.scheduleIteration()
+            member.post(.propose(.downgradeInfoSet(DowngradeInfoSetRequest())))
         }
     }
 

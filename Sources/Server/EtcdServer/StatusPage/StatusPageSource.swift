@@ -41,8 +41,7 @@ final class StatusPageSource {
         let decide = { [host] in promise.succeed(host.state.isAdministrator(caller) ? .administrator : .user) }
         if let token = caller.token, host.isAuthEnabled {
             // Another thread verifies a new signed token. Right after that, the member knows the result.
-            host.services.findUser(ofToken: token) { _ in decide() }
-            host.scheduleIteration()
+            host.findUser(ofToken: token) { _ in decide() }
         } else {
             decide()
         }
