@@ -248,6 +248,22 @@ def nested_transaction(member):
     h2load(member, TXN.decode(), message(b"".join(field(2, operation(2, part < 14)) for part in range(28))), 1, 1, *GRPC)
 
 
+def empty_operations(member):
+    """A transaction of 1.4 MB with 700,000 operations, which is refused."""
+    h2load(member, TXN.decode(), message(field(2, b"") * 700_000), 1, 1, *GRPC)
+
+
+def largest_transaction(member):
+    """A valid transaction with 74,000 deletes of keys that don't exist. Every member has to decode and apply it."""
+    keys = (key.to_bytes(3, "big") for key in itertools.count())
+
+    def operations(levels):
+        return b"".join(
+            field(2, field(4, operations(levels - 1)) if levels else field(3, field(1, b"\xff" + next(keys)))) for _ in range(42))
+
+    h2load(member, TXN.decode(), message(operations(2)), 1, 1, *GRPC)
+
+
 def sorted_reads(member):
     """A hundred ranges of all keys, each sorted by value, in a transaction of a few kilobytes."""
     everything = field(1, b"\0") + field(2, b"\0") + field(3, 1) + field(5, 1) + field(6, 4)
@@ -446,6 +462,8 @@ SCENARIOS = {
     "clients": (one_secure_member, clients), "events": (one_member, events), "overlap": (one_member, watched_ranges),
     "attack: unfinished json": (leader_of_three, attack(unfinished_json)),
     "attack: nested transaction": (leader_of_three, attack(nested_transaction)),
+    "attack: empty operations": (leader_of_three, attack(empty_operations)),
+    "attack: largest transaction": (leader_of_three, attack(largest_transaction, needs_user=False)),
     "attack: sorted reads": (leader_of_three, attack(sorted_reads, needs_user=False)),
     "attack: unread pages": (leader_of_three, attack(unread_pages)),
     "attack: unread reflection": (leader_of_three, attack(unread_reflection)),

@@ -1,11 +1,12 @@
 """Measures how long nine polite clients wait beside a greedy one, with our member and with Go etcd.
 
-    python Benchmarks/fair.py --ours .build/release/etcd [--go DIRECTORY/etcd] [--rounds 5] [--seconds 5] [--only put]
+    python Benchmarks/fair.py --ours .build/release/etcd [--go DIRECTORY/etcd] [--rounds 5] [--seconds 5] [--only put] [--follower]
 
 Each client has a loopback address of its own: a member considers all connections from an address as one client. The polite clients
 put and read a small value in turn, every ten milliseconds. Their p99 beside the greedy client is divided by that without it, measured
 right before. Both sides are measured alternately, each time with a fresh member, and the results are medians of the rounds. Large
-values need some gigabytes of disk space for a moment.
+values need some gigabytes of disk space for a moment. With `--follower`, there are three members: the greedy client uses a follower,
+and the polite ones the leader.
 
 The clients stand for programs on other machines, so they must not take processor time from the member. The greedy one therefore
 runs only while a processor has nothing else to do. As root, the member's threads also have a real-time policy: otherwise one of them
@@ -35,6 +36,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Tests" / "Inter
 import harness
 from bench import field, fill
 from client_api import PUT, Link
+from cluster import Cluster
 from frames import message
 
 RANGE = b"/etcdserverpb.KV/Range"
@@ -195,19 +197,31 @@ def handled(member):
     return sum(float(line.split()[1]) for line in page.splitlines() if line.startswith("grpc_server_handled_total"))
 
 
-def measure(program, load, seconds):
-    with tempfile.TemporaryDirectory(dir=".") as path:
-        folder = Path(path)
-        member = harness.Member(folder / "member", program=program, extra=["--quota-backend-bytes", str(8 << 30)])
-        with member, preferred_disk():
-            fill(member, 1000, value_bytes=100)
+@contextlib.contextmanager
+def members(side, program, folder, has_follower):
+    """Yields all members, with that of the polite clients first, and that of the greedy one last."""
+    flags = ["--quota-backend-bytes", str(8 << 30)]
+    if not has_follower:
+        with harness.Member(folder / "member", program=program, extra=flags) as member:
+            yield [member]
+        return
+    with Cluster(folder, (side.lower(),) * 3, extra=flags) as cluster:
+        leader = cluster.leader()
+        yield sorted(cluster.members, key=lambda member: member is not leader)
+
+
+def measure(side, program, load, options):
+    with tempfile.TemporaryDirectory(dir=".") as path, members(side, program, Path(path), options.follower) as running, preferred_disk():
+        polite, greedy = running[0], running[-1]
+        fill(polite, 1000, value_bytes=100)
+        for member in running:
             # Threads that begin later get the policy of those that start them.
             prefer(map(int, os.listdir(f"/proc/{member.process.pid}/task")), 1)
-            alone = p99(member.client, seconds)
-            with greedy_client(member, load, folder):
-                before, begun = handled(member), time.monotonic()
-                beside = p99(member.client, seconds)
-                rate = (handled(member) - before) / (time.monotonic() - begun)
+        alone = p99(polite.client, options.seconds)
+        with greedy_client(greedy, load, Path(path)):
+            before, begun = handled(greedy), time.monotonic()
+            beside = p99(polite.client, options.seconds)
+            rate = (handled(greedy) - before) / (time.monotonic() - begun)
     return {"alone": alone, "beside": beside, "ratio": beside / alone, "rate": rate}
 
 
@@ -218,7 +232,9 @@ def main():
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=5, help="the length of each measurement")
     parser.add_argument("--only", nargs="+", default=[""], help="parts of names: " + ", ".join(GREEDY))
+    parser.add_argument("--follower", action="store_true", help="three members; Go's are those of the tests")
     options = parser.parse_args()
+    harness.OURS = os.path.abspath(options.ours)
     programs = {"ours": os.path.abspath(options.ours), "Go": options.go or harness.go_program("etcd")}
     rows = {}
     print(f"| {'greedy client':24} | " + " | ".join(f"{side}: alone, ms | beside, ms | ratio | requests/s" for side in programs) + " | wanted |")
@@ -229,7 +245,7 @@ def main():
         samples = {side: [] for side in programs}
         for turn in range(options.rounds):
             for side in list(programs) if turn % 2 == 0 else list(programs)[::-1]:
-                samples[side].append(measure(programs[side], load, options.seconds))
+                samples[side].append(measure(side, programs[side], load, options))
         rows[name] = samples
         median = lambda side, key: statistics.median(sample[key] for sample in samples[side])
         cells = [
