@@ -83,10 +83,29 @@ struct ProposalTrackerTests {
         #expect(proposals.takeRequests().proposals.count == 8)
         proposals.leaderElected(leader, now: .seconds(2))
         #expect(proposals.takeRequests().proposals.map(\.requestID) == [9])
-        // Other members pass on all their proposals.
+    }
+
+    @Test("a follower limits its proposals, too, but lost ones count only for half an election timeout")
+    func followerWindow() {
         proposals.leaderElected(follower, now: .seconds(3))
-        for id in 10...30 { propose(UInt64(id), client, bytes: 1 << 20) }
-        #expect(proposals.takeRequests().proposals.count == 21)
+        let client = RecordingClient()
+        for id in 1...20 { propose(UInt64(id), client, bytes: 1 << 20) }
+        #expect(proposals.takeRequests().proposals.count == 8)
+        #expect(expire(.seconds(100.4)).isEmpty && !proposals.hasRequests)
+        #expect(expire(.seconds(100.5)).isEmpty && proposals.takeRequests().proposals.count == 8)
+        // A proposal that was only late is not subtracted again.
+        #expect(proposals.applied(1, now: .seconds(100.6)) != nil && !proposals.hasRequests)
+    }
+
+    @Test("the only caller of a member gets the small window while clients of other members write")
+    func otherMembers() {
+        proposals.leaderElected(follower, now: .seconds(3))
+        let client = RecordingClient()
+        for id in 1...20 { propose(UInt64(id), client, bytes: 1 << 20) }
+        _ = proposals.takeRequests()
+        proposals.othersWrote(now: .seconds(100))
+        for id in 1...8 { _ = proposals.applied(UInt64(id), now: .seconds(100)) }
+        #expect(proposals.takeRequests().proposals.map(\.requestID) == [9])
     }
 
     @Test("a proposal that Raft refuses is proposed again if its client still waits")

@@ -260,6 +260,8 @@ package struct Member: ~Copyable {
             let notified = services.watches.eventsSent - sent
             if notified > 0 { effects.measurements.watchDelivery = (state.clock().nanoseconds &- begun.nanoseconds, notified) }
         }
+        // Each write of this member's own clients has a reply.
+        if out.changes.count > out.replies.count { services.shared.proposals.othersWrote(now: state.now) }
         if !out.replies.isEmpty {
             services.deliver(out.replies, applied: (state.replica.apply.begunApplying, state.replica.apply.lastApplied))
         }

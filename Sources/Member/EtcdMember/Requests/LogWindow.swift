@@ -1,4 +1,4 @@
-// Limits the proposals that a leader has on their way through the log. The log writes them in order, so a new one waits for all of them.
+// Limits the proposals that a member has on their way through the log. The log writes them in order, so a new one waits for all of them.
 
 import EtcdBase
 
@@ -36,7 +36,7 @@ struct LogWindow {
     private var lastCaller: CallerName?
     private var sharing: Sharing?
     /// The time of the last proposal or outcome.
-    private var now = Instant(nanoseconds: 0)
+    private(set) var now = Instant(nanoseconds: 0)
 
     var isEmpty: Bool { bytes == 0 }
 
@@ -56,7 +56,16 @@ struct LogWindow {
         let caller = caller()
         if caller == lastCaller || caller == .unknown { return }
         defer { lastCaller = caller }
-        if lastCaller == nil { return }
+        if lastCaller != nil { extendSharing() }
+    }
+
+    /// To be called when writes of other members' clients were applied. These clients are further callers.
+    mutating func othersWrote(now: Instant) {
+        advance(to: now)
+        if bytes >= Self.bytesMin { extendSharing() }
+    }
+
+    private mutating func extendSharing() {
         let end = now.advanced(bySeconds: Self.sharedSeconds)
         if sharing == nil { share(until: end) } else { sharing?.end = end }
     }

@@ -12,8 +12,8 @@ import EtcdStateMachine
 /// Proposals that are made while there is no leader, and proposals that Raft refused, wait for the next leader. Proposals that were
 /// in flight when a leader was lost are not proposed again, because they may have been committed.
 ///
-/// The log writes everything that it gets, in order. So if a client sends large writes faster than the disk takes them, those of a
-/// leader wait here, where the callers take turns.
+/// The log writes everything that it gets, in order. So if a client sends large writes faster than the disk takes them, they wait
+/// here, where the callers take turns.
 final class ProposalTracker {
     /// Receives the outcome of a proposal.
     enum Recipient {
@@ -42,6 +42,8 @@ final class ProposalTracker {
         fileprivate var waiting: Proposal?
         /// The size of the proposal while it counts in `window`.
         fileprivate var logBytes = 0
+        /// When Raft got the proposal.
+        fileprivate var passed = Instant(nanoseconds: 0)
     }
 
     /// The proposals that Raft gets with the next step.
@@ -78,10 +80,9 @@ final class ProposalTracker {
     private var parked: [Parked] = []
     /// The identifiers of proposals that wait until the log or the database has written others.
     private var waiting = FairQueue<CallerName, UInt64>()
-    /// The proposals that this leader has passed to Raft and not applied yet.
+    /// The proposals that this member has passed to Raft and not applied yet.
     private var window = LogWindow()
-    /// Whether this member leads. Other members do not limit their proposals: these may get lost on their way to the leader, and
-    /// would then block further ones until they time out.
+    /// Whether this member leads. The proposals of other members may get lost on their way to the leader.
     private var isLeader = false
     /// Whether so many changes wait for the database that further proposals have to wait, on every member.
     var isDatabaseBehind = false
@@ -121,7 +122,7 @@ final class ProposalTracker {
         if !hasLeader {
             parked.append(.proposal(proposal))
         } else if hasLogCapacity, waiting.isEmpty {
-            call.logBytes = passToLog(proposal)
+            passToLog(proposal, &call)
         } else {
             call.waiting = proposal
             wait(proposal.requestID, recipient, isUrgent: kind?.isUrgent ?? true)
@@ -131,13 +132,14 @@ final class ProposalTracker {
 
     private var hasLogCapacity: Bool { !isDatabaseBehind && window.hasCapacity }
 
-    /// - Returns: the bytes that the proposal has in `window`.
-    private func passToLog(_ proposal: Proposal) -> Int {
+    private func passToLog(_ proposal: Proposal, _ call: inout Pending) {
         requests.proposals.append(proposal)
-        guard isLeader else { return 0 }
         window.add(proposal.requestID, bytes: proposal.data.count)
-        return proposal.data.count
+        (call.logBytes, call.passed) = (proposal.data.count, window.now)
     }
+
+    /// To be called when writes of other members' clients were applied. All members share the leader's log.
+    func othersWrote(now: Instant) { window.othersWrote(now: now) }
 
     private func wait(_ id: UInt64, _ recipient: Recipient, isUrgent: Bool) {
         let caller = if case .client(let writer) = recipient { writer.caller } else { CallerName.unknown }
@@ -150,7 +152,9 @@ final class ProposalTracker {
             // Nil if the proposal has timed out.
             let proposal = pending[id]?.waiting.take()
             waiting.charge(proposal?.data.count ?? 0)
-            if let proposal { pending[id]?.logBytes = passToLog(proposal) }
+            guard let proposal, var call = pending[id] else { continue }
+            passToLog(proposal, &call)
+            pending[id] = call
         }
     }
 
@@ -205,6 +209,7 @@ final class ProposalTracker {
     /// Removes and returns the proposals that have timed out, with the errors for their recipients.
     /// - Parameter timeoutError: returns the error for a proposal that began at the given time, unless a leader was lost since.
     func expire(now: Instant, timeoutError: (Instant) -> EtcdError) -> [(Pending, EtcdError)] {
+        if !isLeader, !window.isEmpty { stopCountingLostProposals(now: now) }
         let late = pending.filter { $0.value.deadline <= now }.sorted { $0.key < $1.key }
         guard !late.isEmpty else { return [] }
         let parkedIDs = Set(parked.map(\.id))
@@ -216,6 +221,16 @@ final class ProposalTracker {
         return late.map { id, call in
             if parkedIDs.contains(id) { return (call, .waitExceeded) }
             return (call, isLeaderLost(since: call.begun) ? .timeoutDueToLeaderFail : timeoutError(call.begun))
+        }
+    }
+
+    /// A lost proposal would block further ones until it times out. So it counts for half an election timeout, which is several round
+    /// trips.
+    private func stopCountingLostProposals(now: Instant) {
+        let lost = pending.filter { $0.value.logBytes > 0 && $0.value.passed + electionTimeout / 2 <= now }
+        for (id, call) in lost {
+            window.remove(id, bytes: call.logBytes, now: now)
+            pending[id]?.logBytes = 0
         }
     }
 
