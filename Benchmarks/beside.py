@@ -253,6 +253,17 @@ def empty_operations(member):
     h2load(member, TXN.decode(), message(field(2, b"") * 700_000), 1, 1, *GRPC)
 
 
+def repeated_fields(member):
+    """A transaction and a watch request of 1.4 MB each, whose only nested message comes in 350,000 parts."""
+    h2load(member, TXN.decode(), message(field(2, field(4, field(2, b"")) * 350_000)), 1, 1, *GRPC)
+    rude = Connection(member.client)
+    rude.send(frame(SETTINGS, ACK, 0) + frame(HEADERS, END_HEADERS, 1, head(WATCH)))
+    request = message(field(1, field(5, 1)) * 350_000)
+    for start in range(0, len(request), 16_384):
+        rude.send(frame(DATA, 0, 1, request[start:start + 16_384]))
+    return rude
+
+
 def largest_transaction(member):
     """A valid transaction with 74,000 deletes of keys that don't exist. Every member has to decode and apply it."""
     keys = (key.to_bytes(3, "big") for key in itertools.count())
@@ -463,6 +474,7 @@ SCENARIOS = {
     "attack: unfinished json": (leader_of_three, attack(unfinished_json)),
     "attack: nested transaction": (leader_of_three, attack(nested_transaction)),
     "attack: empty operations": (leader_of_three, attack(empty_operations)),
+    "attack: repeated fields": (leader_of_three, attack(repeated_fields)),
     "attack: largest transaction": (leader_of_three, attack(largest_transaction, needs_user=False)),
     "attack: sorted reads": (leader_of_three, attack(sorted_reads, needs_user=False)),
     "attack: unread pages": (leader_of_three, attack(unread_pages)),

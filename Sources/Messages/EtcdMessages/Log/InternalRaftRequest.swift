@@ -153,7 +153,7 @@ extension InternalRaftRequest.Body {
             self = .deleteRange(request)
         case .txn:
             var request = TxnRequest()
-            if case .txn(let present) = self { request = present }
+            if case .txn(let present) = self { (request, self) = (present, .none) }
             try reader.merge(field, into: &request, depth: depth)
             self = .txn(request)
         case .compaction:
@@ -178,7 +178,7 @@ extension InternalRaftRequest.Body {
             self = .alarm(request)
         case .leaseCheckpoint:
             var request = LeaseCheckpointRequest()
-            if case .leaseCheckpoint(let present) = self { request = present }
+            if case .leaseCheckpoint(let present) = self { (request, self) = (present, .none) }
             try reader.merge(field, into: &request, depth: depth)
             self = .leaseCheckpoint(request)
         case .clusterVersionSet:

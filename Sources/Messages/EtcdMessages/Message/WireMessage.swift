@@ -137,8 +137,11 @@ extension WireReader {
     }
 
     /// Merges a nested message into `value`, or into a new message if `value` is nil.
+    ///
+    /// A message must be moved out of its place before it is merged, here and in enums. Otherwise each repetition of the field would
+    /// copy its arrays, and the time would grow with the square of the request's size.
     mutating func merge<M: WireMessage>(_ field: Field, into value: inout M?, depth: Int) throws(WireError) {
-        var message = value ?? M()
+        var message = value.take() ?? M()
         try merge(field, into: &message, depth: depth)
         value = message
     }

@@ -49,7 +49,7 @@ package enum RequestOp: WireMessage {
                 self = .deleteRange(operation)
             case (4, .lengthDelimited):
                 var operation = TxnRequest()
-                if case .txn(let present) = self { operation = present }
+                if case .txn(let present) = self { (operation, self) = (present, .none) }
                 try reader.merge(field, into: &operation, depth: depth)
                 self = .txn(operation)
             default: try reader.skip(field)

@@ -34,7 +34,7 @@ package enum ResponseOp: WireMessage {
             switch (field.number, field.type) {
             case (1, .lengthDelimited):
                 var operation = RangeResponse()
-                if case .range(let present) = self { operation = present }
+                if case .range(let present) = self { (operation, self) = (present, .none) }
                 try reader.merge(field, into: &operation, depth: depth)
                 self = .range(operation)
             case (2, .lengthDelimited):
@@ -44,12 +44,12 @@ package enum ResponseOp: WireMessage {
                 self = .put(operation)
             case (3, .lengthDelimited):
                 var operation = DeleteRangeResponse()
-                if case .deleteRange(let present) = self { operation = present }
+                if case .deleteRange(let present) = self { (operation, self) = (present, .none) }
                 try reader.merge(field, into: &operation, depth: depth)
                 self = .deleteRange(operation)
             case (4, .lengthDelimited):
                 var operation = TxnResponse()
-                if case .txn(let present) = self { operation = present }
+                if case .txn(let present) = self { (operation, self) = (present, .none) }
                 try reader.merge(field, into: &operation, depth: depth)
                 self = .txn(operation)
             default: try reader.skip(field)

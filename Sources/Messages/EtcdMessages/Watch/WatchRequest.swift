@@ -116,7 +116,7 @@ package enum WatchRequest: WireMessage {
             switch (field.number, field.type) {
             case (1, .lengthDelimited):
                 var request = WatchCreateRequest()
-                if case .create(let present) = self { request = present }
+                if case .create(let present) = self { (request, self) = (present, .none) }
                 try reader.merge(field, into: &request, depth: depth)
                 self = .create(request)
             case (2, .lengthDelimited):

@@ -181,8 +181,9 @@ final class KVProxy: Sendable {
 
     func txn(_ bytes: [UInt8], _ caller: Caller) throws(EtcdError) -> ResponseSource {
         let request = try Upstream.decode(bytes, TxnRequest.init(decoding:))
+        // The generated decoder needs quadratic time for a request that repeats a field, so it gets the request encoded again.
         let source = try write(
-            bytes,
+            namespace.isEmpty && leasing == nil ? bytes : request.encoded().array,
             caller,
             { (request: inout Etcdserverpb_TxnRequest) in namespace.addPrefix(to: &request) },
             { [namespace] (response: inout Etcdserverpb_TxnResponse) in namespace.removePrefix(from: &response) },

@@ -67,7 +67,9 @@ final class WatchProxy: Sendable {
         defer { close(stream) }
         let caller = call.caller
         for await bytes in call.requests {
-            let request = try Upstream.decode(Etcdserverpb_WatchRequest.self, bytes.array)
+            // The generated decoder needs quadratic time for a request that repeats a field, so the direct one reads it first.
+            let plain = try Upstream.decode(bytes.array, WatchRequest.init(decoding:)).encoded()
+            let request = try Upstream.decode(Etcdserverpb_WatchRequest.self, plain.array)
             switch request.requestUnion {
             case .createRequest(let create): try await self.create(create, on: stream, caller)
             case .cancelRequest(let cancel): self.cancel(cancel.watchID, on: stream)
