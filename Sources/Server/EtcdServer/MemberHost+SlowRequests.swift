@@ -22,7 +22,7 @@ extension MemberHost {
     }
 
     func write(_ applied: ReportedApply) {
-        let request = (try? InternalRaftRequest(decoding: applied.data)).map(RequestText.entry) ?? ""
+        let request = RequestText.entry(encoded: applied.data)
         var response = ""
         if case .success(let reply) = applied.outcome {
             let header = (reply.revision ?? 0) > 0 ? 3 + varintSize(reply.revision ?? 0) : 0
@@ -141,6 +141,7 @@ private struct CallCounts {
         case .deleteRange:
             guard let request = try? DeleteRangeRequest(decoding: call.request) else { return }
             set(0, call.request.count, Self.number(2, in: call.response), size, RequestText.deleteRange(request))
+        case .txn where FieldCount.exceeds(FieldCount.smallMax, in: call.request, .txn): content = RequestText.omitted(call.request)
         case .txn:
             guard let request = try? TxnRequest(decoding: call.request) else { return }
             // The operations in the branch that the transaction took.

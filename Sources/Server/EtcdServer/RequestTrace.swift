@@ -8,6 +8,7 @@ import EtcdMessages
 import EtcdReplica
 import EtcdServerLog
 import EtcdStateMachine
+import EtcdWireFormat
 
 struct RequestTrace {
     /// Requests that take longer than this, in nanoseconds, are logged with their steps. As in etcd, no flag changes the value.
@@ -120,11 +121,11 @@ extension RequestTrace {
             steps.append(Step(name: "store kv pair into bolt db", at: ended))
         default:
             operation = "transaction"
-            let responses = (try? TxnResponse(decoding: slow.reply.body))?.responses ?? []
+            let responses = (try? TxnOutline(slow.reply.body)) ?? TxnOutline()
             details = [("read_only", "false"), ("number_of_response", String(responses.count))]
             steps.append(Step(name: "store kv pair into bolt db", at: ended))
             // If a transaction contains a put, etcd knows the revision early and logs it before the number of responses.
-            if responses.contains(where: \.hasPut) {
+            if responses.hasPut {
                 details.insert(("response_revision", String(slow.reply.revision ?? 0)), at: 1)
                 return
             }
@@ -148,12 +149,27 @@ extension RequestTrace {
     static func text(_ key: Bytes) -> String { RequestText.excerpt(key, \.description) }
 }
 
-extension ResponseOp {
-    fileprivate var hasPut: Bool {
-        switch self {
-        case .put: true
-        case .txn(let response): response.responses.contains(where: \.hasPut)
-        default: false
+/// What the log needs of a transaction's response. Decoding all of it could delay Raft.
+struct TxnOutline: Equatable {
+    /// The number of responses, without nested ones.
+    var count = 0
+    var hasPut = false
+}
+
+extension TxnOutline {
+    /// - Parameter response: an encoded `TxnResponse` of this member.
+    init(_ response: Bytes) throws(WireError) {
+        let (responses, put, txn) = (3, 2, 4)
+        var reader = WireReader(response)
+        while let field = try reader.next() {
+            guard field.number == responses else {
+                try reader.skip(field)
+                continue
+            }
+            count += 1
+            var operation = WireReader(try reader.bytes(field))
+            guard !hasPut, let kind = try operation.next() else { continue }
+            if kind.number == txn { hasPut = try TxnOutline(operation.bytes(kind)).hasPut } else { hasPut = kind.number == put }
         }
     }
 }

@@ -9,6 +9,7 @@ import Testing
 @Suite("Requests that take long to decode")
 struct ExpensiveRequestsTests {
     private static let manyOperations = Bytes([UInt8]((0..<5000).flatMap { _ in [0x12, 0] as [UInt8] }))
+    private static let manyURLs = Bytes([UInt8]((0..<5000).flatMap { _ in [0x0a, 0] as [UInt8] }))
     /// Field 20 with the number 0, many times.
     private static let unknownFields = Bytes([UInt8]((0..<5000).flatMap { _ in [0xa0, 1, 0] as [UInt8] }))
 
@@ -28,7 +29,7 @@ struct ExpensiveRequestsTests {
         "jobs check them, one at a time",
         arguments: [
             (.txn, manyOperations, .tooManyOps), (.txn, manyPuts(keys: 2499).encoded(), .duplicateKey),
-            (.memberList, unknownFields, nil),
+            (.memberList, unknownFields, nil), (.memberAdd, manyURLs, .requestTooLarge),
         ] as [(RPC, Bytes, EtcdError?)])
     func jobs(rpc: RPC, request: Bytes, error: EtcdError?) throws {
         let host = try HostedMember()
@@ -47,6 +48,14 @@ struct ExpensiveRequestsTests {
         for request in [[0x0a], Bytes(Self.unknownFields.array + [0x0a])] as [Bytes] { _ = try host.response(to: rpc, request) }
         let errors = Self.outcomes(host).compactMap { $0?.message }
         #expect(errors.count == 2 && errors.first == errors.last)
+    }
+
+    @Test("a learner refuses a linearizable read before it looks at mistakes", arguments: [false, true])
+    func learner(isSerializable: Bool) throws {
+        let host = try HostedMember()
+        host.services?.isLearner = true
+        _ = try host.response(to: .range, RangeRequest(key: "", serializable: isSerializable).encoded())
+        #expect(Self.outcomes(host) == [isSerializable ? .emptyKey : .notSupportedForLearner])
     }
 
     @Test("a valid one is carried out, and another job decodes its entry")

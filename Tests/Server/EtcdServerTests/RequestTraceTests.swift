@@ -1,6 +1,7 @@
 import EtcdAuth
 import EtcdBase
 import EtcdGoCompatibility
+import EtcdMessages
 import EtcdServerLog
 import Synchronization
 import Testing
@@ -15,6 +16,19 @@ struct RequestTraceTests {
         Dictionary(
             uniqueKeysWithValues: trace.fields(number: 7, unixOffset: 1_000_000_000).map { ($0.key, $0.value) }
         )
+    }
+
+    @Test("the outline of a transaction's response counts the outer responses, and finds nested puts", arguments: [false, true])
+    func outline(hasPut: Bool) throws {
+        let nested = TxnResponse(responses: [.range(RangeResponse()), hasPut ? .put(PutResponse()) : .none])
+        let response = TxnResponse(succeeded: true, responses: [.txn(nested), .deleteRange(DeleteRangeResponse()), .none])
+        #expect(try TxnOutline(response.encoded()) == TxnOutline(count: 3, hasPut: hasPut))
+    }
+
+    @Test("an entry with very many operations is not decoded for the log")
+    func largeEntry() {
+        let entry = InternalRaftRequest(body: .txn(TxnRequest(success: Array(repeating: .put(PutRequest(key: "k")), count: 2000))))
+        #expect(RequestText.entry(encoded: entry.encoded()) == "...(\(entry.encodedSize) bytes)")
     }
 
     @Test("the line has etcd's fields; short steps are left out")

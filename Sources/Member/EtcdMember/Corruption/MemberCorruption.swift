@@ -41,7 +41,7 @@ extension MemberServices {
             .electionObserve:
             throw .unhealthy
         case .put:
-            let put = try request.put().request
+            guard case .put(let put) = try request.decoded() else { return }
             if put.prevKV || put.ignoreValue || put.ignoreLease { throw .unhealthy }
         default: return
         }

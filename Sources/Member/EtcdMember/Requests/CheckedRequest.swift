@@ -33,7 +33,8 @@ package struct CheckedRequest: Sendable {
         case encoded
         /// The checks would take long, and are left to a job.
         case unchecked
-        indirect case invalid(EtcdError)
+        /// - Parameter decoded: the read or put, if only its checks have failed.
+        indirect case invalid(EtcdError, decoded: RequestOp? = nil)
     }
 
     package let rpc: RPC
@@ -48,7 +49,7 @@ package struct CheckedRequest: Sendable {
         if !takesLong(limits) { check(operationsMax: limits.transactionOperationsMax) }
     }
 
-    /// The requests that are decoded at once have no repeated messages. Decoding them takes less time than reading them from a socket.
+    /// The requests that are decoded at once allocate nothing for their fields, so a megabyte takes a few milliseconds at most.
     private func takesLong(_ limits: RequestLimits) -> Bool {
         switch rpc {
         case .range, .rangeStream, .put, .deleteRange, .watch, .leaseKeepAlive: false
@@ -66,7 +67,7 @@ package struct CheckedRequest: Sendable {
         switch rpc {
         case .range:
             let range = try decode(message, RangeRequest.init(decoding:))
-            try RequestChecks.check(range)
+            do throws(EtcdError) { try RequestChecks.check(range) } catch { return .invalid(error, decoded: .range(range)) }
             return .range(range)
         case .rangeStream:
             let range = try decode(message, ofStream: true, RangeRequest.init(decoding:))
@@ -74,7 +75,7 @@ package struct CheckedRequest: Sendable {
             return .range(range)
         case .put:
             let put = try decode(message, PutRequest.init(decoding:))
-            try RequestChecks.check(put)
+            do throws(EtcdError) { try RequestChecks.check(put) } catch { return .invalid(error, decoded: .put(put)) }
             return .put(
                 CheckedWrite(request: put, logged: LoggedRequest.make(from: message, size: put.encodedSize, encoded: put.encoded())))
         case .deleteRange:
@@ -90,6 +91,8 @@ package struct CheckedRequest: Sendable {
             guard let known = rpc.definition.withoutUnknownFields(message) else {
                 throw rpc.isUnary ? .malformedRequest : .malformedStreamRequest
             }
+            // Only the URLs of a member can be so many.
+            if FieldCount.exceeds(FieldCount.smallMax, in: known, .flat) { throw .requestTooLarge }
             message = known
             return .encoded
         }
@@ -100,6 +103,17 @@ package struct CheckedRequest: Sendable {
 
     /// The memory that the request needs while it waits, in bytes.
     var memoryBytes: Int { if case .txn(let txn) = content { txn.memoryBytes } else { message.count } }
+
+    /// The read or put, even if it is invalid. Throws if it is malformed. As in etcd, a member decides whether it serves a request before
+    /// it reports other mistakes.
+    func decoded() throws(EtcdError) -> RequestOp {
+        switch content {
+        case .range(let range): .range(range)
+        case .put(let put): .put(put.request)
+        case .invalid(_, let decoded?): decoded
+        default: throw error
+        }
+    }
 
     // MARK: The content. Each function throws the request's error if it is invalid.
 
@@ -114,7 +128,7 @@ package struct CheckedRequest: Sendable {
     /// The request of any other RPC.
     func encoded() throws(EtcdError) -> Bytes { if case .encoded = content { message } else { throw error } }
 
-    private var error: EtcdError { if case .invalid(let error) = content { error } else { .malformedRequest } }
+    private var error: EtcdError { if case .invalid(let error, _) = content { error } else { .malformedRequest } }
 }
 
 /// A put or a delete.
@@ -128,7 +142,7 @@ struct CheckedTxn: Sendable {
     enum Effect: Sendable {
         case read(isSerializable: Bool)
         /// - Parameter logged: the request as it enters the log.
-        case write(logged: Bytes)
+        case write(logged: Bytes, SpaceDemand)
         /// The writes contradict each other. Only callers with the permission for them get this error.
         indirect case conflict(EtcdError)
     }
@@ -152,7 +166,7 @@ struct CheckedTxn: Sendable {
     private static func effect(of request: TxnRequest, _ message: Bytes) -> Effect {
         if ReadOnlyTxn.isReadOnly(request) { return .read(isSerializable: ReadOnlyTxn.isSerializable(request)) }
         do throws(EtcdError) { try WriteOverlap.check(request) } catch { return .conflict(error) }
-        return .write(logged: LoggedRequest.make(from: message, request))
+        return .write(logged: LoggedRequest.make(from: message, request), SpaceDemand(request))
     }
 
     var isReadOnly: Bool { if case .read = effect { true } else { false } }

@@ -108,11 +108,12 @@ package struct SpaceDemand: Sendable, Equatable {
             bytes = Quota.cost(put)
         case .txn:
             guard let txn = try? TxnRequest(decoding: request) else { return }
-            bytes = Quota.cost(txn)
-            freesSpace = Self.isCompactionRecord(txn)
+            self = SpaceDemand(txn)
         default: return
         }
     }
+
+    init(_ txn: TxnRequest) { self.init(bytes: Quota.cost(txn), freesSpace: Self.isCompactionRecord(txn)) }
 
     /// The most space that a request of this size can need, because every operation costs something in addition to its keys and
     /// values.
@@ -137,7 +138,7 @@ package struct SpaceDemand: Sendable, Equatable {
     /// clients can have a namespace.
     private static func isCompactionRecord(_ txn: TxnRequest) -> Bool {
         Quota.cost(txn) <= compactionRecordBytesMax
-            && (txn.success + txn.failure).allSatisfy { operation in
+            && [txn.success, txn.failure].joined().allSatisfy { operation in
                 switch operation {
                 case .put(let put):
                     let start = put.key.count - compactionKey.count

@@ -45,10 +45,11 @@ final class RequestProposer {
     ///     etcd before 3.7 cannot decode an entry with such a field. Those of 3.6 end, also after each start, and those of 3.5 ignore
     ///     the entry, so that they have other keys.
     ///   - response: the memory to reserve for the response, if that may be large.
+    ///   - demand: the space that the request needs; nil if the request has to be decoded for that.
     ///   - isPermitted: whether the caller has already checked the permission.
     func propose(
         _ kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, for recipient: ProposalTracker.Recipient,
-        response: ResponseSize? = nil, isPermitted: Bool = false
+        response: ResponseSize? = nil, demand: SpaceDemand? = nil, isPermitted: Bool = false
     ) {
         if proposals.isStopped { return refuse(recipient, .stopped) }
         let status = member.raftStatus
@@ -59,10 +60,11 @@ final class RequestProposer {
         if !isPermitted, let refusal = authorizer.refusal(of: kind, request, metadata) {
             return authorizer.confirm(refusal, of: kind, request, metadata, recipient.caller) { [self] error in
                 if let error { return refuse(recipient, error) }
-                propose(kind, request, metadata, for: recipient, response: response, isPermitted: true)
+                propose(kind, request, metadata, for: recipient, response: response, demand: demand, isPermitted: true)
             }
         }
-        switch member.quota.admission(of: kind, request, member.statistics) {
+        let size = member.statistics
+        switch demand.map({ member.quota.policy.admission(of: $0, size) }) ?? member.quota.admission(of: kind, request, size) {
         case .admitted: break
         case .reserved:
             if let event = member.quota.refused() { member.record(.quota(event)) }

@@ -24,7 +24,8 @@ extension KVService {
         if txn.operationCount > ReadCost.smallKeysMax { admission.turns.read(keys: txn.operationCount, bytes: 0) }
         recorder.trace(writer) { $0.begin("txn", txn.request.spanAttributes(isReadOnly: txn.isReadOnly)) }
         switch txn.effect {
-        case .write(let logged): write(.txn, .txn(txn.request), logged, memoryBytes: txn.memoryBytes, metadata, writer)
+        case .write(let logged, let demand):
+            propose(Write(.txn, .txn(txn.request), logged, memoryBytes: txn.memoryBytes, demand: demand), metadata, writer)
         case .conflict(let error):
             authorizer.whenPermitted(.txn(txn.request), memoryBytes: txn.memoryBytes, metadata, writer) { writer.finish(error) }
         case .read(let isSerializable):

@@ -12,37 +12,51 @@ extension KVService {
     /// The most keys that are looked up to determine the size of a response.
     private static let sizedKeysMax = 256
 
-    /// Proposes a write if it is permitted, as soon as there is memory for its response.
-    /// - Parameter memoryBytes: the memory that the request needs while it waits; nil if that is the size of `encoded`.
-    func write(
-        _ kind: RaftRequestKind, _ operation: RequestOp, _ encoded: Bytes, memoryBytes: Int? = nil, _ metadata: CallMetadata,
-        _ writer: any ResponseWriter
-    ) {
-        let memoryBytes = memoryBytes ?? encoded.count
-        // This case needs no closure.
-        guard member.isAuthEnabled else { return writeWhenReady(kind, operation, encoded, memoryBytes, metadata, writer) }
-        authorizer.whenPermitted(operation, memoryBytes: memoryBytes, metadata, writer) { [self] in
-            writeWhenReady(kind, operation, encoded, memoryBytes, metadata, writer)
+    /// A checked write on its way to the log.
+    struct Write {
+        let kind: RaftRequestKind
+        let operation: RequestOp
+        /// The request as it enters the log.
+        let logged: Bytes
+        /// The memory that the request needs while it waits, in bytes.
+        let memoryBytes: Int
+        /// The space that it needs in the database; nil if that is found quickly when it matters.
+        let demand: SpaceDemand?
+
+        init(_ kind: RaftRequestKind, _ operation: RequestOp, _ logged: Bytes, memoryBytes: Int? = nil, demand: SpaceDemand? = nil) {
+            self.kind = kind
+            self.operation = operation
+            self.logged = logged
+            self.memoryBytes = memoryBytes ?? logged.count
+            self.demand = demand
         }
     }
 
-    private func writeWhenReady(
-        _ kind: RaftRequestKind, _ operation: RequestOp, _ encoded: Bytes, _ memoryBytes: Int, _ metadata: CallMetadata,
-        _ writer: any ResponseWriter
-    ) {
+    /// Proposes a write if it is permitted, as soon as there is memory for its response.
+    func propose(_ write: Write, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        // This case allocates no closure.
+        guard member.isAuthEnabled else { return proposeWhenReady(write, metadata, writer) }
+        authorizer.whenPermitted(write.operation, memoryBytes: write.memoryBytes, metadata, writer) { [self] in
+            proposeWhenReady(write, metadata, writer)
+        }
+    }
+
+    private func proposeWhenReady(_ write: Write, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         var cost = ReadCost(keysMax: Self.sizedKeysMax)
-        let size = responseSize(of: operation, ownBytes: encoded.count, &cost)
+        let size = responseSize(of: write.operation, ownBytes: write.logged.count, &cost)
         if size.bytes > 0 || size.isLarge {
-            let again: () -> Void = { [self] in writeWhenReady(kind, operation, encoded, memoryBytes, metadata, writer) }
+            let again: () -> Void = { [self] in proposeWhenReady(write, metadata, writer) }
             if writer.isBacklogFull {
-                return admission.park(writer, requestBytes: memoryBytes, until: writer.whenBacklogShrinks, again)
+                return admission.park(writer, requestBytes: write.memoryBytes, until: writer.whenBacklogShrinks, again)
             }
             if size.isLarge, admission.largeWrites.isFull {
-                return admission.park(writer, requestBytes: memoryBytes, until: { admission.largeWrites.wait(writer, $0) }, again)
+                return admission.park(writer, requestBytes: write.memoryBytes, until: { admission.largeWrites.wait(writer, $0) }, again)
             }
         }
         let isSmall = !size.isLarge && size.bytes <= Self.smallResponseBytes
-        proposer.propose(kind, encoded, metadata, for: .client(writer), response: isSmall ? nil : size, isPermitted: true)
+        proposer.propose(
+            write.kind, write.logged, metadata, for: .client(writer), response: isSmall ? nil : size, demand: write.demand,
+            isPermitted: true)
     }
 
     // MARK: Sizes

@@ -34,13 +34,13 @@ final class KVService {
 
     func put(_ put: CheckedWrite<PutRequest>, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         recorder.trace(writer) { $0.begin("put", put.request.spanAttributes) }
-        if put.request.prevKV { return write(.put, .put(put.request), put.logged, metadata, writer) }
+        if put.request.prevKV { return propose(Write(.put, .put(put.request), put.logged), metadata, writer) }
         proposer.propose(.put, put.logged, metadata, for: .client(writer))
     }
 
     func deleteRange(_ delete: CheckedWrite<DeleteRangeRequest>, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         recorder.trace(writer) { $0.begin("delete_range", delete.request.spanAttributes) }
-        if delete.request.prevKV { return write(.deleteRange, .deleteRange(delete.request), delete.logged, metadata, writer) }
+        if delete.request.prevKV { return propose(Write(.deleteRange, .deleteRange(delete.request), delete.logged), metadata, writer) }
         proposer.propose(.deleteRange, delete.logged, metadata, for: .client(writer))
     }
 

@@ -77,7 +77,7 @@ extension MemberServices {
     private func checkLearnerServes(_ request: CheckedRequest) throws(EtcdError) {
         switch request.rpc {
         case .status, .snapshot, .clientUsage, .prefixUsage: return
-        case .range: if try request.range().serializable { return }
+        case .range: if case .range(let range) = try request.decoded(), range.serializable { return }
         default: break
         }
         throw .notSupportedForLearner

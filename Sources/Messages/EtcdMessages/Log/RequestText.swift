@@ -121,6 +121,15 @@ package enum RequestText {
         }
     }
 
+    /// The text for a request that is too large to be decoded for a log line.
+    package static func omitted(_ request: Bytes) -> String { "...(\(request.count) bytes)" }
+
+    /// The text of an encoded log entry; empty if it is malformed.
+    package static func entry(encoded data: Bytes) -> String {
+        if FieldCount.exceeds(FieldCount.smallMax, in: data, .entry) { return omitted(data) }
+        return (try? InternalRaftRequest(decoding: data)).map(entry) ?? ""
+    }
+
     /// The text of a log entry: its request, and the user who sent the request.
     package static func entry(_ request: InternalRaftRequest) -> String {
         var header = CompactText(.plain)
@@ -156,7 +165,7 @@ package enum RequestText {
 
     /// The text of a request that only the generated messages can decode, without its header and without passwords.
     private static func rare(_ bytes: Bytes) -> (text: String, isRedacted: Bool) {
-        guard bytes.count <= textBytesMax else { return ("...(\(bytes.count) bytes)", false) }
+        guard bytes.count <= textBytesMax else { return (omitted(bytes), false) }
         guard let request = try? Etcdserverpb_InternalRaftRequest(decoding: bytes) else { return ("", false) }
         if request.hasAuthenticate { return ("authenticate:<name:\(request.authenticate.name)>", true) }
         if request.hasAuthUserAdd { return ("auth_user_add:<name:\(request.authUserAdd.name)>", true) }
