@@ -75,6 +75,8 @@ extension StateMachine {
     /// Whether slow work is left to a job. It is not if a job has just prepared that work, so that the entry makes progress.
     var mayRequestJob: Bool { if case .none = progress.job { limits.usesJobs } else { false } }
 
+    var hasFinishedJob: Bool { if case .finished = progress.job { true } else { false } }
+
     mutating func request(_ work: EntryJob.Work) { progress.job = .requested(EntryJob(index: progress.index, work: work)) }
 
     /// Whether a put keeps the value or the lease of its key, and a job should read them from the disk first.

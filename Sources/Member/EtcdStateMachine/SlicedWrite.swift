@@ -13,7 +13,7 @@ import EtcdMessages
 protocol SlicedWrite: Sendable {
     /// Does the next reads and checks. All of them come before the first change.
     /// - Returns: an upper bound for the number of keys that will be written; nil if the slice is used up before all checks are
-    ///   done.
+    ///   done, or if the entry waits for a job.
     mutating func prepare(_ state: inout StateMachine) throws(RequestFailure) -> Int?
 
     /// Writes the next keys, within a transaction of the store.

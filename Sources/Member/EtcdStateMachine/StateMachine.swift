@@ -118,7 +118,7 @@ package struct StateMachine: ~Copyable {
     private mutating func applyNormal(
         _ entry: Entry, respondingTo prefix: UInt64?, now: Instant, _ reply: inout AppliedReply?
     ) throws(StateMachineFailure) -> Bool {
-        defer { if case .finished = progress.job { progress.job = .none } }
+        defer { if hasFinishedJob { progress.job = .none } }
         let request: InternalRaftRequest
         if let begun = progress.request {
             request = begun
@@ -172,7 +172,7 @@ package struct StateMachine: ~Copyable {
         }
     }
 
-    /// - Returns: nil if the entry needs more slices.
+    /// - Returns: nil if the entry needs more slices or waits for a job.
     private mutating func apply(
         _ request: InternalRaftRequest, of entry: Entry, wantsReply: Bool, now: Instant, _ compaction: inout Int64?
     ) throws(RequestFailure) -> Reply? {

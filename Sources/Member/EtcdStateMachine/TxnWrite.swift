@@ -73,6 +73,9 @@ struct TxnWrite: SlicedWrite {
     /// How many bytes of rows the comparisons of one slice may read.
     private static let comparedBytesMax = 1 << 20
 
+    /// How many rows one job reads from the disk. A job that takes a whole election timeout counts as a disk that hangs.
+    private static let loadedRowsMax = 32
+
     private let request: TxnRequest
     private let hadCapacity: Bool
     private var path: TxnPath
@@ -84,8 +87,6 @@ struct TxnWrite: SlicedWrite {
     private var keys = 0
     /// The checked deletes without an upper bound delete all keys from this one on; nil if there are none.
     private var deletedFrom: Bytes?
-    /// The keys whose value or lease is kept, and is not in memory.
-    private var missingKeys: [Bytes] = []
     private var operations = TxnOperations()
     /// The delete that is being carried out.
     private var deletion: RangeDeletion?
@@ -105,13 +106,12 @@ struct TxnWrite: SlicedWrite {
             guard try compare(&state) else { return nil }
             cursor = TxnCursor(request, path)
         }
+        // The keys whose value or lease is kept, and is not in memory.
+        var missingKeys: [Bytes] = []
         for _ in 0..<keysMax {
+            if missingKeys.count == Self.loadedRowsMax { break }
             guard let operation = cursor?.next() else {
-                if !missingKeys.isEmpty {
-                    state.request(.loadRows(missingKeys, view))
-                    missingKeys = []
-                    return nil
-                }
+                if !missingKeys.isEmpty { break }
                 cursor?.restart(request)
                 return keys
             }
@@ -131,21 +131,23 @@ struct TxnWrite: SlicedWrite {
             case .txn, .none: break
             }
         }
+        if !missingKeys.isEmpty { state.request(.loadRows(missingKeys, view)) }
         return nil
     }
 
     /// Makes the next slice of comparisons.
     /// - Returns: whether all branches are chosen.
     private mutating func compare(_ state: inout StateMachine) throws(RequestFailure) -> Bool {
-        let slice = ReadCost(keysMax: state.limits.keysPerSlice * Self.comparedKeysPerWrite, bytesMax: Self.comparedBytesMax)
-        var (view, cost) = (state.view, slice)
+        let keysMax = state.limits.keysPerSlice * Self.comparedKeysPerWrite
+        let loaded = ReadCost(keysMax: min(keysMax, Self.loadedRowsMax), bytesMax: Self.comparedBytesMax)
+        var (view, cost) = (state.view, state.hasFinishedJob ? loaded : ReadCost(keysMax: keysMax, bytesMax: Self.comparedBytesMax))
         view.waitsForDisk = !state.mayRequestJob
         defer { state.progress.keys += cost.keys / Self.comparedKeysPerWrite }
         do throws(RequestFailure) {
             return try path.advance(on: view, &cost)
         } catch {
             guard case .store(.notInMemory) = error else { throw error }
-            state.request(.loadComparedRows(path, state.view, slice))
+            state.request(.loadComparedRows(path, state.view, loaded))
             return false
         }
     }

@@ -22,7 +22,7 @@ extension MemberHost {
     var isStalled: Bool { state.isStalled }
     var walDirectory: String { configuration.effectiveWALDirectory }
 
-    /// How long the WAL's disk has been hanging; zero if it works.
+    /// How long the disk has been hanging; zero if it works.
     var stalledFor: Duration {
         guard isStalled else { return .zero }
         return .milliseconds(Int64(configuration.raft.heartbeatMilliseconds) * Int64(state.replica.stall.stalledTicks))
@@ -33,6 +33,11 @@ extension MemberHost {
             .string("local-member-id", hexadecimal(memberID)), .string("wal-dir", walDirectory),
         ]
         guard isStalled else { return logger.info("the disk answers again", fields) }
+        if state.isDatabaseStalled {
+            return logger.warn(
+                "the disk does not answer; entries wait for a read of the database",
+                [fields[0], .string("data-dir", configuration.dataDirectory), .duration("waiting", stalledFor)])
+        }
         logger.warn(
             "the disk does not answer; entries wait to become durable and to be applied", fields + [.duration("waiting", stalledFor)])
     }

@@ -62,7 +62,7 @@ enum MetricHelp {
         "etcd_debugging_server_client_events_total": "Total number of requests and other events in these batches.",
         "etcd_debugging_server_tick_delay_seconds":
             "The distribution of how late Raft's ticks were handled. A leader sends its heartbeats with them.",
-        "etcd_disk_wal_stalled_seconds": "For how long the disk of the WAL has not answered; 0 while it does.",
+        "etcd_disk_wal_stalled_seconds": "For how long the disk of the WAL or of the database has not answered; 0 while it does.",
         "etcd_disk_wal_write_bytes_total": "Total number of bytes written in WAL.",
         "etcd_disk_wal_write_duration_seconds": "The latency distributions of write called by WAL.",
         "etcd_grpc_proxy_cache_hits_total": "Total number of cache hits",

@@ -67,6 +67,20 @@ struct MissingPagesTests {
         #expect(host.responses.compactMap { if case .success(let id, _) = $0 { id } else { nil } } == writes.map(\.id))
     }
 
+    @Test("one job reads only some dozen rows, so that a slow disk shows progress", arguments: [false, true])
+    func manyRows(compares: Bool) throws {
+        let host = try HostedMember()
+        let keys = (0..<100).map { Bytes("k\($0)") }
+        _ = try host.response(to: .txn, TxnRequest(success: keys.map { .put(PutRequest(key: $0, value: "x")) }).encoded())
+        try host.dropPages(percent: 100)
+        let txn =
+            compares
+            ? TxnRequest(compare: [Self.largeComparison], success: [.put(PutRequest(key: "a"))])
+            : TxnRequest(success: keys.map { .put(PutRequest(key: $0, ignoreValue: true)) })
+        #expect(try TxnResponse(decoding: #require(try host.response(to: .txn, txn.encoded()))).succeeded)
+        #expect(host.jobKinds == [.entry, .entry, .entry, .entry])
+    }
+
     @Test("a disk that never returns the row counts as hanging, although the log takes further entries")
     func hangingDatabase() throws {
         let host = try Self.host(missing: 100)
@@ -76,7 +90,7 @@ struct MissingPagesTests {
             _ = try host.response(to: .put, PutRequest(key: "new").encoded())
             try host.run([.tick(connections: [:])])
         }
-        #expect(host.state?.isStalled == true)
+        #expect(host.state?.isDatabaseStalled == true)
         host.areJobsPaused = false
         try host.run([])
         try host.run([.tick(connections: [:])])

@@ -108,8 +108,10 @@ package final class MemberState {
     /// Raft's status, which includes the progress of the followers if this member leads.
     package var fullRaftStatus: RaftStatus { replica.consensus.fullStatus }
     package var appliedIndex: UInt64 { replica.apply.appliedIndex }
-    /// Whether the disk with the WAL hangs. Committed entries are not applied then.
+    /// Whether the disk with the WAL or the database hangs. Committed entries are not applied then.
     package var isStalled: Bool { replica.stall.isStalled }
+    /// Whether it is the disk with the database.
+    package var isDatabaseStalled: Bool { isStalled && replica.apply.state.isWaitingForJob }
     /// The store's latest revision. Needs no view of the store.
     var latestRevision: Int64 { replica.apply.state.latestRevision }
     package var membership: Membership { replica.apply.state.membership }

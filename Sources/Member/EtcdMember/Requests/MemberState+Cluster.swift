@@ -41,6 +41,9 @@ extension MemberState {
 }
 
 extension EtcdError {
+    static let databaseStalled = EtcdError(
+        code: .unavailable, message: "etcdserver: the disk does not answer: a read of the database does not end")
+
     static func stalled(_ directory: String) -> EtcdError {
         EtcdError(code: .unavailable, message: "etcdserver: the disk does not answer: nothing becomes durable in \(directory)")
     }

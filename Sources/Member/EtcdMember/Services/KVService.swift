@@ -148,6 +148,7 @@ final class KVService {
         if let corruption = member.corruption {
             return finish(.failure(EtcdError(code: .unavailable, message: corruption.description)))
         }
+        if member.isDatabaseStalled { return finish(.failure(.databaseStalled)) }
         if member.isStalled { return finish(.failure(.stalled(member.settings.walDirectory))) }
         reads.wait(.callback(read), now: member.now)
     }

@@ -61,7 +61,7 @@ extension StatusPageData {
             return [
                 StatusFinding(
                     severity: .critical, title: "The disk of \(name) does not respond",
-                    text: "Nothing has been written to the log for \(durationText(stalledFor / .seconds(1))). The member continues "
+                    text: "No write has been completed for \(durationText(stalledFor / .seconds(1))). The member continues "
                         + "when the disk responds. Look for errors of the disk:",
                     commands: ["dmesg --ctime | tail"])
             ]
