@@ -30,6 +30,8 @@ package struct ReplicaOutbox: ~Copyable, Sendable {
     /// The member that gets the leadership because this member's disk hangs.
     package var stallSuccessor: MemberID?
     package var removesLocalMember = false
+    /// Whether a client of another member has written keys, or has tried to.
+    package var hasOtherWriters = false
     /// The index at which a snapshot was triggered; nil if there was none.
     package var snapshotTriggered: LogIndex?
     package var snapshotSaved: LogIndex?
@@ -274,6 +276,7 @@ package struct Replica: ~Copyable {
         outbox.flushed += from.flushed
         for batch in from.batches { outbox.commit.append(.commit(batch)) }
         outbox.removesLocalMember = outbox.removesLocalMember || from.removesLocalMember
+        outbox.hasOtherWriters = outbox.hasOtherWriters || from.hasOtherWriters
     }
 
     /// Returns the requests and results since the last call.

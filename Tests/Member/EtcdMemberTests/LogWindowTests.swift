@@ -3,7 +3,7 @@ import Testing
 
 @testable import EtcdMember
 
-@Suite("The proposals that a leader has on their way through the log")
+@Suite("The proposals that a member has on their way through the log")
 struct LogWindowTests {
     private static let proposalBytes = 64 << 10
 
@@ -41,8 +41,10 @@ struct LogWindowTests {
     @Test("writes that wait behind others do not enlarge the window, but a disk that has become slower does")
     func slowerDisk() {
         var window = LogWindow()
+        // The first multiple of ten seconds is at 8 by the clock.
+        window.unixOffset = 1_000_000_002_000_000_000
         for seconds in [1, 1.5] { _ = fill(&window, ["a", "b"], at: seconds, taking: 0.0003) }
-        for second in 2...11 { #expect(fill(&window, ["a", "b"], at: Double(second), taking: 0.005) == LogWindow.bytesMin) }
-        #expect(fill(&window, ["a", "b"], at: 12, taking: 0.005) == 16 * Self.proposalBytes)
+        for second in 2...8 { #expect(fill(&window, ["a", "b"], at: Double(second), taking: 0.005) == LogWindow.bytesMin) }
+        #expect(fill(&window, ["a", "b"], at: 9, taking: 0.005) == 16 * Self.proposalBytes)
     }
 }

@@ -121,6 +121,7 @@ package struct Member: ~Copyable {
         case .seal: if state.replica.apply.hasUnsealedChanges { state.replica.apply.seal() }
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
             state.unixOffset = unixOffset
+            services.shared.proposals.setUnixOffset(unixOffset)
             runPeriodicTasks(supportingCheckpoints)
         case .compactionSlice: compactionSlice()
         case .electionTicks(let count): for _ in 0..<max(0, count) { state.replica.consensus.tick(now: state.now) }
@@ -241,6 +242,7 @@ package struct Member: ~Copyable {
         for snapshot in out.snapshots { services.maintenance.databaseCheck.run(on: snapshot) }
         effects.measurements.applied = out.applied
         effects.measurements.changes = out.changes
+        if out.hasOtherWriters { services.shared.proposals.othersWrote(now: state.now) }
         if let failure = out.failure { fail(.log(failure)) }
         if out.hasResults || services.hasResumableCalls { results = consume out }
     }
@@ -260,8 +262,6 @@ package struct Member: ~Copyable {
             let notified = services.watches.eventsSent - sent
             if notified > 0 { effects.measurements.watchDelivery = (state.clock().nanoseconds &- begun.nanoseconds, notified) }
         }
-        // Each write of this member's own clients has a reply.
-        if out.changes.count > out.replies.count { services.shared.proposals.othersWrote(now: state.now) }
         if !out.replies.isEmpty {
             services.deliver(out.replies, applied: (state.replica.apply.begunApplying, state.replica.apply.lastApplied))
         }

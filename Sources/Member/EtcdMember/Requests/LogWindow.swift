@@ -17,9 +17,10 @@ struct LogWindow {
     /// The window is shared for this many seconds after the caller has changed. Many clients write only every ten or fifteen seconds, to
     /// show that they are alive.
     private static let sharedSeconds: Int64 = 30
-    /// The fastest write is forgotten after this many seconds, because disks and networks change. The window then has its smallest size
-    /// for one write, which therefore does not wait behind many others.
-    private static let measurementSeconds: Int64 = 10
+    /// The fastest write is forgotten at each multiple of this many seconds, because disks and networks change. The window then has its
+    /// smallest size for one write, which therefore does not wait behind many others. All members do this at the same Unix time.
+    /// Otherwise each would measure the queues of the others, and their windows would enlarge each other.
+    private static let measurementSeconds: UInt64 = 10
 
     /// The state of a window that several callers share.
     private struct Sharing {
@@ -35,7 +36,9 @@ struct LogWindow {
     /// The last caller that has found at least `bytesMin` in the window.
     private var lastCaller: CallerName?
     private var sharing: Sharing?
-    /// The time of the last proposal or outcome.
+    /// Unix time minus the clock's time, in nanoseconds.
+    var unixOffset: Int64 = 0
+    /// The time of the last proposal, outcome or tick.
     private(set) var now = Instant(nanoseconds: 0)
 
     var isEmpty: Bool { bytes == 0 }
@@ -86,7 +89,7 @@ struct LogWindow {
         sharing?.measured = nil
     }
 
-    private mutating func advance(to now: Instant) {
+    mutating func advance(to now: Instant) {
         self.now = now
         guard let sharing else { return }
         if sharing.end <= now {
@@ -97,6 +100,8 @@ struct LogWindow {
     }
 
     private mutating func share(until end: Instant) {
-        sharing = Sharing(end: end, measurementEnd: now.advanced(bySeconds: Self.measurementSeconds))
+        let period = Self.measurementSeconds * 1_000_000_000
+        let passed = (now.nanoseconds &+ UInt64(bitPattern: unixOffset)) % period
+        sharing = Sharing(end: end, measurementEnd: Instant(nanoseconds: now.nanoseconds + period - passed))
     }
 }

@@ -138,6 +138,9 @@ final class ProposalTracker {
         (call.logBytes, call.passed) = (proposal.data.count, window.now)
     }
 
+    /// - Parameter nanoseconds: Unix time minus the clock's time.
+    func setUnixOffset(_ nanoseconds: Int64) { window.unixOffset = nanoseconds }
+
     /// To be called when writes of other members' clients were applied. All members share the leader's log.
     func othersWrote(now: Instant) { window.othersWrote(now: now) }
 
@@ -209,6 +212,7 @@ final class ProposalTracker {
     /// Removes and returns the proposals that have timed out, with the errors for their recipients.
     /// - Parameter timeoutError: returns the error for a proposal that began at the given time, unless a leader was lost since.
     func expire(now: Instant, timeoutError: (Instant) -> EtcdError) -> [(Pending, EtcdError)] {
+        window.advance(to: now)
         if !isLeader, !window.isEmpty { stopCountingLostProposals(now: now) }
         let late = pending.filter { $0.value.deadline <= now }.sorted { $0.key < $1.key }
         guard !late.isEmpty else { return [] }
@@ -262,6 +266,7 @@ final class ProposalTracker {
         // Proposals of an earlier term may never be applied.
         if !window.isEmpty { for id in pending.keys { pending[id]?.logBytes = 0 } }
         window = LogWindow()
+        window.advance(to: now)
         release(status)
     }
 

@@ -19,6 +19,8 @@ package struct ApplyOutbox: ~Copyable, Sendable {
     package var applied: [(request: AppliedRequest, nanoseconds: UInt64)] = []
     /// Whether this member was removed from the cluster.
     package var removesLocalMember = false
+    /// Whether a client of another member has written keys, or has tried to.
+    package var hasOtherWriters = false
     /// Requests for physical compactions that have begun. Their responses wait until the compacted rows are removed, however
     /// long that takes.
     package var compactionsBegun: [UInt64] = []
@@ -85,6 +87,8 @@ package struct Applier: ~Copyable {
     package var slowNanoseconds = UInt64.max
     /// At most this many failed requests are reported at a time. The log would drop most of the further lines.
     private static let failuresMax = 128
+    /// If a slice takes longer than this, the system has probably run other threads. The rest does not count as the entry's work.
+    private static let sliceNanosecondsMax: UInt64 = 2_000_000
     /// How many rows a compaction slice removes at most; nil for the default.
     package var compactionRowsMax: Int?
     /// The newest compaction that has removed all its rows, and the batch that removes the last of them from the database.
@@ -103,8 +107,8 @@ package struct Applier: ~Copyable {
     package private(set) var begunApplying = Instant(nanoseconds: 0)
     /// When the last entry was applied.
     package private(set) var lastApplied = Instant(nanoseconds: 0)
-    /// When the current entry's last slice ended, and how long the entry has waited between its slices.
-    private var pauses = (begun: Instant(nanoseconds: 0), nanoseconds: UInt64(0))
+    /// When the current entry's last slice ended, and how long and how often the entry has waited between its slices.
+    private var pauses = (begun: Instant(nanoseconds: 0), nanoseconds: UInt64(0), count: UInt64(0))
     /// Set while a leader's snapshot is about to replace the state.
     package private(set) var isReplaced = false
     private var flushWaiters: [(token: UInt64, batch: BatchNumber)] = []
@@ -124,8 +128,9 @@ package struct Applier: ~Copyable {
         guard let now = clock?() else { return }
         if state.isUnfinished {
             pauses.nanoseconds += now.nanoseconds &- pauses.begun.nanoseconds
+            pauses.count += 1
         } else {
-            (begunApplying, lastApplied, pauses.nanoseconds) = (now, now, 0)
+            (begunApplying, lastApplied, pauses) = (now, now, (now, 0, 0))
         }
     }
 
@@ -152,8 +157,12 @@ package struct Applier: ~Copyable {
         var workNanoseconds: UInt64 = 0
         if let reply = applied.reply {
             let took = timeSinceLast()
-            (workNanoseconds, pauses.nanoseconds) = (took - min(took, pauses.nanoseconds), 0)
+            workNanoseconds = min(took - min(took, pauses.nanoseconds), (pauses.count + 1) * Self.sliceNanosecondsMax)
+            (pauses.nanoseconds, pauses.count) = (0, 0)
             outbox.applied.append((AppliedRequest(reply), took))
+            if reply.requestID >> 48 != localPrefix, reply.kind == .put || reply.kind == .txn || reply.kind == .deleteRange {
+                outbox.hasOtherWriters = true
+            }
             let isReportedFailure = reply.failure != nil && outbox.reported.count < Self.failuresMax
             if reply.kind != nil, took > slowNanoseconds || isReportedFailure {
                 outbox.reported.append(ReportedApply(data: entry.data, nanoseconds: took, outcome: reply.outcome))
