@@ -198,7 +198,6 @@ package final class EtcdServer {
                 promise.succeed(nil)
             }
             corruption.checkInitially { promise.succeed($0) }
-            host.iterate()
         }
         guard let reason = try promise.futureResult.wait() else { return }
         logger.error("checkInitialHashKV failed", [.error(reason)])

@@ -253,6 +253,7 @@ final class MemberHost {
         logger.fatal("the member stops: \(reason)", [.string("local-member-id", hexadecimal(memberID))])
         // The callback can end the process, and the command for backups would go on.
         backup?.endCommand()
+        iterations.dropRequests()
         callbacks.failed(reason)
     }
 

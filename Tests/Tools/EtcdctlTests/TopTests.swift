@@ -30,15 +30,16 @@ import Testing
         #expect(rates[0].meanSeconds == 0.003 && rates[0].slowestSeconds == 0.14)
     }
 
-    @Test("the processor time of a client is the sum of its two entries")
+    @Test("the processor time of a client is the sum of its two entries, each over its own time")
     func processorTime() {
         func response(_ seconds: UInt64, member: UInt64, loops: UInt64) -> [String: Swiftetcd_ClientUsageResponse] {
             var response = clients(seconds, ["a": 10 * seconds])
+            response.processorCountedNanoseconds = 2 * response.countedNanoseconds
             response.clients[0].processorNanoseconds = loops * 1_000_000
             response.clients.insert(.with { ($0.address, $0.processorNanoseconds) = ("a", member * 1_000_000) }, at: 0)
             return ["m1": response]
         }
-        let rates = ClientRates.all(before: response(10, member: 3000, loops: 100), after: response(12, member: 3500, loops: 600))
+        let rates = ClientRates.all(before: response(10, member: 3000, loops: 100), after: response(12, member: 4000, loops: 600))
         #expect(rates.map(\.processorSeconds) == [0.5] && rates.map(\.requests) == [10])
         #expect(UsageTable.clients(rates).rows[0][3] == "50.0" && rates[0].json.contains("\"cpu_percent\":50.0,"))
     }

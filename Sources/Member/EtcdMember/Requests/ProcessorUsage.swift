@@ -17,6 +17,7 @@ final class ProcessorUsage {
     private let clock: () -> Instant
     /// The time of the last question; nil while nothing is counted.
     private var asked: Instant?
+    private var begun = Instant(nanoseconds: 0)
     private var callers = SpaceSaving<CallerName, UInt64>(countMax: UsageLimits.tableMax, empty: 0)
     private var unassigned: UInt64 = 0
     private var pieces: UInt64 = 0
@@ -51,8 +52,10 @@ final class ProcessorUsage {
 
     /// The times since the first question, as fields of the response. Begins to count if necessary.
     func fields(now: Instant) -> Bytes {
+        if asked == nil { begun = now }
         asked = now
         var fields = UsageFields()
+        fields.add(processorCountedNanoseconds: now.nanoseconds &- begun.nanoseconds)
         for entry in callers.all.sorted(by: { $0.counts > $1.counts }).prefix(UsageFields.countMax) {
             var usage = ClientUsage()
             usage.processorNanoseconds = entry.counts

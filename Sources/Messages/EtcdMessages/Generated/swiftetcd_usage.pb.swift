@@ -57,6 +57,9 @@ package nonisolated struct Swiftetcd_ClientUsageResponse: Sendable {
   /// a client may occur twice; its numbers must then be added
   package var clients: [Swiftetcd_ClientUsage] = []
 
+  /// The same as counted_nanoseconds, for the entries that have only processor time. The others may be half a second old.
+  package var processorCountedNanoseconds: UInt64 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -193,7 +196,7 @@ nonisolated extension Swiftetcd_ClientUsageRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension Swiftetcd_ClientUsageResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClientUsageResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}header\0\u{3}counted_nanoseconds\0\u{1}clients\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}header\0\u{3}counted_nanoseconds\0\u{1}clients\0\u{3}processor_counted_nanoseconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -204,6 +207,7 @@ nonisolated extension Swiftetcd_ClientUsageResponse: SwiftProtobuf.Message, Swif
       case 1: try { try decoder.decodeSingularMessageField(value: &self._header) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.countedNanoseconds) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.clients) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.processorCountedNanoseconds) }()
       default: break
       }
     }
@@ -223,6 +227,9 @@ nonisolated extension Swiftetcd_ClientUsageResponse: SwiftProtobuf.Message, Swif
     if !self.clients.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.clients, fieldNumber: 3)
     }
+    if self.processorCountedNanoseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.processorCountedNanoseconds, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -230,6 +237,7 @@ nonisolated extension Swiftetcd_ClientUsageResponse: SwiftProtobuf.Message, Swif
     if lhs._header != rhs._header {return false}
     if lhs.countedNanoseconds != rhs.countedNanoseconds {return false}
     if lhs.clients != rhs.clients {return false}
+    if lhs.processorCountedNanoseconds != rhs.processorCountedNanoseconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

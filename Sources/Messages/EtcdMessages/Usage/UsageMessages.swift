@@ -121,7 +121,7 @@ package struct PrefixUsage: Sendable, Equatable {
 
 /// The fields of a response that do not come from its header.
 package struct UsageFields {
-    /// A response has at most this many clients or prefixes, so that it stays small.
+    /// The member and the event loops each add at most this many clients or prefixes, so that a response stays small.
     package static let countMax = 1000
 
     private var writer = WireWriter()
@@ -129,6 +129,7 @@ package struct UsageFields {
     package init() {}
 
     package mutating func add(countedNanoseconds: UInt64) { writer.field(2, countedNanoseconds) }
+    package mutating func add(processorCountedNanoseconds: UInt64) { writer.field(4, processorCountedNanoseconds) }
     /// Adds an encoded `ClientUsage` or `PrefixUsage`.
     package mutating func add(_ usage: Bytes) { writer.explicit(3, usage) }
     package var bytes: Bytes { writer.bytes }

@@ -37,7 +37,11 @@ final class MemberIterations {
     }
 
     /// Drops what waits for a member that has ended. The closures would keep the host in memory, and the events the database.
-    func dropRequests() { (requests, events) = ([:], []) }
+    func dropRequests() {
+        // A status page waits for its user without a timeout. The closures of other requests ignore this response.
+        deliver(requests.keys.map { ($0, .user(nil)) })
+        events = []
+    }
 
     /// Runs an iteration: at least one step, and further ones while there are new events or the member has work.
     /// - Parameter carryOut: carries out the effects of a step. Returns false to end the iteration.

@@ -31,11 +31,12 @@ package struct ClientRates: Sendable, Equatable {
     ) -> [ClientRates] {
         var all: [Name: (rates: ClientRates, calls: UInt64, nanoseconds: UInt64)] = [:]
         for (endpoint, response) in after {
-            let interval = SampleInterval(before[endpoint]?.countedNanoseconds, response.countedNanoseconds)
+            let ofMessages = SampleInterval(before[endpoint]?.countedNanoseconds, response.countedNanoseconds)
+            let ofProcessor = SampleInterval(before[endpoint]?.processorCountedNanoseconds, response.processorCountedNanoseconds)
             // A client may occur twice: one entry has only processor time, and the other one has its requests.
             let earlier = Dictionary(grouping: before[endpoint]?.clients ?? [], by: Name.init)
             for client in response.clients {
-                let name = Name(client)
+                let (name, interval) = (Name(client), client.hasMessages ? ofMessages : ofProcessor)
                 let last = earlier[name]?.first { $0.hasMessages == client.hasMessages }
                 var (rates, calls, nanoseconds) = all[name] ?? (ClientRates(name: name), 0, 0)
                 rates.requests += interval.rate(last?.requests, client.requests)
