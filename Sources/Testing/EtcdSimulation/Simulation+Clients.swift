@@ -191,6 +191,8 @@ extension Simulation {
     private func acknowledged(_ number: UInt64, _ operation: ClientOperation) {
         record("client \(operation.client) \(number) answered")
         counts.acknowledged += 1
+        // Reads succeed even if the cluster responds to no write, so they do not count for liveness.
+        if case .read = operation.kind { return }
         lastAcknowledged = now
     }
 

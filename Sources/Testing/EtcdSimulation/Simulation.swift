@@ -39,6 +39,7 @@ package final class Simulation {
     var isHealed = false
     var isTransferDue = false
     var areClientsPaused = false
+    /// When a request that goes through the log last got its response.
     var lastAcknowledged: VirtualTime = 0
     var unwritten: [Int: [LogRequest]] = [:]
     var iterations = 0
@@ -93,7 +94,7 @@ package final class Simulation {
         scheduler.schedule(.heal, at: faultsEnd)
         try run(until: faultsEnd + .milliseconds(UInt64(settings.servingSeconds) * 1000))
         let hasServed = lastAcknowledged > faultsEnd + .milliseconds(UInt64(settings.servingSeconds) * 500)
-        if !hasServed { throw Violation(checker: "liveness", text: "the healed cluster acknowledges nothing: \(summary)") }
+        if !hasServed { throw Violation(checker: "liveness", text: "the healed cluster acknowledges no write: \(summary)") }
         areClientsPaused = true
         try run(until: now + .milliseconds(UInt64(settings.catchUpSeconds) * 1000))
         try checkEnd()
