@@ -193,10 +193,9 @@ extension ClientOperation.Kind {
         case .lock(let name, let lease): Self.rights(toLock: name, lease)
         case .unlock(let key): [.write(KeyRange(key: key))]
         case .grant, .renew, .authenticate: [.anyUser]
-        case .compact, .addMember, .removeMember, .changeAccess: [.administration]
-        // Not checked here: the leader may decide on a promotion, in its own state, and a revocation needs the rights for its
-        // lease's keys.
-        case .promote, .revoke: []
+        case .compact, .addMember, .removeMember, .promote, .changeAccess: [.administration]
+        // Not checked here: a revocation needs the rights for its lease's keys.
+        case .revoke: []
         }
     }
 
