@@ -13,8 +13,8 @@ PROGRAMS = $(CURDIR)/.build-image/programs
 FORMATTED = Package.swift Sources Tests Examples Benchmarks Fuzz
 IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
-.PHONY: help tools build run test test-quick test-page unit interop crash power faults simulate bench microbench load examples \
-	fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
+.PHONY: help tools build run test test-quick test-page unit interop crash power faults simulate planted-bugs bench microbench load \
+	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
 
 help: ## Show this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -77,6 +77,9 @@ simulate: ## Simulate clusters under faults: SEEDS=number of runs (default 100)
 	$(SWIFT) build $(OPTIMISED) --product simulate
 	$(RELEASE)/simulate --seed 1 --seeds $(or $(SEEDS),100)
 
+planted-bugs: ## Plant bugs in a copy of the services, and check that the simulator finds each
+	SWIFT="$(SWIFT)" dev/planted-bugs.py
+
 bench: build ## Compare the performance with Go etcd's
 	@dev/install-tools.sh test
 	dev/test-environment.sh
@@ -98,7 +101,8 @@ examples: tools ## Build and run the packages in Examples
 format: ## Format the sources
 	$(SWIFT) format -i -p -r $(FORMATTED)
 
-lint: ## Check the format
+lint: ## Check the format, and that the planted bugs still match the sources
+	dev/planted-bugs.py --check
 	$(SWIFT) format lint -s -p -r $(FORMATTED)
 
 protos: ## Regenerate the Swift code from Protos/

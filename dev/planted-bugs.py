@@ -1,0 +1,311 @@
+#!/usr/bin/env python3
+"""Plants bugs in a copy of the services, and checks that the simulator finds each of them with the right checker.
+
+    dev/planted-bugs.py [--check] [NAME ...]
+
+The copy is in .build/planted-bugs, so the sources need no hooks for bugs. One build contains all bugs, and the environment variable
+PLANTED_BUG switches one of them on. This command shows a run:
+
+    PLANTED_BUG=NAME .build/planted-bugs/.build/release/simulate --seed N --trace
+"""
+
+import argparse
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+ROOT = Path(__file__).resolve().parent.parent
+COPY = ROOT / ".build" / "planted-bugs"
+MEMBER = Path("Sources/Member/EtcdMember")
+# The number of seeds that must be clean while no bug is switched on.
+CLEAN_SEEDS = 10
+# Almost every change of the member changes the run of a seed, so the search continues after a bug's first seed.
+SEEDS_MAX = 300
+# A run takes less than a second. The limit ends a run in which a bug causes an endless loop.
+RUN_SECONDS_MAX = 120
+
+SWITCH = """import Glibc
+
+let plantedBug = getenv("PLANTED_BUG").map { String(cString: $0) }
+"""
+
+
+class Bug(NamedTuple):
+    name: str
+    description: str
+    # The path, relative to MEMBER.
+    file: str
+    # The text to replace. It must occur exactly once in the file.
+    text: str
+    # PLANTED stands for the condition that this bug is switched on. Otherwise the replacement must behave like the text.
+    replacement: str
+    checker: str
+    first_seed: int
+
+
+BUGS = [
+    Bug(
+        name="readAtOnceOnLeader",
+        description="A member that considers itself the leader serves a linearizable read without a read index.",
+        file="Services/KVService.swift",
+        text="if request.serializable {\n",
+        replacement="if request.serializable || (PLANTED && member.isLeader) {\n",
+        checker="linearizability",
+        first_seed=12,
+    ),
+    Bug(
+        name="readWithoutPermission",
+        description="A range request needs no permission.",
+        file="Services/KVService.swift",
+        text="if context.isAuthEnabled {",
+        replacement="if context.isAuthEnabled, !PLANTED {",
+        checker="access control",
+        first_seed=2,
+    ),
+    Bug(
+        name="joinRequestedReadIndex",
+        description="A read shares a read index that was requested before the read arrived.",
+        file="Requests/ReadIndexQueue.swift",
+        text="waiting.append(read)",
+        replacement="if PLANTED, let id = observed, requested[id] != nil { requested[id]?.append(read) } else { waiting.append(read) }",
+        checker="linearizability",
+        first_seed=41,
+    ),
+    Bug(
+        name="repeatProposalForNewLeader",
+        description="Proposals that are in flight are proposed again when a new leader is elected.",
+        file="Requests/ProposalTracker.swift",
+        text="func takeRequests() -> Requests {",
+        replacement="""private var sent: (proposals: [Proposal], electedAt: Instant?) = ([], nil)
+            func takeRequests() -> Requests {
+                if PLANTED {
+                    let inFlight = sent.proposals.filter { pending[$0.requestID] != nil }
+                    let isNewLeader = sent.electedAt != leaderElectedAt
+                    sent = (inFlight + requests.proposals, leaderElectedAt)
+                    if isNewLeader { requests.proposals += inFlight }
+                }""",
+        checker="no acknowledged write lost",
+        first_seed=4,
+    ),
+    Bug(
+        name="respondToOldestPut",
+        description="The response to a put goes to the caller of the oldest pending put.",
+        file="Requests/ProposalTracker.swift",
+        text="let call = pending.removeValue(forKey: id)",
+        replacement="""let id = PLANTED && pending[id]?.kind == .put ? pending.filter { $0.value.kind == .put }.keys.min() ?? id : id
+            let call = pending.removeValue(forKey: id)""",
+        checker="linearizability",
+        first_seed=7,
+    ),
+    Bug(
+        name="omitMemberFromRequestIDs",
+        description="Request IDs lack the member's ID, so that a member does not recognise its own entries and responds to no write.",
+        file="Requests/ProposalTracker.swift",
+        text="(settings.memberID & 0xffff)",
+        replacement="(PLANTED ? 0 : settings.memberID & 0xffff)",
+        checker="liveness",
+        first_seed=1,
+    ),
+    Bug(
+        name="renewWithoutLeader",
+        description="A follower responds to a keepalive itself and does not forward it to the leader.",
+        file="Services/LeaseService.swift",
+        text="forwarder.forward(.renewLease(id),",
+        replacement="""if PLANTED, let lease = member.lessor.leases[id] { return finish(.success(lease.grantedTTL)) }
+            forwarder.forward(.renewLease(id),""",
+        checker="lease time",
+        first_seed=3,
+    ),
+    Bug(
+        name="renewWithoutPermission",
+        description="A keepalive needs no permission.",
+        file="Services/LeaseService.swift",
+        text="try authorize(.write, keysOf: id, metadata)",
+        replacement="if !PLANTED { try authorize(.write, keysOf: id, metadata) }",
+        checker="access control",
+        first_seed=11,
+    ),
+    Bug(
+        name="changeUsersAsRoot",
+        description="A change of users or roles is proposed in the name of root and not of its caller.",
+        file="Services/AuthService.swift",
+        text="proposer.propose(kind, request, metadata,",
+        replacement="""var metadata = metadata
+            if PLANTED { metadata.user = AuthStore.rootName }
+            proposer.propose(kind, request, metadata,""",
+        checker="access control",
+        first_seed=2,
+    ),
+    Bug(
+        name="acceptOutdatedSignedToken",
+        description="A signed token gets the auth revision at which it is verified, and not the one at which it was issued.",
+        file="Requests/CallAuthorizer.swift",
+        text="member.tokenVerified(token, subject,",
+        replacement="""let current = subject.map { AuthSubject(user: $0.user, revision: member.authRevision) }
+            member.tokenVerified(token, PLANTED ? current : subject,""",
+        checker="access control",
+        first_seed=7,
+    ),
+    Bug(
+        name="promoteWithoutPermission",
+        description="The promotion of a learner needs no permission.",
+        file="Services/ClusterService.swift",
+        text="try member.authorize(.administration, metadata)\n            if member.now >= deadline",
+        replacement="if !PLANTED { try member.authorize(.administration, metadata) }\n            if member.now >= deadline",
+        checker="access control",
+        first_seed=81,
+    ),
+    Bug(
+        name="respondBeforeRemoval",
+        description="The removal of a member gets its response when it is proposed, and not when it is applied.",
+        file="Services/ClusterService.swift",
+        text="propose(ConfChange(type: .removeNode, nodeID: id), respondingTo: writer)",
+        replacement="""propose(ConfChange(type: .removeNode, nodeID: id), respondingTo: writer)
+            if PLANTED { respond(with: member.membership.members, writer) }""",
+        checker="membership",
+        first_seed=50,
+    ),
+    Bug(
+        name="lockAsSecondInQueue",
+        description="The second caller in the queue of a lock does not wait for the first.",
+        file="Concurrency/LockService.swift",
+        text="queue.count <= 1",
+        replacement="queue.count <= (PLANTED ? 2 : 1)",
+        checker="mutual exclusion",
+        first_seed=14,
+    ),
+    Bug(
+        name="waitOnlyForLocalCalls",
+        description="A caller gets a lock at once if no other call waits for it on the same member.",
+        file="Concurrency/KeyQueueOperation.swift",
+        text="guard let previous else {",
+        replacement="""if PLANTED, previous == nil { return acquired() }
+            guard let previous else {""",
+        checker="mutual exclusion",
+        first_seed=24,
+    ),
+    Bug(
+        name="skipRevisionOfSlowWatcher",
+        description="The watcher of a slow client continues one revision too late.",
+        file="Watch/WatchHub.swift",
+        text="fallBehind(watcher, at: batch.revision(of: first))\n",
+        replacement="fallBehind(watcher, at: batch.revision(of: first) + (PLANTED ? 1 : 0))\n",
+        checker="watch",
+        first_seed=1,
+    ),
+    Bug(
+        name="keepWatchWithoutPermission",
+        description="The permissions of watchers are not checked again after a change of users or roles.",
+        file="Watch/WatchHub.swift",
+        text="if auth.isEnabled { unchecked.add(",
+        replacement="if auth.isEnabled, !PLANTED { unchecked.add(",
+        checker="access control",
+        first_seed=2,
+    ),
+]
+
+
+def planted_files():
+    """Returns the contents of the files that differ in the copy, by path. Exits if the text of a bug does not occur exactly once."""
+    files = {MEMBER / "PlantedBugSwitch.swift": SWITCH}
+    problems = []
+    for bug in BUGS:
+        path = MEMBER / bug.file
+        if path not in files:
+            files[path] = (ROOT / path).read_text("utf-8") if (ROOT / path).is_file() else ""
+        count = files[path].count(bug.text)
+        if count != 1:
+            problems.append(f"{path}: the text of {bug.name} occurs {count} times, and must occur once: {bug.text!r}")
+        files[path] = files[path].replace(bug.text, bug.replacement.replace("PLANTED", f'(plantedBug == "{bug.name}")'))
+    if problems:
+        sys.exit("\n".join(problems + ["Update the table in dev/planted-bugs.py."]))
+    return {path: text.encode() for path, text in files.items()}
+
+
+def update_copy(planted):
+    """Writes only the files whose contents have changed, so that SwiftPM compiles only their modules again."""
+    sources = [ROOT / "Package.swift", *(ROOT / "Sources").rglob("*")]
+    files = {path.relative_to(ROOT): path.read_bytes() for path in sources if path.is_file()} | planted
+    for path in list((COPY / "Sources").rglob("*")):
+        if path.is_file() and path.relative_to(COPY) not in files:
+            path.unlink()
+    for path, contents in files.items():
+        target = COPY / path
+        if not target.is_file() or target.read_bytes() != contents:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_bytes(contents)
+    # SwiftPM requires the folders of all targets, including those that it does not build.
+    if not (COPY / "Tests").is_symlink():
+        (COPY / "Tests").symlink_to("../../Tests")
+
+
+def build():
+    swift = shlex.split(os.environ.get("SWIFT", "swift"))
+    options = ["-c", "release", "-Xswiftc", "-enforce-exclusivity=unchecked", "--product", "simulate"]
+    if subprocess.run([*swift, "build", *options], cwd=COPY).returncode != 0:
+        sys.exit("The copy does not compile. If the sources do, update the table in dev/planted-bugs.py.")
+
+
+def simulate(seed, bug_name=""):
+    """Runs one seed. Returns the violation as "checker: text", another reason if the run has failed, or None if it was clean."""
+    command = [COPY / ".build" / "release" / "simulate", "--seed", str(seed)]
+    try:
+        run = subprocess.run(command, env=os.environ | {"PLANTED_BUG": bug_name}, capture_output=True, timeout=RUN_SECONDS_MAX)
+    except subprocess.TimeoutExpired:
+        return f"the run has not ended after {RUN_SECONDS_MAX} seconds"
+    if run.returncode == 0:
+        return None
+    violation = re.search(r"FAILED: (.*)", run.stdout.decode(errors="replace"))
+    return violation[1] if violation else f"the simulator has ended with status {run.returncode}"
+
+
+def search(bug):
+    """Runs seeds until one fails. Returns whether the right checker has found the bug, and the text for the report."""
+    seeds = range(bug.first_seed, bug.first_seed + SEEDS_MAX)
+    for seed in seeds:
+        violation = simulate(seed, bug.name)
+        if violation is None:
+            continue
+        if unrelated := simulate(seed):
+            return False, f"seed {seed} also fails without the bug: {unrelated}"
+        if not violation.startswith(f"{bug.checker}: "):
+            return False, f'seed {seed} should fail with "{bug.checker}", and fails with: {violation}'
+        return True, f"{bug.checker}, seed {seed}"
+    return False, f"seeds {seeds[0]} to {seeds[-1]} are clean"
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--check", action="store_true", help="only check that the text of each bug occurs exactly once")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="the bugs to search for (default: all)")
+    arguments = parser.parse_args()
+    if unknown := set(arguments.names) - {bug.name for bug in BUGS}:
+        parser.error(f"unknown bugs: {' '.join(sorted(unknown))}")
+    planted = planted_files()
+    if arguments.check:
+        return
+    update_copy(planted)
+    build()
+    for seed in range(1, CLEAN_SEEDS + 1):
+        if violation := simulate(seed):
+            sys.exit(f"seed {seed} fails without a planted bug: {violation}")
+    print(f"{CLEAN_SEEDS} seeds are clean without a planted bug", flush=True)
+    bugs = [bug for bug in BUGS if not arguments.names or bug.name in arguments.names]
+    found = 0
+    for bug in bugs:
+        is_found, report = search(bug)
+        found += is_found
+        print(f"{bug.name:<32} {'found' if is_found else 'FAILED'}: {report}", flush=True)
+        if not is_found:
+            print(f"    {bug.file}: {bug.description}", flush=True)
+    print(f"{found} of {len(bugs)} planted bugs were found")
+    if found < len(bugs):
+        sys.exit(1)
+
+
+if __name__ == "__main__":
+    main()
