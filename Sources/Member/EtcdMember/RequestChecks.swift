@@ -42,22 +42,25 @@ package enum RequestChecks {
     package static func checkKeptKeys(_ request: TxnRequest) throws(EtcdError) { _ = try checkKeptKeys(request, deletedFrom: nil) }
 
     /// - Parameter deletedFrom: the first key from which on all keys may have been deleted before.
-    /// - Returns: the same after this transaction.
+    /// - Returns: the same for the deletes of this transaction alone. If the result included `deletedFrom`, each nested transaction would
+    ///   compare that key again, and it may have a megabyte.
     private static func checkKeptKeys(_ request: TxnRequest, deletedFrom: Bytes?) throws(EtcdError) -> Bytes? {
-        var first = deletedFrom
+        var first: Bytes?
         for branch in [request.success, request.failure] {
             var deletedFrom = deletedFrom
             for operation in branch {
+                var deleted: Bytes?
                 switch operation {
-                case .deleteRange(let delete) where KeyRange(key: delete.key, end: delete.rangeEnd).isUnbounded:
-                    deletedFrom = min(deletedFrom ?? delete.key, delete.key)
+                case .deleteRange(let delete) where KeyRange(key: delete.key, end: delete.rangeEnd).isUnbounded: deleted = delete.key
                 case .put(let put) where put.ignoreValue || put.ignoreLease:
                     if let deletedFrom, deletedFrom <= put.key { throw .keyNotFound }
-                case .txn(let nested): deletedFrom = try checkKeptKeys(nested, deletedFrom: deletedFrom)
+                case .txn(let nested): deleted = try checkKeptKeys(nested, deletedFrom: deletedFrom)
                 default: break
                 }
+                guard let deleted else { continue }
+                deletedFrom = min(deletedFrom ?? deleted, deleted)
+                first = min(first ?? deleted, deleted)
             }
-            first = [first, deletedFrom].compactMap { $0 }.min()
         }
         return first
     }

@@ -116,14 +116,15 @@ extension Membership {
     /// Whether another member has one of these URLs, even if an IPv6 address in it is spelled differently. Call this only before a
     /// change is proposed. When a change is applied, all members must decide alike, and Go etcd compares the URLs as plain text.
     package func hasEquivalentPeerURL(to urls: [String], except id: MemberID? = nil) -> Bool {
-        let wanted = Set(urls.map { IPAddress.normalized(inURL: $0) })
+        let (exact, wanted) = (Set(urls), Set(urls.map { IPAddress.normalized(inURL: $0) }))
         return members.contains { member in
             member.id != id
-                && member.peerURLs.contains { !urls.contains($0) && wanted.contains(IPAddress.normalized(inURL: $0)) }
+                && member.peerURLs.contains { !exact.contains($0) && wanted.contains(IPAddress.normalized(inURL: $0)) }
         }
     }
 
     private func checkPeerURLs(_ urls: [String], except: MemberID?) throws(MembershipError) {
+        let urls = Set(urls)
         for member in members where member.id != except {
             if member.peerURLs.contains(where: urls.contains) { throw .peerURLExists }
         }

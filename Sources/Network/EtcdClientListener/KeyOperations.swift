@@ -26,16 +26,26 @@ extension KeyOperation {
         case .deleteRange: if let key = key(of: request) { body(.delete, key) }
         case .range, .rangeStream: if let key = key(of: request) { body(.read, key) }
         case .txn:
-            guard let txn = try? TxnRequest(decoding: request) else { return }
-            for operation in hasSucceeded(response) ? txn.success : txn.failure {
-                switch operation {
-                case .put(let put): body(.put, put.key)
-                case .deleteRange(let delete): body(.delete, delete.key)
-                case .range(let range): body(.read, range.key)
-                case .txn, .none: break
-                }
-            }
+            // A malformed transaction would not have succeeded.
+            try? forEach(inBranch: hasSucceeded(response) ? 2 : 3, of: request, body)
         default: break
+        }
+    }
+
+    /// Reads only the keys, because decoding nested transactions may take long.
+    /// - Parameter branch: the number of the branch's field.
+    private static func forEach(inBranch branch: Int, of txn: Bytes, _ body: (KeyOperation, Bytes) -> Void) throws(WireError) {
+        // By the numbers of the fields of a `RequestOp`, beginning with 1.
+        let kinds: [KeyOperation] = [.read, .put, .delete]
+        var reader = WireReader(txn)
+        while let field = try reader.next() {
+            guard field.number == branch, field.type == .lengthDelimited else {
+                try reader.skip(field)
+                continue
+            }
+            var operation = WireReader(try reader.bytes(field))
+            guard let kind = try operation.next(), kind.number <= kinds.count, kind.type == .lengthDelimited else { continue }
+            if let key = key(of: try operation.bytes(kind)) { body(kinds[kind.number - 1], key) }
         }
     }
 

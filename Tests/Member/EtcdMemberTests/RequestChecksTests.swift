@@ -52,6 +52,13 @@ struct RequestChecksTests {
         #expect(!isRefused([.txn(TxnRequest(success: [deleteAll], failure: [keep]))]))
     }
 
+    /// This would compare terabytes, which takes minutes.
+    @Test("a long deleted key is not compared again for each nested transaction", .timeLimit(.minutes(1)))
+    func longDeletedKey() throws {
+        let delete = RequestOp.deleteRange(DeleteRangeRequest(key: Bytes([UInt8](repeating: 97, count: 16 << 20)), rangeEnd: [0]))
+        try RequestChecks.checkKeptKeys(TxnRequest(success: [delete] + Array(repeating: .txn(TxnRequest()), count: 200_000)))
+    }
+
     @Test("operations are counted per list, and nested transactions share the rest of the limit")
     func counts() {
         #expect(outcome([put("a"), put("b")], max: 2) == nil)
