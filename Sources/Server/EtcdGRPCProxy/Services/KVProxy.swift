@@ -189,8 +189,12 @@ final class KVProxy: Sendable {
             { [namespace] (response: inout Etcdserverpb_TxnResponse) in namespace.removePrefix(from: &response) },
             { [self] in try await $0.commit($1, usesMemory: await canReadFromMemory(caller), timeout: $2) }
         )
-        return invalidating(Self.written(request), source)
+        let written = Self.written(request)
+        return invalidating(written.count > Self.invalidationsMax ? [([0], [0])] : written, source)
     }
+
+    /// A transaction with more writes invalidates all keys, because each write is compared with each cached range.
+    private static let invalidationsMax = 256
 
     /// The keys and ranges that a transaction may write in either branch.
     private static func written(_ request: TxnRequest) -> [(Bytes, Bytes)] {

@@ -134,10 +134,12 @@ final class WatchProxy: Sendable {
         }
         let (from, to) = namespace.prefixed(key: key, end: end)
         state.withLock { state in
-            guard var client = state.streams[stream] else { return }
+            // The stream is moved out while it changes. Otherwise each new watch would copy all earlier ones.
+            guard var client = state.streams.removeValue(forKey: stream) else { return }
             state.header = header
             var id = request.watchID
             if id != 0, client.watchers[id] != nil {
+                state.streams[stream] = client
                 return Self.refuse(EtcdError.watcherDuplicateID.message, client.call, header)
             }
             if id == 0 {
@@ -194,14 +196,15 @@ final class WatchProxy: Sendable {
 
     private func cancel(_ id: Int64, on stream: Int) {
         state.withLock { state in
-            guard let client = state.streams[stream], let watcher = client.watchers[id] else { return }
-            state.streams[stream]?.watchers[id] = nil
+            guard let call = state.streams[stream]?.call, let watcher = state.streams[stream]?.watchers.removeValue(forKey: id) else {
+                return
+            }
             Self.drop(watcher, &state)
             var response = Etcdserverpb_WatchResponse()
             response.header = state.header
             response.watchID = id
             response.canceled = true
-            Self.send(response, client.call)
+            Self.send(response, call)
         }
     }
 
