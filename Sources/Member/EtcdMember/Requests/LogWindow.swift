@@ -89,6 +89,9 @@ struct LogWindow {
         sharing?.measured = nil
     }
 
+    /// Forgets all proposals, callers and measurements.
+    mutating func reset(now: Instant) { (bytes, lastCaller, sharing, self.now) = (0, nil, nil, now) }
+
     mutating func advance(to now: Instant) {
         self.now = now
         guard let sharing else { return }

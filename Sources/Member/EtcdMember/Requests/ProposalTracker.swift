@@ -265,8 +265,7 @@ final class ProposalTracker {
         isLeader = status.role == .leader
         // Proposals of an earlier term may never be applied.
         if !window.isEmpty { for id in pending.keys { pending[id]?.logBytes = 0 } }
-        window = LogWindow()
-        window.advance(to: now)
+        window.reset(now: now)
         release(status)
     }
 
