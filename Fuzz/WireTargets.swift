@@ -22,7 +22,10 @@ func fuzzProtobuf(_ input: UnsafeRawBufferPointer) {
     case 0: roundTrip(bytes, PutRequest.init(decoding:)) { $0.encoded() }
     case 1: roundTrip(bytes, RangeRequest.init(decoding:)) { $0.encoded() }
     case 2: roundTrip(bytes, DeleteRangeRequest.init(decoding:)) { $0.encoded() }
-    case 3: roundTrip(bytes, TxnRequest.init(decoding:)) { $0.encoded() }
+    case 3:
+        roundTrip(bytes, TxnRequest.init(decoding:)) { $0.encoded() }
+        // With this limit, the size alone does not decide, so the fields are read.
+        _ = FieldCount.exceeds(bytes.count / 4, in: bytes, .txn)
     case 4: roundTrip(bytes, CompactionRequest.init(decoding:)) { $0.encoded() }
     case 5: roundTrip(bytes, LeaseGrantRequest.init(decoding:)) { $0.encoded() }
     case 6: roundTrip(bytes, LeaseRevokeRequest.init(decoding:)) { $0.encoded() }
@@ -34,7 +37,9 @@ func fuzzProtobuf(_ input: UnsafeRawBufferPointer) {
     case 12: roundTrip(bytes, TxnResponse.init(decoding:)) { $0.encoded() }
     case 13: roundTrip(bytes, PutResponse.init(decoding:)) { $0.encoded() }
     case 14: roundTrip(bytes, DeleteRangeResponse.init(decoding:)) { $0.encoded() }
-    case 15: if let request = try? InternalRaftRequest(decoding: bytes) { _ = request.encoded() }
+    case 15:
+        if let request = try? InternalRaftRequest(decoding: bytes) { _ = request.encoded() }
+        _ = FieldCount.exceeds(bytes.count / 4, in: bytes, .entry)
     case 16: roundTrip(bytes, Message.init(decoding:)) { $0.encoded() }
     case 17:
         roundTrip(bytes, Entry.init(decoding:)) { $0.encoded() }
