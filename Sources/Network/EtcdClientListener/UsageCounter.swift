@@ -133,10 +133,6 @@ package final class UsageCounter {
     /// A client that transfers much data counts as much as one that sends many requests.
     static func weight(_ usage: ClientUsage) -> UInt64 { usage.requests + (usage.receivedBytes + usage.sentBytes) >> 12 }
 
-    private static func isIdle(_ asked: Instant, _ now: Instant) -> Bool {
-        now.nanoseconds > asked.nanoseconds + UsageLimits.idleNanoseconds
-    }
-
     // MARK: Clients
 
     /// Begins to count the requests of a connection. They are forgotten after `close`, except for the busiest clients.
@@ -167,7 +163,7 @@ package final class UsageCounter {
         connection.usage.calls += 1
         connection.usage.handlingNanoseconds += took
         connection.usage.record(rpc, took)
-        if Self.isIdle(asked, now) { countsClients = false }
+        if UsageLimits.isIdle(asked, now) { countsClients = false }
     }
 
     private func name(_ connection: ConnectionUsage) -> CallerName { observers.name(connection.caller, token: connection.token) }
@@ -175,7 +171,7 @@ package final class UsageCounter {
     /// The counts since the first question. Begins to count if necessary.
     /// - Parameter threadNanoseconds: the processor time that the event loop has used.
     func clients(now: Instant, threadNanoseconds: UInt64 = 0) -> UsageReport {
-        if !countsClients || Self.isIdle(asked, now) {
+        if !countsClients || UsageLimits.isIdle(asked, now) {
             countsClients = true
             begun = now
             session += 1
@@ -232,7 +228,7 @@ package final class UsageCounter {
     }
 
     private func endIdleSessions(now: Instant) {
-        if prefixes.contains(where: { Self.isIdle($0.asked, now) }) { prefixes.removeAll { Self.isIdle($0.asked, now) } }
+        if prefixes.contains(where: { UsageLimits.isIdle($0.asked, now) }) { prefixes.removeAll { UsageLimits.isIdle($0.asked, now) } }
     }
 }
 

@@ -1,5 +1,5 @@
 // Requests that a host makes for its own tasks: backups, checks for corruption, pages for other members. They arrive as events, and
-// their responses leave with the effects, so the member never calls its host.
+// their responses leave with the effects.
 
 package import EtcdBBolt
 import EtcdBase

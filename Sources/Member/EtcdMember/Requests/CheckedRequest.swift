@@ -49,7 +49,7 @@ package struct CheckedRequest: Sendable {
         if !takesLong(limits) { check(operationsMax: limits.transactionOperationsMax) }
     }
 
-    /// The requests that are decoded at once allocate nothing for their fields, so a megabyte takes a few milliseconds at most.
+    /// The requests that are decoded at once have no lists of messages, so a megabyte takes only milliseconds.
     private func takesLong(_ limits: RequestLimits) -> Bool {
         switch rpc {
         case .range, .rangeStream, .put, .deleteRange, .watch, .leaseKeepAlive: false

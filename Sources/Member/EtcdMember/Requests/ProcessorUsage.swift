@@ -9,8 +9,6 @@ import EtcdMetrics
 final class ProcessorUsage {
     /// One in this many pieces of work is measured. It is a prime, because a call has several pieces in a fixed order.
     private static let stride: UInt64 = 13
-    /// A piece of work on the member's thread takes at most a millisecond or two. If it took longer, the system ran other threads.
-    private static let pieceNanosecondsMax: UInt64 = 2_000_000
     /// Short times are added up to this many nanoseconds, and the caller that completes the sum gets all of it.
     private static let sampleNanoseconds: UInt64 = 100_000
 
@@ -37,7 +35,9 @@ final class ProcessorUsage {
         isInPiece = true
         body()
         isInPiece = false
-        if let begun { add(min(clock().nanoseconds &- begun.nanoseconds, Self.pieceNanosecondsMax) * Self.stride, to: writer.caller) }
+        if let begun {
+            add(min(clock().nanoseconds &- begun.nanoseconds, UsageLimits.pieceNanosecondsMax) * Self.stride, to: writer.caller)
+        }
     }
 
     /// Counts time that was measured elsewhere. The time of the member's own work, whose caller is unknown, is dropped.
@@ -66,7 +66,7 @@ final class ProcessorUsage {
 
     /// Ends counting if nobody has asked for a while. Called with every tick.
     func expire(now: Instant) {
-        guard let asked, now.nanoseconds > asked.nanoseconds + UsageLimits.idleNanoseconds else { return }
+        guard let asked, UsageLimits.isIdle(asked, now) else { return }
         self.asked = nil
         callers = SpaceSaving(countMax: UsageLimits.tableMax, empty: 0)
     }

@@ -14,10 +14,9 @@ package final class RequestTurns {
     private static let keyCost = 4
     /// This many bytes of a request or of examined rows cost one unit.
     private static let bytesPerUnit = 256
-    /// In a request without values, this many bytes beyond `smallRequestBytes` cost one unit. Such a request is usually small. A
-    /// large one may have a million fields or very long names, which take much longer to decode and to check than a value.
+    /// In a request without values, this many bytes beyond `CheckedRequest.smallBytes` cost one unit. Such a request is usually
+    /// small. A large one may have thousands of fields or very long names, which take much longer to decode and to check than a value.
     private static let fieldBytesPerUnit = 4
-    private static let smallRequestBytes = 4096
     /// An iteration begins no more requests after 1,024 small ones, which take 2 to 5 milliseconds. Ordinary batches have a thirtieth of
     /// them. Requests that wait cost twice as much, so this must be rare.
     package static let iterationCostMax = 1024 * requestCost
@@ -73,7 +72,7 @@ package final class RequestTurns {
 
     func handled(requestBytes: Int, hasValues: Bool = true) {
         cost += Self.requestCost + requestBytes / Self.bytesPerUnit
-        if !hasValues { cost += max(0, requestBytes - Self.smallRequestBytes) / Self.fieldBytesPerUnit }
+        if !hasValues { cost += max(0, requestBytes - CheckedRequest.smallBytes) / Self.fieldBytesPerUnit }
     }
 
     func read(keys: Int, bytes: Int) {

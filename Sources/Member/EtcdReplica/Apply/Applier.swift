@@ -87,8 +87,6 @@ package struct Applier: ~Copyable {
     package var slowNanoseconds = UInt64.max
     /// At most this many failed requests are reported at a time. The log would drop most of the further lines.
     private static let failuresMax = 128
-    /// If a slice takes longer than this, the system has probably run other threads. The rest does not count as the entry's work.
-    private static let sliceNanosecondsMax: UInt64 = 2_000_000
     /// How many rows a compaction slice removes at most; nil for the default.
     package var compactionRowsMax: Int?
     /// The newest compaction that has removed all its rows, and the batch that removes the last of them from the database.
@@ -157,7 +155,7 @@ package struct Applier: ~Copyable {
         var workNanoseconds: UInt64 = 0
         if let reply = applied.reply {
             let took = timeSinceLast()
-            workNanoseconds = min(took - min(took, pauses.nanoseconds), (pauses.count + 1) * Self.sliceNanosecondsMax)
+            workNanoseconds = min(took - min(took, pauses.nanoseconds), (pauses.count + 1) * UsageLimits.pieceNanosecondsMax)
             (pauses.nanoseconds, pauses.count) = (0, 0)
             outbox.applied.append((AppliedRequest(reply), took))
             if reply.requestID >> 48 != localPrefix, reply.kind == .put || reply.kind == .txn || reply.kind == .deleteRange {

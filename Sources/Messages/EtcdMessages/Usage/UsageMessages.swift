@@ -27,9 +27,16 @@ package struct SlowestCall: Sendable, Equatable {
 /// The limits of counting.
 package enum UsageLimits {
     /// Counting ends when nobody has asked for this long.
-    package static let idleNanoseconds: UInt64 = 60_000_000_000
+    private static let idleNanoseconds: UInt64 = 60_000_000_000
     /// The most clients or prefixes in one table of a thread.
     package static let tableMax = 1024
+    /// The most time that counts for one piece of work on the member's thread, such as a slice of an entry. If it took longer, the
+    /// system has probably run other threads.
+    package static let pieceNanosecondsMax: UInt64 = 2_000_000
+
+    /// Whether counting should end.
+    /// - Parameter asked: the time of the last question.
+    package static func isIdle(_ asked: Instant, _ now: Instant) -> Bool { now.nanoseconds > asked.nanoseconds + idleNanoseconds }
 }
 
 /// The usage of one client.
