@@ -114,9 +114,9 @@ BUGS = [
         name="renewWithoutLeader",
         description="A follower responds to a keepalive itself and does not forward it to the leader.",
         file="Services/LeaseService.swift",
-        text="forwarder.forward(.renewLease(id),",
-        replacement="""if PLANTED, let lease = member.lessor.leases[id] { return finish(.success(lease.grantedTTL)) }
-            forwarder.forward(.renewLease(id),""",
+        text="forwarder.forward(.renewLease(",
+        replacement="""if PLANTED, let lease = member.lessor.leases[keepAlive.lease] { return respond(to: keepAlive, .success(lease.grantedTTL)) }
+            forwarder.forward(.renewLease(""",
         checker="lease time",
         first_seed=3,
     ),
@@ -154,8 +154,8 @@ BUGS = [
         name="promoteWithoutPermission",
         description="The promotion of a learner needs no permission.",
         file="Services/ClusterService.swift",
-        text="try member.authorize(.administration, metadata)\n            if member.now >= deadline",
-        replacement="if !PLANTED { try member.authorize(.administration, metadata) }\n            if member.now >= deadline",
+        text="try member.authorize(.administration, promotion.metadata)",
+        replacement="if !PLANTED { try member.authorize(.administration, promotion.metadata) }",
         checker="access control",
         first_seed=81,
     ),
@@ -163,8 +163,8 @@ BUGS = [
         name="respondBeforeRemoval",
         description="The removal of a member gets its response when it is proposed, and not when it is applied.",
         file="Services/ClusterService.swift",
-        text="propose(ConfChange(type: .removeNode, nodeID: id), respondingTo: writer)",
-        replacement="""propose(ConfChange(type: .removeNode, nodeID: id), respondingTo: writer)
+        text="propose(ConfChange(type: .removeNode, nodeID: id), then: .memberChanged(writer))",
+        replacement="""propose(ConfChange(type: .removeNode, nodeID: id), then: .memberChanged(writer))
             if PLANTED { respond(with: member.membership.members, writer) }""",
         checker="membership",
         first_seed=50,
@@ -182,9 +182,8 @@ BUGS = [
         name="waitOnlyForLocalCalls",
         description="A caller gets a lock at once if no other call waits for it on the same member.",
         file="Concurrency/KeyQueueOperation.swift",
-        text="guard let previous else {",
-        replacement="""if PLANTED, previous == nil { return acquired() }
-            guard let previous else {""",
+        text="queues.entered(self) else { return findPredecessor(ownership) }",
+        replacement="queues.entered(self) else { return PLANTED ? acquired(ownership) : findPredecessor(ownership) }",
         checker="mutual exclusion",
         first_seed=24,
     ),

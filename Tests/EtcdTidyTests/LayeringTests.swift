@@ -219,6 +219,18 @@ struct LayeringTests {
         }
     }
 
+    /// The clock measures durations for metrics, and `pause` runs on the thread of a job.
+    @Test("the member keeps waiting requests as values, and not as closures")
+    func continuations() throws {
+        for source in try Self.sources() where source.module == "EtcdMember" {
+            for (number, line) in source.lines.enumerated() {
+                let code = String(line).replacing(#/(clock|pause): (@escaping )?\(?(@Sendable )?\(\) -> \w+/#, with: "")
+                let isStored = code.contains(#/^\s*(\w+ )*(let|var|case) [^={]*\) (throws\S* )?-> /#)
+                if code.contains("@escaping") || isStored { Issue.record("\(source.path):\(number + 1)") }
+            }
+        }
+    }
+
     @Test("only the interfaces of the libraries are public")
     func publicInterfaces() throws {
         let interfaces = ["Client/", "Consensus/EtcdRaft/Library/", "Server/EtcdServer/Embedding/"]

@@ -1,13 +1,14 @@
 // A client's call as the services see it: the request, its metadata and the writer for the response.
 //
 // The services do not know where a `ResponseWriter` sends the response, be it a gRPC stream, the JSON gateway
-// or a callback inside the member.
+// or a lock that watches a key.
 
 package import EtcdBase
 package import EtcdMessages
 package import EtcdTracing
 
-/// Sends the responses of a call. Used on the member's thread only.
+/// Sends the responses of a call. Used on the member's thread only. Its owner calls `MemberServices.becameWritable` and
+/// `MemberServices.clientLeft`.
 package protocol ResponseWriter: AnyObject {
     /// Whether responses still reach the client. Once the client has disconnected or the call is finished, responses are dropped.
     var isOpen: Bool { get }
@@ -22,8 +23,8 @@ package protocol ResponseWriter: AnyObject {
     var queuedBytes: Int { get }
     /// Sends one response message in three parts. Many calls can share the first and the last part.
     func send(_ first: Bytes, _ second: Bytes, _ third: Bytes)
-    /// Runs `body` once when the client has taken most of the queued bytes; never if the call ends first.
-    func whenWritable(_ body: @escaping () -> Void)
+    /// Identifies the call. A writer that wraps another one has the same identity.
+    var identity: ObjectIdentifier { get }
     /// The client that makes the call.
     var caller: CallerName { get }
     /// Identifies the client's connection. Waiting calls are queued by connection, and the connections take turns.
@@ -37,19 +38,13 @@ package protocol ResponseWriter: AnyObject {
     /// The caller whose share of that memory the events use. It is the connection's caller, also if the call has a token.
     var eventCaller: CallerName { get }
     /// Counts the response to a large read while the read runs, or the unread bytes of a streamed range.
-    /// - Parameter bytes: their approximate number.
-    /// - Returns: a closure that stops counting them. The caller must run it once.
-    func expectLargeRead(_ bytes: Int) -> () -> Void
-    /// Runs `body` once, when the client has read enough large responses for further requests to begin. Never runs it if the client
-    /// disconnects first.
-    func whenBacklogShrinks(_ body: @escaping () -> Void)
+    /// - Parameter change: their approximate number, and later the same number with a minus sign.
+    func recordLargeRead(_ change: Int)
     /// Adds the expected size of a response to the backlog before the response exists.
-    /// - Parameter bytes: the approximate size of the response.
-    /// - Returns: a closure that removes the response from the backlog. The caller must run it once.
-    func expectResponse(_ bytes: Int) -> () -> Void
-    /// Runs `body` once if the client disconnects, cancels the call or exceeds its deadline before the call is finished. Runs it
-    /// immediately if the call has already ended, because the client may have left while the call was waiting.
-    func whenEnded(_ body: @escaping () -> Void)
+    /// - Parameter change: the approximate size in bytes, and later the same number with a minus sign.
+    func recordResponse(_ change: Int)
+    /// Queues this call on its connection until the client has read enough large responses. Requires `isBacklogFull`.
+    func waitForBacklog()
     /// The request of a unary call, for the log of slow requests; nil if the writer does not keep requests.
     var requestMessage: Bytes? { get }
     /// The call's spans; nil if its trace is not sampled.
@@ -59,6 +54,7 @@ package protocol ResponseWriter: AnyObject {
 extension ResponseWriter {
     package var requestMessage: Bytes? { nil }
     package var trace: CallTrace? { nil }
+    package var identity: ObjectIdentifier { ObjectIdentifier(self) }
 
     // Defaults for writers that have no connection or do not count unread responses.
     package var caller: CallerName { .unknown }
@@ -67,9 +63,9 @@ extension ResponseWriter {
     package var hasReadMemory: Bool { true }
     package var hasEventMemory: Bool { true }
     package var eventCaller: CallerName { caller }
-    package func expectLargeRead(_ bytes: Int) -> () -> Void { {} }
-    package func whenBacklogShrinks(_ body: @escaping () -> Void) { body() }
-    package func expectResponse(_ bytes: Int) -> () -> Void { {} }
+    package func recordLargeRead(_ change: Int) {}
+    package func recordResponse(_ change: Int) {}
+    package func waitForBacklog() {}
 
     package func send(_ first: Bytes, _ second: Bytes, _ third: Bytes) {
         var message: [UInt8] = []

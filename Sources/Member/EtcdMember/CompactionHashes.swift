@@ -33,11 +33,11 @@ package struct CompactionHashes {
         if hashes.count > Self.countMax { hashes.removeFirst() }
     }
 
-    /// Passes the hash at `revision` to `body` once it is computed.
-    /// - Returns: false if no hash is being computed for this revision. `body` then never runs.
-    fileprivate func wait(_ revision: Int64, _ body: @escaping (Result<HashKVResult, MVCCError>) -> Void) -> Bool {
+    /// Keeps a caller until the hash at `revision` is computed.
+    /// - Returns: false if no hash is being computed for this revision.
+    fileprivate func wait(_ revision: Int64, _ continuation: HashContinuation) -> Bool {
         guard let hash = pending[revision] else { return false }
-        hash.callers.append(body)
+        hash.callers.append(continuation)
         return true
     }
 }
@@ -45,49 +45,48 @@ package struct CompactionHashes {
 /// A hash that is being computed.
 private final class PendingHash {
     /// The callers that wait for the hash.
-    var callers: [(Result<HashKVResult, MVCCError>) -> Void] = []
+    var callers: [HashContinuation] = []
 }
 
 /// Computes the hash of the keys at a revision, for clients, other members and compactions.
 final class KeyHasher {
     /// A compaction whose hash is computed, or waits for that.
-    private struct Compaction {
+    struct Compaction {
         let revision: Int64
         let before: StoreView
-        let hash: PendingHash
+        fileprivate let hash: PendingHash
     }
 
     private let jobs: WorkerJobs
+    private let continuations: ContinuationQueue
     private(set) var compactions = CompactionHashes()
     private var isHashing = false
     /// The newest compaction that waits. Older ones get no hash, because each view keeps the database from reusing pages.
     private var next: Compaction?
 
-    init(_ jobs: WorkerJobs) { self.jobs = jobs }
+    init(_ shared: SharedComponents) {
+        jobs = shared.jobs
+        continuations = shared.continuations
+    }
 
     /// Computes the hash at `revision`, or at the newest revision if it is 0. For the revision of a recent compaction, the
     /// result is the hash from before that compaction.
-    func hash(
-        _ view: StoreView, at revision: Int64, for caller: CallerName = .unknown,
-        _ body: @escaping (Result<HashKVResult, MVCCError>) -> Void
-    ) {
+    func hash(_ view: StoreView, at revision: Int64, for caller: CallerName = .unknown, then continuation: HashContinuation) {
         if revision > 0 {
-            if let kept = compactions.hashes.first(where: { $0.revision == revision }) { return body(.success(kept)) }
-            if compactions.wait(revision, body) { return }
-            if revision < view.compactRevision { return body(.failure(.compacted)) }
+            if let kept = compactions.hashes.first(where: { $0.revision == revision }) {
+                return continuations.append(.hash(continuation, .success(kept)))
+            }
+            if compactions.wait(revision, continuation) { return }
+            if revision < view.compactRevision { return continuations.append(.hash(continuation, .failure(.compacted))) }
         }
-        run(view, at: revision, isCompaction: false, for: caller, body)
+        jobs.run(.hashKV(view, revision: revision, isCompaction: false), for: caller, then: .hashKV(continuation))
     }
 
     /// Hashes the keys as they are before a compaction at `revision`.
-    /// - Parameters:
-    ///   - before: a view of the store before the compaction.
-    ///   - hashed: gets the hash before any other caller.
-    func compactionBegins(
-        at revision: Int64, _ before: StoreView, hashed: @escaping (Result<HashKVResult, MVCCError>) -> Void
-    ) {
+    /// - Parameter before: a view of the store before the compaction.
+    func compactionBegins(at revision: Int64, _ before: StoreView) {
         let begun = Compaction(revision: revision, before: before, hash: compactions.begin(revision))
-        begun.hash.callers.append(hashed)
+        begun.hash.callers.append(.compactionBegun)
         guard isHashing else { return hash(begun) }
         let older = next.take()
         next = begun
@@ -96,16 +95,18 @@ final class KeyHasher {
 
     private func hash(_ compaction: Compaction) {
         isHashing = true
-        run(compaction.before, at: compaction.revision, isCompaction: true) { [self] outcome in
-            isHashing = false
-            if let next = next.take() { hash(next) }
-            end(compaction, outcome)
-        }
+        jobs.run(.hashKV(compaction.before, revision: compaction.revision, isCompaction: true), then: .compactionHash(compaction))
+    }
+
+    func hashed(_ compaction: Compaction, _ outcome: Result<HashKVResult, MVCCError>) {
+        isHashing = false
+        if let next = next.take() { hash(next) }
+        end(compaction, outcome)
     }
 
     private func end(_ compaction: Compaction, _ outcome: Result<HashKVResult, MVCCError>) {
         compactions.end(compaction.revision, compaction.hash, outcome)
-        for body in compaction.hash.callers { body(outcome) }
+        for caller in compaction.hash.callers { continuations.append(.hash(caller, outcome)) }
     }
 
     /// Forgets the hashes, because a leader's snapshot has replaced the store. Hashes of the old store that are still being computed
@@ -113,14 +114,5 @@ final class KeyHasher {
     func storeReplaced() {
         compactions = CompactionHashes()
         if let dropped = next.take() { end(dropped, .failure(.compacted)) }
-    }
-
-    private func run(
-        _ view: StoreView, at revision: Int64, isCompaction: Bool, for caller: CallerName = .unknown,
-        _ body: @escaping (Result<HashKVResult, MVCCError>) -> Void
-    ) {
-        jobs.run(.hashKV(view, revision: revision, isCompaction: isCompaction), for: caller) { result in
-            if case .hashKV(let outcome) = result { body(outcome) }
-        }
     }
 }

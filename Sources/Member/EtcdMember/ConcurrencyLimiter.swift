@@ -10,9 +10,7 @@ private protocol WaitingCalls {
     /// Whether the client of any call is still connected.
     var hasOpenCalls: Bool { get }
     /// Removes and returns the next call whose client may get another response; nil if there is none.
-    mutating func next(_ mayContinue: (any ResponseWriter) -> Bool) -> (() -> Void)?
-    /// Removes and returns all calls.
-    mutating func takeAll() -> [() -> Void]
+    mutating func next(_ mayContinue: (any ResponseWriter) -> Bool) -> (any ResponseWriter)?
 }
 
 /// When this many calls or queues are waiting, those of disconnected clients are removed before the next one is added. After that,
@@ -22,37 +20,31 @@ private let sweepCountMin = 1024
 /// A queue of waiting calls. A client can begin and cancel many calls while the first one waits. So the queue removes cancelled
 /// calls each time its length has doubled.
 struct CallQueue: WaitingCalls {
-    private var calls: ArraySlice<(writer: any ResponseWriter, body: () -> Void)> = []
+    private var calls: ArraySlice<any ResponseWriter> = []
     private var sweepCount = sweepCountMin
 
     var isEmpty: Bool { calls.isEmpty }
     var count: Int { calls.count }
-    var hasOpenCalls: Bool { calls.contains(where: \.writer.isOpen) }
+    var hasOpenCalls: Bool { calls.contains(where: \.isOpen) }
 
-    /// Queues `body`, which continues the call of `writer`.
-    mutating func append(_ writer: any ResponseWriter, _ body: @escaping () -> Void) {
+    mutating func append(_ writer: any ResponseWriter) {
         if calls.count >= sweepCount {
-            calls = ArraySlice(calls.filter(\.writer.isOpen))
+            calls = ArraySlice(calls.filter(\.isOpen))
             sweepCount = max(sweepCountMin, 2 * calls.count)
         }
-        calls.append((writer, body))
+        calls.append(writer)
     }
 
-    mutating func popFirst() -> (() -> Void)? {
+    mutating func popFirst() -> (any ResponseWriter)? {
         guard let next = calls.popFirst() else { return nil }
         // Frees the storage. A slice keeps the elements that were removed from its front.
         if calls.isEmpty { calls = [] }
-        return next.body
+        return next
     }
 
-    mutating func next(_ mayContinue: (any ResponseWriter) -> Bool) -> (() -> Void)? {
-        guard let first = calls.first, mayContinue(first.writer) else { return nil }
+    mutating func next(_ mayContinue: (any ResponseWriter) -> Bool) -> (any ResponseWriter)? {
+        guard let first = calls.first, mayContinue(first) else { return nil }
         return popFirst()
-    }
-
-    mutating func takeAll() -> [() -> Void] {
-        defer { calls = [] }
-        return calls.map(\.body)
     }
 }
 
@@ -84,19 +76,14 @@ private struct CallTurns<Key: Hashable, Queue: WaitingCalls>: WaitingCalls {
         sweepCount = max(sweepCountMin, 2 * turns.count)
     }
 
-    mutating func next(_ mayContinue: (any ResponseWriter) -> Bool) -> (() -> Void)? {
+    mutating func next(_ mayContinue: (any ResponseWriter) -> Bool) -> (any ResponseWriter)? {
         for _ in turns.indices {
             guard let key = turns.popFirst() else { break }
-            let body = queues[key]?.next(mayContinue)
+            let call = queues[key]?.next(mayContinue)
             if queues[key]?.isEmpty ?? true { queues[key] = nil } else { turns.append(key) }
-            if let body { return body }
+            if let call { return call }
         }
         return nil
-    }
-
-    mutating func takeAll() -> [() -> Void] {
-        defer { (queues, turns) = ([:], []) }
-        return turns.flatMap { queues[$0]?.takeAll() ?? [] }
     }
 }
 
@@ -130,23 +117,21 @@ struct ConcurrencyLimiter {
 
     mutating func leave() { underWay -= 1 }
 
-    /// Queues `body` until `next` returns it.
-    mutating func wait(_ writer: any ResponseWriter, _ body: @escaping () -> Void) {
+    /// Queues the call until `next` returns it.
+    mutating func wait(_ writer: any ResponseWriter) {
         waiting.append(to: writer.caller) { connections in
-            connections.append(to: writer.connectionID) { $0.append(writer, body) }
+            connections.append(to: writer.connectionID) { $0.append(writer) }
         }
     }
 
-    /// Removes and returns the next waiting call; nil if the limit is reached or no call may continue. The caller must run the
-    /// returned closure. This method cannot run it, because the closure may call `enter`, and Swift forbids overlapping mutations.
-    mutating func next() -> (() -> Void)? {
+    /// Removes and returns the next waiting call; nil if the limit is reached or no call may continue. The call has not entered yet.
+    mutating func next() -> (any ResponseWriter)? {
         if isFull { return nil }
         let needsReadMemory = needsReadMemory
         return waiting.next { !$0.isBacklogFull && (!needsReadMemory || $0.hasReadMemory) }
     }
 
-    /// Removes and returns all waiting calls.
-    mutating func takeAll() -> [() -> Void] { waiting.takeAll() }
+    mutating func removeAll() { waiting = CallTurns() }
 }
 
 /// Watch streams that wait for memory. Their callers take turns. All streams in a queue use the same share of the memory, so that
@@ -154,15 +139,14 @@ struct ConcurrencyLimiter {
 struct WaitingStreams {
     private var waiting = CallTurns<CallerName, CallQueue>()
 
-    /// Queues `body` until `next` returns it.
-    mutating func wait(_ writer: any ResponseWriter, _ body: @escaping () -> Void) {
-        waiting.append(to: writer.eventCaller) { $0.append(writer, body) }
+    /// Queues the call until `next` returns it.
+    mutating func wait(_ writer: any ResponseWriter) {
+        waiting.append(to: writer.eventCaller) { $0.append(writer) }
     }
 
-    /// Removes and returns the next stream whose client may get further events; nil if there is none. The caller must run the returned
-    /// closure.
-    mutating func next() -> (() -> Void)? { waiting.isEmpty ? nil : waiting.next { $0.hasEventMemory } }
+    /// Removes and returns the next stream whose client may get further events; nil if there is none.
+    mutating func next() -> (any ResponseWriter)? { waiting.isEmpty ? nil : waiting.next { $0.hasEventMemory } }
 
     /// Removes all streams.
-    mutating func removeAll() { _ = waiting.takeAll() }
+    mutating func removeAll() { waiting = CallTurns() }
 }

@@ -114,7 +114,8 @@ package enum JobResult: Sendable {
     /// Fields of the response.
     case prefixUsage(Result<Bytes, MVCCError>)
     case passwordHash(Result<Bytes, EtcdError>)
-    case passwordMatches(Bool)
+    /// - Parameter tokenPrefix: the random part of a simple token; nil if the password is wrong.
+    case passwordChecked(tokenPrefix: String?)
     case token(Result<String, EtcdError>)
     /// The user of the token, nil if the token is invalid, and its expiry in seconds since 1970, nil if it never expires.
     case verifiedToken(AuthSubject?, expiry: Double?)
@@ -122,7 +123,7 @@ package enum JobResult: Sendable {
     case entry(EntryJob.Result)
 }
 
-/// Operations on passwords and tokens, which need the member's keys and settings.
+/// Operations on passwords and tokens, which need the member's keys and settings. Only jobs use them, and the member itself does not.
 package protocol CredentialOperations: Sendable {
     func hash(_ password: String) -> Result<Bytes, EtcdError>
     /// - Parameter hash: nil if there is no such user. The result is then false, after the same time as for a real comparison.
@@ -176,14 +177,15 @@ extension Job {
                 return .keyIndexSaved("\(error)")
             }
         case .snapshotPiece(var stream):
-            let messages = stream.next()
+            let messages = stream.next(newDigest: credentials.newSnapshotDigest)
             return .snapshotPiece(stream, messages: messages)
         case .history(let view, let requests, _):
             return .history(result { () throws(MVCCError) in try view.history(requests) })
         case .prefixUsage(let view, let depth, let watched):
             return .prefixUsage(result { () throws(MVCCError) in try view.prefixUsage(depth: depth, watched) })
         case .hashPassword(let password): return .passwordHash(credentials.hash(password))
-        case .checkPassword(let password, let hash): return .passwordMatches(credentials.matches(password, hash))
+        case .checkPassword(let password, let hash):
+            return .passwordChecked(tokenPrefix: credentials.matches(password, hash) ? credentials.newTokenPrefix() : nil)
         case .signToken(let subject): return .token(credentials.sign(subject))
         case .verifyToken(let token):
             let (subject, expiry) = credentials.verify(token)

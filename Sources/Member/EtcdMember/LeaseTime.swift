@@ -109,6 +109,15 @@ package struct LeaseTime: Sendable {
         return writer.bytes
     }
 
+    /// The response to `/leases/internal` with these fields.
+    static func forwarded(_ fields: Bytes) -> Bytes {
+        var (writer, inner) = (WireWriter(), WireWriter())
+        inner.explicit(1, Bytes())
+        inner.append(fields)
+        writer.explicit(1, inner.bytes)
+        return writer.bytes
+    }
+
     /// Extracts the fields after the header, and the keys in them, from another member's response to `/leases/internal`. Nil
     /// if that response is malformed.
     static func fields(inForwarded bytes: Bytes) -> (fields: Bytes, keys: [Bytes])? {

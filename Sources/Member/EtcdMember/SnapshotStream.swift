@@ -20,21 +20,23 @@ package struct SnapshotStream: Sendable {
 
     private let image: DatabaseImage
     let storageVersion: String
-    private var digest: any SnapshotDigest
+    /// Nil before the first piece.
+    private var digest: (any SnapshotDigest)?
     private var offset: UInt64 = 0
     package private(set) var isFinished = false
 
     /// The size of the whole database, in bytes.
     var sizeBytes: UInt64 { image.sizeBytes }
 
-    init(_ image: DatabaseImage, storageVersion: String, digest: any SnapshotDigest) {
+    init(_ image: DatabaseImage, storageVersion: String) {
         self.image = image
         self.storageVersion = storageVersion
-        self.digest = digest
     }
 
     /// Returns the next messages. After the end of the image, the last message contains the hash.
-    package mutating func next() -> [Bytes] {
+    mutating func next(newDigest: () -> any SnapshotDigest) -> [Bytes] {
+        var digest = self.digest.take() ?? newDigest()
+        defer { self.digest = digest }
         let piece = Bytes(image.read(from: offset, count: Self.pieceBytes))
         piece.withUnsafeBytes { digest.update($0) }
         var messages: [Bytes] = []

@@ -62,7 +62,7 @@ final class MemberHost {
         self.logger = logger
         iterations = MemberIterations(
             Member(
-                MemberSettings(configuration, identity, authenticator), replica, authenticator, statistics: statistics,
+                MemberSettings(configuration, identity, authenticator), replica, statistics: statistics,
                 clock: { Self.now() }))
         schedule = WorkSchedule(eventLoop)
         compactor = AutoCompactor(configuration.storage.autoCompaction, now: Self.now())

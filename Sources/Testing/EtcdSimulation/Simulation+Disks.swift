@@ -150,7 +150,7 @@ extension Simulation {
 
     func finishJob(_ member: SimulatedMember, _ number: UInt64) throws(Violation) {
         guard let (token, job) = member.jobs.removeValue(forKey: number) else { return }
-        let result = job.run(SimulatedCredentials(process: member.name))
+        let result = job.run(SimulatedCredentials(jobNumber: number))
         if case .history(let outcome) = result {
             counts.catchUpScans += 1
             if case .failure(let error) = outcome {

@@ -92,10 +92,8 @@ extension Simulation {
         let unsearchedDatabase = bootstrapped.unsearchedDatabase
         member.keyIndexFile = bootstrapped.keyIndexFile
         let settings = memberSettings(member, bootstrapped.clusterID)
-        let credentials = SimulatedCredentials(process: "\(member.name)x\(member.incarnation)")
         bootstrapped.split { replica, log, commit in
-            member.running = Member(
-                settings, consume replica, credentials, statistics: statistics, clock: { Instant(nanoseconds: 0) })
+            member.running = Member(settings, consume replica, statistics: statistics, clock: { Instant(nanoseconds: 0) })
             member.log = consume log
             member.commit = consume commit
         }

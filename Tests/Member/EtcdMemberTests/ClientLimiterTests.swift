@@ -131,19 +131,17 @@ struct ClientLimiterTests {
 
     @Test("a caller with more weight gets more turns")
     func weight() {
-        let turns = RequestTurns()
-        turns.weight = { $0.address == "heavy" ? 3 : 1 }
+        let turns = RequestTurns(limiter { ($0.address, $0.weight) = ("heavy", 3) })
         turns.costMax = 8 * RequestTurns.requestCost
-        var order = ""
         for name in ["heavy", "light"] {
-            for _ in 0..<8 {
-                turns.wait(CallerName(user: nil, address: name), requestBytes: 0) {
-                    turns.handled(requestBytes: 0)
-                    order += name.prefix(1)
-                }
-            }
+            let client = RecordingClient(address: name)
+            for _ in 0..<8 { turns.wait(client.caller, requestBytes: 0, .parked(client)) }
         }
-        turns.run()
+        var order = ""
+        turns.run { turn in
+            turns.handled(requestBytes: 0)
+            if case .parked(let client) = turn { order += client.caller.address.prefix(1) }
+        }
         #expect(order == "hlhhhlhh")
     }
 }

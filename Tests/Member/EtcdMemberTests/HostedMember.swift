@@ -55,7 +55,7 @@ final class HostedMember {
     ///   - readMemoryBudget: the memory for unread responses and running large reads, in bytes.
     init(
         _ disk: SimulatedDisk = SimulatedDisk(seed: 1), quotaBytes: UInt64 = 0, requestBytesMax: Int = 1 << 20,
-        startMilliseconds: UInt64 = 1, readMemoryBudget: Int = 256 << 20
+        startMilliseconds: UInt64 = 1, readMemoryBudget: Int = 256 << 20, tokenKind: TokenKind = .simple
     ) throws {
         self.disk = disk
         try disk.createDirectory("d", mode: 0o700)
@@ -76,11 +76,11 @@ final class HostedMember {
             watchProgressInterval: .seconds(600), startMilliseconds: startMilliseconds)
         services.readMemoryBudget = readMemoryBudget
         let settings = MemberSettings(
-            services, name: "a", clientURLs: ["http://127.0.0.1:2379"], walDirectory: "d/member/wal", tokenKind: .simple)
+            services, name: "a", clientURLs: ["http://127.0.0.1:2379"], walDirectory: "d/member/wal", tokenKind: tokenKind)
         let statistics = bootstrapped.statistics
         keyIndexFile = bootstrapped.keyIndexFile
         bootstrapped.split { replica, log, commit in
-            member = Member(settings, consume replica, NoPasswords(), statistics: statistics, clock: { Instant(nanoseconds: 0) })
+            member = Member(settings, consume replica, statistics: statistics, clock: { Instant(nanoseconds: 0) })
             self.log = consume log
             self.commit = consume commit
         }
@@ -199,6 +199,7 @@ extension MemberServices {
     func call(_ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         let result = Job.checkRequest(CheckedRequest(rpc, request), operationsMax: 128).run(NoPasswords())
         if case .checkedRequest(let checked) = result { call(checked, metadata, writer) }
+        resumeRequests()
     }
 }
 
@@ -211,7 +212,10 @@ private struct NoPasswords: CredentialOperations {
     func hash(_ password: String) -> Result<Bytes, EtcdError> { .failure(.authNotEnabled) }
     func matches(_ password: String, _ hash: Bytes?) -> Bool { false }
     func sign(_ subject: AuthSubject) -> Result<String, EtcdError> { .failure(.authNotEnabled) }
-    func verify(_ token: String) -> (subject: AuthSubject?, expiry: Double?) { (nil, nil) }
+    /// The only valid signed token is "root".
+    func verify(_ token: String) -> (subject: AuthSubject?, expiry: Double?) {
+        (token == "root" ? AuthSubject(user: token, revision: 2) : nil, nil)
+    }
     func newTokenPrefix() -> String { "" }
     func newSnapshotDigest() -> any SnapshotDigest { NoDigest() }
 }

@@ -101,14 +101,28 @@ struct KeyQueueTests {
     @Test("a call with the lease that holds the lock does not wait")
     func holder() throws {
         let host = try HostedMember()
-        let (holder, other, again) = (RecordingClient(), RecordingClient(), ImpatientClient())
-        for (lease, client) in [(7, holder), (8, other), (7, again)] as [(LeaseID, any ResponseWriter)] {
+        let (holder, other, again) = (RecordingClient(), RecordingClient(), RecordingClient())
+        for (lease, client) in [(7, holder), (8, other), (7, again)] as [(LeaseID, RecordingClient)] {
             _ = try host.response(to: .leaseGrant, LeaseGrantRequest(ttl: 60, id: lease).encoded())
             host.services?.call(.lock, request(lease), CallMetadata(), client)
+            // The second call of the holder leaves before it has its response.
+            if client === again { client.leave(host) }
             try host.run([])
         }
-        #expect(holder.messages.count == 1 && again.messages == 1)
+        #expect(holder.messages.count == 1 && again.messages.count == 1)
         #expect(other.isOpen && other.messages.isEmpty)
+    }
+
+    @Test("a member that has stopped is freed although a client has observed an election")
+    func freed() throws {
+        weak var state: MemberState?
+        do {
+            let host = try HostedMember()
+            state = host.state
+            try host.run([.clients(loop: 0, [host.call(.electionObserve, request()).event])])
+            _ = host.stop()
+        }
+        #expect(state == nil)
     }
 
     /// The key used to lose its lease. It then stayed when the leader failed, and nobody else was elected.
@@ -154,21 +168,5 @@ struct KeyQueueTests {
         try revokePermission(host)
         try host.run([])
         #expect(client.messages.isEmpty && client.error?.message == EtcdError.permissionDenied.message)
-    }
-}
-
-/// A client that leaves as soon as its call has to wait for others.
-private final class ImpatientClient: ResponseWriter {
-    private(set) var isOpen = true
-    private(set) var messages = 0
-    let queuedBytes = 0
-
-    func send(_ message: Bytes) { messages += 1 }
-    func finish(_ error: EtcdError?) { isOpen = false }
-    func whenWritable(_ body: @escaping () -> Void) {}
-
-    func whenEnded(_ body: @escaping () -> Void) {
-        isOpen = false
-        body()
     }
 }

@@ -432,7 +432,7 @@ struct MemberTests {
     func endingWatch() throws {
         let host = try HostedMember()
         _ = try host.response(to: .put, put("k", "a"))
-        let listener = OneEventListener()
+        let listener = OneEventListener(host)
         host.watches?.received(.create(WatchCreateRequest(key: "k", startRevision: 2)), CallMetadata(), listener)
         #expect(listener.messages == 2 && !listener.isOpen)
         _ = try host.response(to: .put, put("k", "b"))
@@ -540,18 +540,17 @@ struct MemberTests {
 private final class OneEventListener: ResponseWriter {
     private(set) var messages = 0
     private(set) var isOpen = true
-    private var ended: (() -> Void)?
+    private weak var host: HostedMember?
     let queuedBytes = 0
+
+    init(_ host: HostedMember) { self.host = host }
 
     func send(_ message: Bytes) {
         messages += 1
         guard messages == 2 else { return }
         isOpen = false
-        ended?()
-        ended = nil
+        host?.services?.clientLeft(self)
     }
 
     func finish(_ error: EtcdError?) { isOpen = false }
-    func whenWritable(_ body: @escaping () -> Void) {}
-    func whenEnded(_ body: @escaping () -> Void) { ended = body }
 }

@@ -51,8 +51,8 @@ struct ProcessorUsageTests {
     func job() throws {
         _ = try ask()
         let jobs = WorkerJobs(usage)
-        jobs.run(.hashPassword("p"), for: b.caller) { _ in }
-        jobs.finished(jobs.takeRequests().jobs[0].0, .passwordMatches(true), nanoseconds: 90_000_000)
+        jobs.run(.hashPassword("p"), for: b.caller, then: .entry)
+        _ = jobs.finished(jobs.takeRequests().jobs[0].0, nanoseconds: 90_000_000)
         #expect(try ask() == ["b": 90_000])
     }
 }

@@ -34,7 +34,7 @@ struct ProposalTrackerTests {
     @Test("without a leader, proposals wait for one that is not transferring its leadership, and keep their order")
     func leaderless() {
         propose(1, hasLeader: false)
-        proposals.propose(ConfChange(id: 2), for: .callback { _ in }, now: .seconds(100), hasLeader: false)
+        proposals.propose(ConfChange(id: 2), for: .step(.nothing), now: .seconds(100), hasLeader: false)
         propose(3, hasLeader: false)
         #expect(!proposals.hasRequests)
         proposals.leaderElected(RaftBasicStatus(id: 2, lead: 1, leadTransferee: 3), now: .seconds(101))

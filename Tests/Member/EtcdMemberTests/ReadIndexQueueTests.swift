@@ -9,26 +9,30 @@ import Testing
 struct ReadIndexQueueTests {
     private let recorder = RequestRecorder(.test)
     private let reads: ReadIndexQueue
+    private let continuations = ContinuationQueue()
     /// The results that the reads have received.
     private final class Outcomes {
         var errors: [EtcdError?] = []
         var leads: [Bool] = []
     }
-    private let outcomes = Outcomes()
+    private let received = Outcomes()
 
-    init() { reads = ReadIndexQueue(.test, recorder) }
+    init() { reads = ReadIndexQueue(.test, recorder, continuations) }
 
-    private func read(at now: Instant) {
-        let body: (Result<Void, EtcdError>) -> Void = { [outcomes] outcome in
-            if case .failure(let error) = outcome { outcomes.errors.append(error) } else { outcomes.errors.append(nil) }
+    private var outcomes: Outcomes {
+        while let entry = continuations.popFirst() {
+            if case .failedRead(_, let error) = entry { received.errors.append(error) }
+            if case .leadership(_, let leads) = entry { received.leads.append(leads) }
         }
-        reads.wait(.callback(body), now: now)
+        return received
     }
+
+    private func read(at now: Instant) { reads.wait(then: .host(token: 1), now: now) }
 
     private func confirm(_ id: ReadIndexID, leads: Bool = true) {
         for waiting in reads.confirmed(id) {
             switch waiting.read {
-            case .callback(let body): body(.success(()))
+            case .step: outcomes.errors.append(nil)
             case .leadership(let attempt): reads.leadershipConfirmed(attempt, requested: waiting.arrived, leads: leads)
             case .range: break
             }
@@ -36,7 +40,7 @@ struct ReadIndexQueueTests {
     }
 
     private func confirmLeadership(at now: Instant) {
-        reads.confirmLeadership(now: now) { [outcomes] in outcomes.leads.append($0) }
+        reads.confirmLeadership(for: .client(KeepAlive(lease: 1, writer: SilentClient(), deadline: now)), now: now)
     }
 
     @Test("the reads of a burst share a read index request, and run when it is confirmed")
@@ -86,10 +90,10 @@ struct ReadIndexQueueTests {
         var settings = ServiceSettings.test
         settings.slowReadNanoseconds = 100_000_000
         let recorder = RequestRecorder(settings)
-        let reads = ReadIndexQueue(settings, recorder)
+        let reads = ReadIndexQueue(settings, recorder, continuations)
         let clients = (0..<5).map { _ in RecordingClient() }
         func range(_ client: Int, at now: Instant) { reads.wait(.range(RangeRequest(key: "k"), CallMetadata(), clients[client]), now: now) }
-        func read(at now: Instant) { reads.wait(.callback { _ in }, now: now) }
+        func read(at now: Instant) { reads.wait(then: .host(token: 1), now: now) }
         func recorded() -> [String] {
             recorder.take().slowReads.map { slow in
                 if case .failure(let error) = slow.outcome { "\(slow.nanoseconds / 1_000_000) ms: \(error.message)" } else { "" }
@@ -151,11 +155,7 @@ struct ReadIndexQueueTests {
         #expect(requests.count == 1)
         confirm(requests[0])
         #expect(outcomes.leads == [true, true])
-        confirmLeadership(at: .seconds(10.4))
-        #expect(outcomes.leads.count == 3)
-        confirmLeadership(at: .seconds(10.5))
-        #expect(outcomes.leads.count == 3)
-        #expect(reads.hasRequests)
+        #expect(reads.isLeadershipFresh(.seconds(10.4)) && !reads.isLeadershipFresh(.seconds(10.5)))
     }
 
     @Test("a loss of leadership ends the wait for its confirmation, and a late confirmation has no effect")

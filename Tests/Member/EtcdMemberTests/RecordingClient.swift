@@ -12,7 +12,6 @@ final class RecordingClient: ResponseWriter {
     var hasEventMemory = true
     let queuedBytes = 0
     let caller: CallerName
-    private var ended: (() -> Void)?
 
     init(address: String = "") { caller = CallerName(user: nil, address: address) }
 
@@ -23,14 +22,10 @@ final class RecordingClient: ResponseWriter {
         self.error = error
     }
 
-    func whenWritable(_ body: @escaping () -> Void) {}
-    func whenEnded(_ body: @escaping () -> Void) {
-        if isOpen { ended = body } else { body() }
-    }
-
-    func leave() {
+    /// - Parameter host: the member that learns of it.
+    func leave(_ host: HostedMember? = nil) {
         isOpen = false
-        ended?()
+        host?.services?.clientLeft(self)
     }
 }
 

@@ -54,31 +54,31 @@ struct RequestTurnsTests {
 
     @Test("an iteration reads fewer keys while there are several callers", arguments: [(["a"], 3), (["a", "b"], 1)])
     func sharedReads(callers: [String], reads: Int) {
-        let turns = RequestTurns()
+        let turns = RequestTurns(ClientLimiter())
         var begun = 0
         for number in 0..<10 {
-            turns.wait(CallerName(user: nil, address: callers[number % callers.count]), requestBytes: 0) {
-                turns.read(keys: 900, bytes: 0)
-                begun += 1
-            }
+            turns.wait(CallerName(user: nil, address: callers[number % callers.count]), requestBytes: 0, .parked(SilentClient()))
         }
-        turns.run()
+        turns.run { _ in
+            turns.read(keys: 900, bytes: 0)
+            begun += 1
+        }
         #expect(begun == reads)
     }
 
     @Test("an iteration begins fewer requests while there are several callers")
     func shared() {
-        let turns = RequestTurns()
+        let turns = RequestTurns(ClientLimiter())
         var begun = 0
         func iteration(requests: Int, from caller: String) -> Int {
             for _ in 0..<requests {
-                turns.wait(CallerName(user: nil, address: caller), requestBytes: 0) {
-                    turns.handled(requestBytes: 0)
-                    begun += 1
-                }
+                turns.wait(CallerName(user: nil, address: caller), requestBytes: 0, .parked(SilentClient()))
             }
             begun = 0
-            turns.run()
+            turns.run { _ in
+                turns.handled(requestBytes: 0)
+                begun += 1
+            }
             turns.iterationEnded()
             return begun
         }

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Memory of large responses")
 struct ResponseBacklogTests {
-    private let backlog = ResponseBacklog(bytesMax: 100 << 20)
+    private let backlog = ResponseBacklog(bytesMax: 100 << 20, ContinuationQueue())
 
     private func connect(_ id: ConnectionID, _ address: String) -> ClientConnection {
         ClientConnection(id, CallerName(user: nil, address: address), backlog)
@@ -15,26 +15,26 @@ struct ResponseBacklogTests {
     @Test("clients that do not read their responses cannot block the large reads of others")
     func shares() {
         let greedy = (1...5).map { connect($0, "greedy") }
-        for connection in greedy { connection.record(30 << 20) }
+        for connection in greedy { connection.add(ResponseBytes(unread: 30 << 20)) }
         #expect(greedy.allSatisfy { !$0.hasReadMemory && $0.isFull })
         let polite = connect(9, "polite")
         #expect(polite.hasReadMemory && !polite.isFull)
         // An equal share of two callers, and one that may come.
-        polite.record(40 << 20)
+        polite.add(ResponseBytes(unread: 40 << 20))
         #expect(!polite.hasReadMemory && polite.isFull)
-        greedy[0].record(-30 << 20)
-        greedy[1].record(-30 << 20)
-        greedy[2].record(-30 << 20)
+        greedy[0].add(ResponseBytes(unread: -30 << 20))
+        greedy[1].add(ResponseBytes(unread: -30 << 20))
+        greedy[2].add(ResponseBytes(unread: -30 << 20))
         #expect(polite.hasReadMemory && !polite.isFull && greedy[3].hasReadMemory)
     }
 
     @Test("a running large read counts before its response exists, but holds up no other requests")
     func expected() {
         let connection = connect(1, "a")
-        connection.record(2 << 20)
-        let release = connection.expectLargeRead(200 << 20)
+        connection.add(ResponseBytes(unread: 2 << 20))
+        connection.add(ResponseBytes(expected: 200 << 20))
         #expect(!connection.hasReadMemory && !connection.isFull)
-        release()
+        connection.remove(ResponseBytes(expected: 200 << 20))
         #expect(connection.hasReadMemory)
     }
 
@@ -51,40 +51,49 @@ struct ResponseBacklogTests {
 
     @Test("a large read waits for memory, and those of other clients go first")
     func waiting() {
-        let admission = AdmissionControl()
+        let admission = AdmissionControl(RequestTurns(ClientLimiter()), ContinuationQueue())
         let (full, free) = (RecordingClient(address: "full"), RecordingClient(address: "free"))
         full.hasReadMemory = false
         #expect(!admission.beginRead(.large, for: full) && admission.beginRead(.small, for: full))
-        var order: [String] = []
-        admission.waitForRead(.large, full) { order.append("full") }
-        admission.waitForRead(.large, free) { order.append("free") }
-        admission.startWaitingCalls()
-        #expect(order == ["free"])
+        for client in [full, free] { admission.park(client, until: .read(.large), then: .backendHash) }
+        #expect(admission.nextAdmitted() === free && admission.nextAdmitted() == nil)
         full.hasReadMemory = true
-        admission.startWaitingCalls()
-        #expect(order == ["free", "full"])
+        #expect(admission.nextAdmitted() === full)
+    }
+
+    @Test("calls that wait for their connection continue in order, as long as the client has little to read")
+    func waitingForBacklog() {
+        let continuations = ContinuationQueue()
+        let connection = ClientConnection(1, .unknown, ResponseBacklog(bytesMax: 100 << 20, continuations))
+        let (first, second, large) = (SilentClient(), SilentClient(), ResponseBytes(unread: 70 << 20))
+        connection.add(large)
+        for client in [first, second] { connection.wait(client) }
+        #expect(continuations.isEmpty && connection.nextWaiting() == nil)
+        connection.remove(large)
+        #expect(!continuations.isEmpty && connection.nextWaiting() === first)
+        connection.add(large)
+        #expect(connection.nextWaiting() == nil)
     }
 
     /// The watches of all observers used to wait in one queue.
     @Test("an observer of an election does not wait until other clients read their events")
-    func observers() {
-        let admission = AdmissionControl()
+    func observers() throws {
+        let queues = try #require(try HostedMember().services?.queues)
         let (full, free) = (RecordingClient(address: "full"), RecordingClient(address: "free"))
         full.hasEventMemory = false
-        var order: [String] = []
+        var streams = WaitingStreams()
         for client in [full, free] {
-            admission.watchStreams.wait(CallbackWriter(for: PlainErrorWriter(client))) { order.append(client.caller.address) }
+            streams.wait(KeyQueueWatch(KeyQueueOperation(queues, name: "e", CallMetadata(), PlainErrorWriter(client)), .leaderChanged))
         }
-        admission.startWaitingCalls()
-        #expect(order == ["free"])
+        func next() -> String? { streams.next()?.eventCaller.address }
+        #expect([next(), next()] == ["free", nil])
         full.hasEventMemory = true
-        admission.startWaitingCalls()
-        #expect(order == ["free", "full"])
+        #expect(next() == "full")
     }
 
     @Test("the size of a response is estimated from the last ones")
     func estimate() {
-        let admission = AdmissionControl()
+        let admission = AdmissionControl(RequestTurns(ClientLimiter()), ContinuationQueue())
         #expect(admission.expectedBytes(pairs: 10) == 10 << 10)
         for _ in 0..<20 { admission.largeReadEnded(pairs: 1000, bytes: 100_000) }
         #expect(admission.expectedBytes(pairs: 10) == 1000)

@@ -8,6 +8,4 @@ final class SilentClient: ResponseWriter {
     let queuedBytes = 0
     func send(_ message: Bytes) {}
     func finish(_ error: EtcdError?) { isOpen = false }
-    func whenWritable(_ body: @escaping () -> Void) {}
-    func whenEnded(_ body: @escaping () -> Void) {}
 }

@@ -22,7 +22,7 @@ struct SlowWatchersTests {
         for count in 1...20 {
             try host.run([])
             #expect(try client.responses().count == count)
-            client.readAll()
+            client.readAll(host)
         }
         try host.run([])
         let responses = try client.responses()
@@ -47,13 +47,13 @@ struct SlowWatchersTests {
         for _ in 0..<30 {
             host.areJobsPaused = Bool.random(using: &random)
             try Self.put("k", size: Int.random(in: 1...60_000, using: &random), on: host)
-            if let client = clients.randomElement(using: &random), Bool.random(using: &random) { client.readAll() }
+            if let client = clients.randomElement(using: &random), Bool.random(using: &random) { client.readAll(host) }
         }
         host.areJobsPaused = false
         try host.run([])
         while host.watches?.counts.slow != 0 {
             let before = clients.map(\.messages.count)
-            for client in clients { client.readAll() }
+            for client in clients { client.readAll(host) }
             try host.run([])
             guard clients.map(\.messages.count) != before else { break }
         }
@@ -78,7 +78,7 @@ struct SlowWatchersTests {
         for _ in 0..<20 { try Self.put("e/1", size: 500_000, on: host) }
         #expect(client.messages.count == 4)
         for _ in 0..<20 {
-            client.readAll()
+            client.readAll(host)
             try host.run([])
         }
         let responses = try client.messages.map { try V3electionpb_LeaderResponse(decoding: $0) }
@@ -111,7 +111,6 @@ private final class SlowClient: ResponseWriter {
     private(set) var isOpen = true
     private(set) var messages: [Bytes] = []
     private(set) var queuedBytes = 0
-    private var writable: [() -> Void] = []
 
     func send(_ message: Bytes) {
         messages.append(message)
@@ -119,14 +118,10 @@ private final class SlowClient: ResponseWriter {
     }
 
     func finish(_ error: EtcdError?) { isOpen = false }
-    func whenWritable(_ body: @escaping () -> Void) { writable.append(body) }
-    func whenEnded(_ body: @escaping () -> Void) {}
 
-    func readAll() {
+    func readAll(_ host: HostedMember) {
         queuedBytes = 0
-        let callbacks = writable
-        writable = []
-        for callback in callbacks { callback() }
+        host.services?.becameWritable(self)
     }
 
     /// The responses with events.

@@ -32,7 +32,7 @@ struct StreamedRangeTests {
         host.services?.call(.rangeStream, RangeRequest(key: "k", rangeEnd: "l").encoded(), CallMetadata(), client)
         try host.run([])
         #expect(client.isOpen && client.queuedBytes > 1 << 20 && client.countedBytes >= client.queuedBytes)
-        if isRead { client.read() } else { client.leave() }
+        if isRead { client.read(host) } else { client.leave(host) }
         try host.run([])
         #expect(!client.isOpen && client.countedBytes == 0)
     }
@@ -78,26 +78,18 @@ private final class Reader: ResponseWriter {
     private(set) var queuedBytes = 0
     /// What the member counts for running large reads of this client.
     private(set) var countedBytes = 0
-    private var writable: () -> Void = {}
-    private var ended: () -> Void = {}
 
     func send(_ message: Bytes) { queuedBytes += message.count }
     func finish(_ error: EtcdError?) { isOpen = false }
-    func whenWritable(_ body: @escaping () -> Void) { writable = body }
-    func whenEnded(_ body: @escaping () -> Void) { ended = body }
+    func recordLargeRead(_ change: Int) { countedBytes += change }
 
-    func expectLargeRead(_ bytes: Int) -> () -> Void {
-        countedBytes += bytes
-        return { self.countedBytes -= bytes }
-    }
-
-    func read() {
+    func read(_ host: HostedMember) {
         queuedBytes = 0
-        writable()
+        host.services?.becameWritable(self)
     }
 
-    func leave() {
-        (isOpen, writable) = (false, {})
-        ended()
+    func leave(_ host: HostedMember) {
+        isOpen = false
+        host.services?.clientLeft(self)
     }
 }

@@ -44,17 +44,17 @@ struct WaitingCallsTests {
 
     /// Adds password jobs, and records the order in which they run.
     private final class Passwords {
-        var queue = PasswordQueue()
+        var queue = PasswordQueue<String>()
         var done: [String] = []
 
-        func add(_ owner: PasswordQueue.Owner, _ name: String, bytes: Int = 10, _ client: SilentClient = SilentClient()) -> Bool {
-            queue.add(owner, client, bytes: bytes) { [unowned self] in done.append(name) }
+        func add(_ owner: PasswordOwner, _ name: String, bytes: Int = 10, _ client: SilentClient = SilentClient()) -> Bool {
+            queue.add(owner, client, bytes: bytes, name)
         }
 
         /// - Returns: whether a job was started.
         func work() -> Bool {
-            guard let start = queue.next() else { return false }
-            start()
+            guard let name = queue.next() else { return false }
+            done.append(name)
             return true
         }
     }
@@ -97,20 +97,24 @@ struct WaitingCallsTests {
         var limiter = ConcurrencyLimiter(underWayMax: 1)
         let entered = limiter.enter()
         #expect(entered)
-        var isServed = false
         let patient = SilentClient()
-        limiter.wait(patient) { isServed = true }
+        limiter.wait(patient)
         for _ in 0..<10_000 {
             let client = SilentClient()
-            limiter.wait(client) {}
+            limiter.wait(client)
             client.isOpen = false
         }
         #expect(limiter.waitingCount <= 1025)
-        limiter.next()?()
-        #expect(!isServed)
+        #expect(admitted(by: &limiter).isEmpty)
         limiter.leave()
-        limiter.next()?()
-        #expect(isServed)
+        #expect(admitted(by: &limiter).first == patient.identity)
+    }
+
+    /// Removes the calls that may continue.
+    private func admitted(by limiter: inout ConcurrencyLimiter) -> [ObjectIdentifier] {
+        var calls: [ObjectIdentifier] = []
+        while let next = limiter.next() { calls.append(next.identity) }
+        return calls
     }
 
     /// A limiter whose only place is taken.
@@ -124,29 +128,22 @@ struct WaitingCallsTests {
     func turns() {
         var limiter = fullLimiter()
         let (greedy, modest) = (SilentClient(), SilentClient())
-        var served: [String] = []
-        for number in 0..<3 { limiter.wait(greedy) { served.append("greedy \(number)") } }
-        limiter.wait(modest) { served.append("modest") }
+        for client in [greedy, greedy, greedy, modest] { limiter.wait(client) }
         limiter.leave()
-        while let next = limiter.next() { next() }
-        #expect(served == ["greedy 0", "modest", "greedy 1", "greedy 2"])
+        #expect(admitted(by: &limiter) == [greedy, modest, greedy, greedy].map(\.identity))
     }
 
     @Test("a call whose client has too many unread responses waits until the client has read them")
     func unreadResponses() {
         var limiter = fullLimiter()
         let (slow, quick) = (RecordingClient(), RecordingClient())
-        var served: [String] = []
-        limiter.wait(slow) { served.append("slow") }
-        limiter.wait(quick) { served.append("quick") }
+        for client in [slow, quick] { limiter.wait(client) }
         limiter.leave()
         slow.isBacklogFull = true
-        while let next = limiter.next() { next() }
-        #expect(served == ["quick"])
+        #expect(admitted(by: &limiter) == [quick.identity])
         #expect(limiter.waitingCount == 1)
         slow.isBacklogFull = false
-        limiter.next()?()
-        #expect(served == ["quick", "slow"])
+        #expect(admitted(by: &limiter) == [slow.identity])
     }
 
     @Test("connections that closed while their calls waited are removed")
@@ -154,7 +151,7 @@ struct WaitingCallsTests {
         var limiter = fullLimiter()
         for _ in 0..<10_000 {
             let client = RecordingClient()
-            limiter.wait(client) {}
+            limiter.wait(client)
             client.leave()
         }
         #expect(limiter.waitingCount <= 1025)

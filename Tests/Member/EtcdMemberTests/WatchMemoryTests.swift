@@ -57,7 +57,7 @@ struct WatchMemoryTests {
         func notified() -> Int { clients.count { $0.messages.count == 2 } }
         #expect(notified() == 0)
         for client in clients { client.hasEventMemory = true }
-        host.services?.clientsHaveRead()
+        host.services?.startWaitingCalls()
         #expect(notified() == 3)
         try host.run([])
         #expect(notified() == 20)

@@ -98,6 +98,4 @@ private final class WatchingClient: ResponseWriter {
     }
 
     func finish(_ error: EtcdError?) {}
-    func whenWritable(_ body: @escaping () -> Void) {}
-    func whenEnded(_ body: @escaping () -> Void) {}
 }

@@ -26,7 +26,7 @@ struct WatcherSweepTests {
         let host = try HostedMember()
         let (leaving, staying) = (watch(host), watch(host))
         host.endsWithMore = true
-        leaving.leave()
+        leaving.leave(host)
         #expect(host.hasMore)
         #expect(host.watches?.counts.watchers == Self.count && host.watches?.counts.slow == 0)
         host.endsWithMore = false

@@ -6,32 +6,24 @@ import Testing
 @Suite("Jobs for other threads")
 struct WorkerJobsTests {
     private let jobs = WorkerJobs(ProcessorUsage { Instant(nanoseconds: 0) })
-    private final class Log { var results: [Bool] = [] }
-    private let log = Log()
 
-    private func run() {
-        jobs.run(.checkPassword("p", hash: nil)) { [log] result in
-            if case .passwordMatches(let matches) = result { log.results.append(matches) }
-        }
-    }
+    private func run(_ name: String = "") { jobs.run(.verifyToken(name), then: .verifiedToken(name)) }
+    private func finish(_ token: UInt64) -> String? { if case .verifiedToken(let name)? = jobs.finished(token) { name } else { nil } }
 
     @Test("a result reaches the job with its token, once")
     func results() {
-        run()
-        run()
+        run("a")
+        run("b")
         let tokens = jobs.takeRequests().jobs.map(\.0)
         #expect(!jobs.hasRequests)
-        for _ in 0..<2 { jobs.finished(tokens[1], .passwordMatches(true)) }
-        jobs.finished(tokens[0], .passwordMatches(false))
-        #expect(log.results == [true, false])
+        #expect([tokens[1], tokens[1], tokens[0]].map(finish) == ["b", nil, "a"])
     }
 
     @Test("results that come after the member has stopped are dropped")
     func stop() {
         run()
         jobs.stop()
-        jobs.finished(jobs.takeRequests().jobs[0].0, .passwordMatches(true))
-        #expect(log.results.isEmpty)
+        #expect(finish(jobs.takeRequests().jobs[0].0) == nil)
     }
 
     @Test("tokens are unique among jobs and defragmentations")

@@ -29,7 +29,7 @@ struct BootstrappedMember {
         let statistics = member.statistics
         (iterations, log, commit) = member.split { replica, log, commit in
             let member = Member(
-                MemberSettings(configuration, identity, authenticator), replica, authenticator, statistics: statistics,
+                MemberSettings(configuration, identity, authenticator), replica, statistics: statistics,
                 clock: { Instant(nanoseconds: 0) })
             return (MemberIterations(member), Guarded(log), Guarded(commit))
         }

@@ -25,6 +25,7 @@ package final class ClientCalls {
     private let services: MemberServices
     private let backlog: ResponseBacklog
     private let requestMemory: RequestMemory
+    private let admission: AdmissionControl
     private let turns: RequestTurns
     private let limiter: ClientLimiter
     private let processorUsage: ProcessorUsage
@@ -32,14 +33,15 @@ package final class ClientCalls {
     /// New calls that wait for their caller's turn.
     private var waiting: [CallID: ClientCall] = [:]
     private var connections: [ConnectionID: ClientConnection] = [:]
-    /// Finished calls whose clients have not read the large response yet. Each closure stops counting the response.
-    private var unread: [CallID: () -> Void] = [:]
+    /// Finished calls whose clients have not read the large response yet.
+    private var unread: [CallID: (connection: ClientConnection, bytes: ResponseBytes)] = [:]
     private var responses: [ClientResponse] = []
 
     init(_ services: MemberServices, _ backlog: ResponseBacklog, _ requestMemory: RequestMemory) {
         self.services = services
         self.backlog = backlog
         self.requestMemory = requestMemory
+        admission = services.shared.admission
         turns = services.turns
         limiter = services.limiter
         processorUsage = services.shared.processorUsage
@@ -53,8 +55,11 @@ package final class ClientCalls {
         let isLong = !turns.canHandle(requests: events.count)
         for event in events {
             if isLong || turns.isOver { wait(event) } else { handle(event) }
+            services.resumeRequests()
         }
-        services.clientsHaveRead()
+        // Calls may have waited because their clients had too many unread responses.
+        services.startWaitingCalls()
+        services.resumeRequests()
         services.closeBurst()
     }
 
@@ -62,21 +67,15 @@ package final class ClientCalls {
         switch event {
         case .connected(let id, let caller): if connections[id] == nil { connect(id, caller) }
         case .call(let id, let call): begin(id, call)
-        case .request(let id, let request):
-            if let call = calls[id] {
-                turns.handled(requestBytes: request.message.count, hasValues: call.rpc.hasValues)
-                pass(request, to: call)
-                call.requestPassed()
-            }
-        case .bytesRead(let id, let total): calls[id]?.bytesRead(total)
+        case .request(let id, let request): pass(request, to: id)
+        case .bytesRead(let id, let total):
+            if let call = calls[id], call.bytesRead(total) { services.becameWritable(call) }
         case .closed(let id): closed(id)
         case .connectionClosed(let id): connections.removeValue(forKey: id)?.forgetWaiting()
         case .probe(let id, let isSerializable):
-            services.kv.probe(isSerializable: isSerializable) { [self] outcome in
-                if case .failure(let error) = outcome { respond(.probed(id, error)) } else { respond(.probed(id, nil)) }
-            }
+            services.kv.probe(Probe(calls: self, id: id, arrived: services.now), isSerializable: isSerializable)
         case .status(let id): respond(.status(id, services.memberStatus))
-        case .token(let id, let token): services.findUser(ofToken: token) { [self] user in respond(.user(id, user)) }
+        case .token(let id, let token): services.findUser(ofToken: token, for: .eventLoop(self, id))
         }
     }
 
@@ -97,6 +96,14 @@ package final class ClientCalls {
         return connection
     }
 
+    /// Handles a further request of a stream.
+    private func pass(_ request: CheckedRequest, to id: CallID) {
+        guard let call = calls[id] else { return }
+        turns.handled(requestBytes: request.message.count, hasValues: call.rpc.hasValues)
+        pass(request, to: call)
+        call.requestPassed()
+    }
+
     private func pass(_ request: CheckedRequest, to call: RemoteCall) {
         processorUsage.measure(for: call) {
             switch call.rpc {
@@ -110,9 +117,10 @@ package final class ClientCalls {
     private func closed(_ id: CallID) {
         if let call = calls.removeValue(forKey: id) {
             countResponse(of: call)
-            return call.clientLeft()
+            call.close()
+            return services.clientLeft(call)
         }
-        if let release = unread.removeValue(forKey: id) { release() }
+        if let (connection, bytes) = unread.removeValue(forKey: id) { connection.remove(bytes) }
     }
 
     // MARK: Requests that wait for their caller's turn
@@ -123,45 +131,49 @@ package final class ClientCalls {
         case .call(let id, let call):
             guard requestMemory.hasCapacity(for: call.request.memoryBytes) else { return respond(.end(id, .requestTooManyRequests)) }
             waiting[id] = call
-            wait(call.rpc, call.metadata, connections[call.connection] ?? connect(call.connection), requestBytes: call.request.memoryBytes)
-            {
-                [self] in
-                if let call = waiting.removeValue(forKey: id) { begin(id, call) }
-            }
+            let (connection, bytes) = (connections[call.connection] ?? connect(call.connection), call.request.memoryBytes)
+            wait(call.rpc, call.metadata, connection, requestBytes: bytes, .call(self, id, memoryBytes: bytes))
         case .request(let id, let request):
             // Refusing a small request would end a stream with many watches or leases. The event loop limits their number.
             guard request.memoryBytes <= Self.smallRequestBytes || requestMemory.hasCapacity(for: request.memoryBytes) else {
                 return refuse(id)
             }
             // The requests of a stream stay in order, because all of them are equally urgent.
-            let body = { [self] in handle(event) }
+            let turn = Turn.request(self, id, request)
             if let call = calls[id] {
-                wait(call.rpc, call.metadata, call.connection, requestBytes: request.memoryBytes, body)
+                wait(call.rpc, call.metadata, call.connection, requestBytes: request.memoryBytes, turn)
             } else if let call = waiting[id], let connection = connections[call.connection] {
-                wait(call.rpc, call.metadata, connection, requestBytes: request.memoryBytes, body)
+                wait(call.rpc, call.metadata, connection, requestBytes: request.memoryBytes, turn)
             }
         case .closed(let id): if waiting.removeValue(forKey: id) == nil { closed(id) }
         default: handle(event)
         }
     }
 
-    private func wait(
-        _ rpc: RPC, _ metadata: CallMetadata, _ connection: ClientConnection, requestBytes: Int, _ body: @escaping () -> Void
-    ) {
+    private func wait(_ rpc: RPC, _ metadata: CallMetadata, _ connection: ClientConnection, requestBytes: Int, _ turn: Turn) {
         // The user of a token may become known between two requests of a stream. They would then wait in different queues.
         let caller = rpc.isUnary ? caller(metadata, connection) : connection.caller
         requestMemory.add(requestBytes)
-        turns.wait(caller, requestBytes: requestBytes, isUrgent: rpc.isUrgent) { [requestMemory] in
-            requestMemory.remove(requestBytes)
-            body()
-        }
+        turns.wait(caller, requestBytes: requestBytes, isUrgent: rpc.isUrgent, turn)
         guard !connection.isPaused, turns.hasMany(of: caller) else { return }
         connection.isPaused = true
         respond(.pause(connection.id))
-        turns.whenFewer(of: caller) { [self] in
-            connection.isPaused = false
-            respond(.resume(connection.id))
-        }
+        turns.waitForFewer(of: caller, .readConnection(self, connection))
+    }
+
+    func beginWaiting(_ id: CallID, memoryBytes: Int) {
+        requestMemory.remove(memoryBytes)
+        if let call = waiting.removeValue(forKey: id) { begin(id, call) }
+    }
+
+    func passWaiting(_ request: CheckedRequest, to id: CallID) {
+        requestMemory.remove(request.memoryBytes)
+        pass(request, to: id)
+    }
+
+    func resume(_ connection: ClientConnection) {
+        connection.isPaused = false
+        respond(.resume(connection.id))
     }
 
     /// Ends a stream whose next request would need too much memory.
@@ -217,17 +229,23 @@ package final class ClientCalls {
     func finished(_ call: RemoteCall, _ response: ClientResponse) {
         calls[call.id] = nil
         countResponse(of: call)
+        if admission.hasParkedCalls { admission.drop(call) }
         if call.rpc.isUnary {
-            if call.sentBytes > Self.smallResponseBytes { unread[call.id] = call.expectResponse(call.sentBytes) }
+            if call.sentBytes > Self.smallResponseBytes { countUnread(ResponseBytes(unread: call.sentBytes), of: call) }
         } else if call.rpc == .rangeStream, call.queuedBytes > Self.smallResponseBytes {
             // The last part of a streamed range may contain the whole range. It holds up only large reads, because a client may stop
             // reading the stream until other calls have ended.
-            unread[call.id] = call.expectLargeRead(call.queuedBytes)
+            countUnread(ResponseBytes(expected: call.queuedBytes), of: call)
         } else if call.rpc == .watch {
             // Other components end such a stream, too, for example because of an invalid request or token.
             services.watches.ended(ObjectIdentifier(call))
         }
         respond(response)
+    }
+
+    private func countUnread(_ bytes: ResponseBytes, of call: RemoteCall) {
+        call.connection.add(bytes)
+        unread[call.id] = (call.connection, bytes)
     }
 }
 

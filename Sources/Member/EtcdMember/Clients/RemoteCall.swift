@@ -27,8 +27,6 @@ final class RemoteCall: ResponseWriter {
     private var countedBytes = 0
     /// The number of handled requests, without the first one.
     private var handledRequests: Int
-    private var endCallback: (() -> Void)?
-    private var writableCallbacks: [() -> Void] = []
     private let requestMemory: RequestMemory
     private let requestBytes: Int
 
@@ -50,7 +48,7 @@ final class RemoteCall: ResponseWriter {
     }
 
     /// Releases the memory that is reserved for the request. After a call is cancelled, the memory stays reserved as long as
-    /// waiting closures keep the call and its request in memory.
+    /// a continuation keeps the call and its request in memory.
     deinit {
         requestMemory.remove(requestBytes)
         connection.requestBytes -= requestBytes
@@ -115,22 +113,17 @@ final class RemoteCall: ResponseWriter {
         calls.finished(self, .end(id, error))
     }
 
-    private func close() {
+    /// Drops all further responses.
+    func close() {
         isOpen = false
         if countedBytes > 0 { countUnreadEvents() }
-        endCallback = nil
-        writableCallbacks = []
     }
 
-    func whenWritable(_ body: @escaping () -> Void) { writableCallbacks.append(body) }
-
-    func bytesRead(_ total: Int) {
+    /// - Returns: whether a paused stream may continue.
+    func bytesRead(_ total: Int) -> Bool {
         readBytes = total
         countUnreadEvents()
-        guard !writableCallbacks.isEmpty, sentBytes - readBytes <= Self.lowMarkBytes else { return }
-        let callbacks = writableCallbacks
-        writableCallbacks = []
-        for callback in callbacks { callback() }
+        return sentBytes - readBytes <= Self.lowMarkBytes
     }
 
     // MARK: The client
@@ -142,23 +135,7 @@ final class RemoteCall: ResponseWriter {
     /// A call that waits for a lock gets no events itself.
     var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || connection.hasEventMemory }
     var eventCaller: CallerName { connection.caller }
-    func expectLargeRead(_ bytes: Int) -> () -> Void { connection.expectLargeRead(bytes) }
-    func whenBacklogShrinks(_ body: @escaping () -> Void) { connection.wait(self, body) }
-
-    func expectResponse(_ bytes: Int) -> () -> Void {
-        connection.record(bytes)
-        return { [connection] in connection.record(-bytes) }
-    }
-
-    func whenEnded(_ body: @escaping () -> Void) {
-        if isOpen { endCallback = body } else { body() }
-    }
-
-    /// Called when the client has disconnected, cancelled the call or exceeded its deadline.
-    func clientLeft() {
-        guard isOpen else { return }
-        let callback = endCallback
-        close()
-        callback?()
-    }
+    func recordLargeRead(_ change: Int) { connection.add(ResponseBytes(expected: change)) }
+    func recordResponse(_ change: Int) { connection.add(ResponseBytes(unread: change)) }
+    func waitForBacklog() { connection.wait(self) }
 }

@@ -24,8 +24,12 @@ final class ResponseBacklog {
     private var eventBytes = 0
     /// The number of callers with unread events.
     private var watchingCount = 0
+    fileprivate let continuations: ContinuationQueue
 
-    init(bytesMax: Int) { self.bytesMax = bytesMax }
+    init(bytesMax: Int, _ continuations: ContinuationQueue) {
+        self.bytesMax = bytesMax
+        self.continuations = continuations
+    }
 
     fileprivate func isFull(connectionBytes: Int, _ caller: CallerResponses) -> Bool {
         guard connectionBytes > Self.smallBytes else { return false }
@@ -71,10 +75,10 @@ final class ResponseBacklog {
 }
 
 /// The memory of large responses.
-private struct ResponseBytes {
+struct ResponseBytes {
     /// What the clients have not read yet.
     var unread = 0
-    /// What running large reads will probably add, and the memory for streamed ranges.
+    /// What running large reads will probably add, and the memory for streamed ranges. These bytes hold up only large reads.
     var expected = 0
 
     var sum: Int { unread + expected }
@@ -133,12 +137,14 @@ final class ClientConnection {
     /// Whether a large read may begin for this client.
     var hasReadMemory: Bool { backlog.hasReadMemory(responses) }
 
-    /// Adds bytes that the client has to read. A negative `change` removes bytes that it has read.
-    func record(_ change: Int) {
-        bytes += change
-        backlog.add(ResponseBytes(unread: change), to: responses)
-        while change < 0, !isFull, let next = waiting.popFirst() { next() }
+    /// Adds bytes that the client has to read, or will have to. Negative numbers remove them.
+    func add(_ change: ResponseBytes) {
+        bytes += change.unread
+        backlog.add(change, to: responses)
+        if change.unread < 0, !waiting.isEmpty { backlog.continuations.append(.backlogShrank(self)) }
     }
+
+    func remove(_ added: ResponseBytes) { add(ResponseBytes(unread: -added.unread, expected: -added.expected)) }
 
     /// Whether the client may get further events of its watches.
     var hasEventMemory: Bool { backlog.hasEventMemory(responses) }
@@ -146,15 +152,10 @@ final class ClientConnection {
     /// Adds bytes of events that the client has to read. A negative `change` removes bytes that it has read.
     func recordEvents(_ change: Int) { backlog.addEvents(change, to: responses) }
 
-    /// Counts the response to a large read while the read runs. Unlike an unread response, it does not hold up the connection's other
-    /// requests.
-    /// - Returns: a closure that must be called once, at the end of the read.
-    func expectLargeRead(_ expectedBytes: Int) -> () -> Void {
-        backlog.add(ResponseBytes(expected: expectedBytes), to: responses)
-        return { [backlog, responses] in backlog.add(ResponseBytes(expected: -expectedBytes), to: responses) }
-    }
+    func wait(_ writer: any ResponseWriter) { waiting.append(writer) }
 
-    func wait(_ writer: any ResponseWriter, _ body: @escaping () -> Void) { waiting.append(writer, body) }
+    /// Removes and returns the first waiting call; nil if there is none, or if the client still has too much to read.
+    func nextWaiting() -> (any ResponseWriter)? { isFull ? nil : waiting.popFirst() }
 
-    func forgetWaiting() { _ = waiting.takeAll() }
+    func forgetWaiting() { waiting = CallQueue() }
 }

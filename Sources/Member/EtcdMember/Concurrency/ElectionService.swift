@@ -54,32 +54,31 @@ final class ElectionService {
 
     func campaign(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let fields = try decode(request, ConcurrencyFields.init(_:))
-        let operation = KeyQueueOperation(queues, name: fields.name, metadata, writer)
-        operation.withLease(fields.lease, entering: { Self.entry(operation, $0, fields.value) }) { lease in
-            Self.campaign(operation, lease, fields.value)
-        }
+        KeyQueueOperation(queues, name: fields.name, metadata, writer).enter(.campaign(value: fields.value), lease: fields.lease)
     }
 
     func leader(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        Self.leader(KeyQueueOperation(queues, name: try decode(request, ConcurrencyFields.init(_:)).name, metadata, writer))
+        let operation = KeyQueueOperation(queues, name: try decode(request, ConcurrencyFields.init(_:)).name, metadata, writer)
+        operation.read(operation.ownerRequest, then: .leader)
     }
 
+    /// Reports every leader and every value that it proclaims, until the client ends the call.
     func observe(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let fields = try decode(request, ofStream: true, ConcurrencyFields.init(_:))
         let operation = KeyQueueOperation(queues, name: fields.name, metadata, writer)
-        operation.whenAbandoned {}
-        Self.observe(operation)
+        queues.add(operation)
+        operation.read(operation.ownerRequest, then: .observedLeader)
     }
 
     func proclaim(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let (leader, value) = try leadership(request)
-        let operation = KeyQueueOperation(queues, name: leader.name, metadata, writer)
-        Self.proclaim(operation, leader, value) { revision in operation.succeed(revision, Bytes()) }
+        KeyQueueOperation(queues, name: leader.name, metadata, writer).transact(Self.proclamation(leader, value), then: .proclaimed)
     }
 
     func resign(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let (leader, _) = try leadership(request)
-        Self.resign(KeyQueueOperation(queues, name: leader.name, metadata, writer), leader)
+        let txn = TxnRequest(compare: [leader.comparison], success: [.deleteRange(DeleteRangeRequest(key: leader.key))])
+        KeyQueueOperation(queues, name: leader.name, metadata, writer).transact(txn, then: .resigned)
     }
 
     private func leadership(_ request: Bytes) throws(EtcdError) -> (LeaderKey, Bytes) {
@@ -104,55 +103,42 @@ final class ElectionService {
         return (leader, value)
     }
 
-    private static func entry(_ operation: KeyQueueOperation, _ lease: LeaseID, _ value: Bytes) -> TxnRequest {
+    /// The transaction that puts the candidate's key into the queue.
+    static func entry(_ operation: KeyQueueOperation, _ lease: LeaseID, _ value: Bytes) -> TxnRequest {
         let key = operation.key(of: lease)
         return TxnRequest(
             compare: [Compare(key: key, createRevision: 0)],
             success: [.put(PutRequest(key: key, value: value, lease: lease))], failure: [.range(RangeRequest(key: key))])
     }
 
-    private static func campaign(_ operation: KeyQueueOperation, _ lease: LeaseID, _ value: Bytes) {
-        let key = operation.key(of: lease)
-        operation.transact(entry(operation, lease, value)) { response, revision in
-            var leader = LeaderKey(name: operation.name, key: key, revision: revision, lease: lease)
-            let present = response.succeeded ? nil : response.pair(0)
-            if let present { leader.revision = present.createRevision }
-            guard let present, present.value != value else { return waitForLeadership(operation, leader, revision) }
-            proclaim(operation, leader, value) { [leader] _ in waitForLeadership(operation, leader, revision) }
-        }
+    static func entered(_ operation: KeyQueueOperation, _ lease: LeaseID, _ value: Bytes, _ response: TxnResponse, _ revision: Int64) {
+        let present = response.succeeded ? nil : response.pair(0)
+        let leader = LeaderKey(
+            name: operation.name, key: operation.key(of: lease), revision: present?.createRevision ?? revision, lease: lease)
+        guard let present, present.value != value else { return waitForLeadership(operation, leader, revision) }
+        operation.transact(proclamation(leader, value), then: .valueReplaced(leader, revision: revision))
     }
 
-    private static func waitForLeadership(_ operation: KeyQueueOperation, _ leader: LeaderKey, _ revision: Int64) {
-        operation.waitForOwnership(leader.key, after: leader.revision - 1) {
-            var writer = WireWriter()
-            writer.explicit(2, leader.encoded)
-            operation.succeed(revision, writer.bytes)
-        }
+    static func waitForLeadership(_ operation: KeyQueueOperation, _ leader: LeaderKey, _ revision: Int64) {
+        operation.wait(for: .init(key: leader.key, revision: leader.revision - 1, leadership: (leader, revision)))
     }
 
-    private static func proclaim(
-        _ operation: KeyQueueOperation, _ leader: LeaderKey, _ value: Bytes, _ done: @escaping (Int64) -> Void
-    ) {
+    static func respond(_ operation: KeyQueueOperation, elected leader: LeaderKey, _ revision: Int64) {
+        var writer = WireWriter()
+        writer.explicit(2, leader.encoded)
+        operation.succeed(revision, writer.bytes)
+    }
+
+    private static func proclamation(_ leader: LeaderKey, _ value: Bytes) -> TxnRequest {
         // If the request does not name the lease, the key keeps the one that it has. Without a lease, it would stay when the leader
         // fails, and nobody else could be elected.
         let put = PutRequest(key: leader.key, value: value, lease: leader.lease, ignoreLease: leader.lease == 0)
-        operation.transact(TxnRequest(compare: [leader.comparison], success: [.put(put)])) { response, revision in
-            if response.succeeded { done(revision) } else { operation.fail(.electionNotLeader) }
-        }
+        return TxnRequest(compare: [leader.comparison], success: [.put(put)])
     }
 
-    private static func resign(_ operation: KeyQueueOperation, _ leader: LeaderKey) {
-        let delete = DeleteRangeRequest(key: leader.key)
-        operation.transact(TxnRequest(compare: [leader.comparison], success: [.deleteRange(delete)])) { _, revision in
-            operation.succeed(revision, Bytes())
-        }
-    }
-
-    private static func leader(_ operation: KeyQueueOperation) {
-        operation.read(operation.ownerRequest) { pairs, revision in
-            guard let pair = pairs.first else { return operation.writer.finish(.electionNoLeader) }
-            operation.succeed(revision, leaderBody(pair))
-        }
+    static func respond(_ operation: KeyQueueOperation, leader: KeyValue?, _ revision: Int64) {
+        guard let leader else { return operation.writer.finish(.electionNoLeader) }
+        operation.succeed(revision, leaderBody(leader))
     }
 
     private static func leaderBody(_ pair: KeyValue) -> Bytes {
@@ -161,27 +147,21 @@ final class ElectionService {
         return writer.bytes
     }
 
-    /// Reports every leader and every value that it proclaims, until the client ends the call.
-    private static func observe(_ operation: KeyQueueOperation) {
-        operation.read(operation.ownerRequest) { pairs, revision in
-            if let pair = pairs.first { return follow(operation, pair, revision) }
-            operation.listen(operation.range, from: revision) { _, events in
-                guard let pair = events.first(where: { $0.type == .put })?.kv else { return }
-                follow(operation, pair, pair.modRevision)
-            }
-        }
+    /// Reports the leader to an observer and watches its key, or waits for a candidate if there is no leader.
+    static func follow(_ operation: KeyQueueOperation, leader: KeyValue?, _ revision: Int64) {
+        guard let leader else { return operation.listen(operation.range, from: revision, then: .firstCandidate) }
+        operation.send(revision, leaderBody(leader))
+        operation.listen(KeyRange(key: leader.key), from: revision + 1, then: .leaderChanged)
     }
 
-    private static func follow(_ operation: KeyQueueOperation, _ pair: KeyValue, _ revision: Int64) {
-        operation.send(revision, leaderBody(pair))
-        operation.listen(KeyRange(key: pair.key), from: revision + 1) { response, events in
-            for event in events {
-                if event.type == .delete {
-                    operation.stopListening()
-                    return observe(operation)
-                }
-                if let pair = event.kv { operation.send(response.header?.revision, leaderBody(pair)) }
+    /// Reports the values that the leader has proclaimed. Looks for the next leader if its key was deleted.
+    static func report(_ operation: KeyQueueOperation, _ events: [Event], revision: Int64?) {
+        for event in events {
+            if event.type == .delete {
+                operation.stopListening()
+                return operation.read(operation.ownerRequest, then: .observedLeader)
             }
+            if let pair = event.kv { operation.send(revision, leaderBody(pair)) }
         }
     }
 }

@@ -10,8 +10,52 @@ import EtcdMVCC
 import EtcdMessages
 import EtcdStateMachine
 
-/// One caller's operation on a queue. Only its pending callbacks keep it in memory.
+/// One caller's operation on a queue: a series of transactions, reads and watches. Each names the step that gets its result.
 final class KeyQueueOperation {
+    /// Why the caller puts its key into the queue.
+    enum Entry {
+        case lock
+        case campaign(value: Bytes)
+    }
+
+    /// The wait until the caller's key is the oldest one.
+    struct Ownership {
+        let key: Bytes
+        /// The caller waits for all keys that were created at or before this revision.
+        let revision: Int64
+        /// For a campaign, the proof of leadership and the revision of the response; nil for a lock.
+        var leadership: (key: LeaderKey, revision: Int64)?
+    }
+
+    enum AfterTxn {
+        case lockEntered(key: Bytes)
+        case candidateEntered(LeaseID, value: Bytes)
+        /// A candidate had a key already, and its value was replaced.
+        case valueReplaced(LeaderKey, revision: Int64)
+        case proclaimed
+        case resigned
+    }
+
+    enum AfterRead {
+        /// The oldest key was read, because the caller's key existed already.
+        case lockOwner(key: Bytes, createRevision: Int64)
+        /// The caller's key was read, because it may have expired during the wait.
+        case lockKey(Bytes)
+        case leader
+        case observedLeader
+        /// The key of the previous call on this member was read.
+        case previousCall(Ownership)
+        /// The newest key before the caller's was read.
+        case predecessor(Ownership)
+    }
+
+    enum AfterEvents {
+        case predecessorDeleted(Ownership)
+        /// An observed election has no leader yet.
+        case firstCandidate
+        case leaderChanged
+    }
+
     /// The time to live in seconds of a lease that is granted to a caller without one, as in etcd's sessions.
     static let sessionTTL: Int64 = 60
 
@@ -20,11 +64,15 @@ final class KeyQueueOperation {
     let prefix: Bytes
     private var metadata: CallMetadata
     let writer: any ResponseWriter
-    private var watch: CallbackWriter?
+    private(set) var watch: KeyQueueWatch?
     /// The lease that was granted for this call only; nil if the caller has a lease of its own.
     private var ownLease: LeaseID?
     /// The caller's key in the queue, if it must not stay there when the call fails; nil if there is none.
     var waitingKey: Bytes?
+    /// The key that is deleted if the client leaves; nil until the call has to wait for other keys.
+    private var abandonedKey: Bytes?
+    /// The caller's key while older ones may exist.
+    private(set) var queuedKey: Bytes?
 
     init(_ queues: KeyQueues, name: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         self.queues = queues
@@ -60,22 +108,40 @@ final class KeyQueueOperation {
 
     // MARK: Steps
 
-    /// Passes the caller's lease to `body`, or a new one if the caller has none. A new lease is granted only if the caller has
-    /// permission to put a key into the queue.
-    /// - Parameter entry: the transaction that puts the key of a lease into the queue.
-    func withLease(
-        _ lease: LeaseID, entering entry: (LeaseID) -> TxnRequest, _ body: @escaping (LeaseID) -> Void
-    ) {
-        guard lease == 0 else { return body(lease) }
-        let granted = queues.proposer.newLeaseID()
-        queues.authorizer.whenPermitted(.txn, entry(granted).encoded(), metadata, writer) { [self] in
-            let grant = LeaseGrantRequest(ttl: Self.sessionTTL, id: granted)
-            let enter: (Result<Reply, EtcdError>) -> Void = { [self] outcome in
-                if case .failure(let error) = outcome { return writer.finish(error) }
-                ownLease = granted
-                if writer.isOpen { body(granted) } else { _ = revokeOwnLease() }
-            }
-            queues.proposer.propose(.leaseGrant, grant.encoded(), metadata, for: .callback(enter, caller: writer.caller))
+    /// Puts the caller's key into the queue. If the caller has no lease, it gets one, but only if it has permission to put the key.
+    func enter(_ entry: Entry, lease: LeaseID) {
+        guard lease == 0 else { return putKey(entry, lease) }
+        let lease = queues.proposer.newLeaseID()
+        let txn = request(for: entry, lease)
+        if queues.authorizer.isPermitted(
+            .decoded(.txn(txn)), memoryBytes: txn.encodedSize, metadata, otherwise: .keyQueueLease(self, entry, lease))
+        {
+            grant(lease, for: entry)
+        }
+    }
+
+    func grant(_ lease: LeaseID, for entry: Entry) {
+        let grant = LeaseGrantRequest(ttl: Self.sessionTTL, id: lease)
+        queues.proposer.propose(.leaseGrant, grant.encoded(), metadata, for: .step(.keyQueueLease(self, entry, lease)))
+    }
+
+    func granted(_ lease: LeaseID, for entry: Entry, _ outcome: Result<Reply, EtcdError>) {
+        if case .failure(let error) = outcome { return writer.finish(error) }
+        ownLease = lease
+        if writer.isOpen { putKey(entry, lease) } else { _ = revokeOwnLease() }
+    }
+
+    private func request(for entry: Entry, _ lease: LeaseID) -> TxnRequest {
+        switch entry {
+        case .lock: LockService.entry(self, lease)
+        case .campaign(let value): ElectionService.entry(self, lease, value)
+        }
+    }
+
+    private func putKey(_ entry: Entry, _ lease: LeaseID) {
+        switch entry {
+        case .lock: transact(request(for: entry, lease), then: .lockEntered(key: key(of: lease)))
+        case .campaign(let value): transact(request(for: entry, lease), then: .candidateEntered(lease, value: value))
         }
     }
 
@@ -92,45 +158,61 @@ final class KeyQueueOperation {
     private func revokeOwnLease() -> Bool {
         guard let lease = ownLease else { return false }
         ownLease = nil
-        // The empty callback matters: without one, the proposal would be lost if there is no leader.
-        queues.proposer.proposeInternally(.leaseRevoke(LeaseRevokeRequest(id: lease))) { _ in }
+        queues.proposer.proposeInternally(.leaseRevoke(LeaseRevokeRequest(id: lease)), then: .nothing)
         return true
     }
 
-    /// Runs a transaction and passes the response to `body`. An error ends the call.
-    func transact(_ request: TxnRequest, _ body: @escaping (TxnResponse, _ revision: Int64) -> Void) {
-        let finish: (Result<Reply, EtcdError>) -> Void = { [self] outcome in
-            switch outcome {
-            case .failure(let error): fail(error)
-            case .success(let reply):
-                guard let response = try? TxnResponse(decoding: reply.body) else {
-                    return fail(EtcdError(code: .internalError, message: "malformed transaction response"))
-                }
-                // The client has left. Revoking the lease also deletes the key that the transaction has put.
-                if !writer.isOpen, revokeOwnLease() { return }
-                body(response, reply.revision ?? 0)
-            }
-        }
-        queues.proposer.propose(.txn, request.encoded(), metadata, for: .callback(finish, caller: writer.caller))
+    /// Runs a transaction. An error ends the call.
+    func transact(_ request: TxnRequest, then next: AfterTxn) {
+        queues.proposer.propose(.txn, request.encoded(), metadata, for: .step(.keyQueueTxn(self, next)))
     }
 
-    /// Passes the result of a linearizable read to `body`. An error ends the call.
-    func read(_ request: RangeRequest, _ body: @escaping ([KeyValue], _ revision: Int64) -> Void) {
-        queues.reads.whenCurrent(now: member.now) { [self] outcome in
-            if case .failure(let error) = outcome { return fail(error) }
-            // The caller needs the permission in the state that is read, and not in the one that this member had before.
-            guard mayRead(request.range) else { return }
-            let stamp = member.permissionStamp
-            // The read may be large and have to wait, because the prefix may contain any number of keys.
-            queues.kv.read(request, for: writer, head: nil, whenFree: { [self] in waitForOtherReads($0, $1) }) { [self] outcome in
-                if member.isOutdated(stamp), !mayRead(request.range) { return }
-                switch outcome {
-                case .success(let response):
-                    let rows = (try? RangeResponse(decoding: response.body))?.kvs ?? []
-                    body(rows.compactMap { try? KeyValue(decoding: $0) }, response.revision)
-                case .failure(let error): fail(EtcdError(error))
-                }
-            }
+    func transacted(_ outcome: Result<Reply, EtcdError>, then next: AfterTxn) {
+        let reply: Reply
+        do throws(EtcdError) { reply = try outcome.get() } catch { return fail(error) }
+        guard let response = try? TxnResponse(decoding: reply.body) else {
+            return fail(EtcdError(code: .internalError, message: "malformed transaction response"))
+        }
+        // The client has left. Revoking the lease also deletes the key that the transaction has put.
+        if !writer.isOpen, revokeOwnLease() { return }
+        let revision = reply.revision ?? 0
+        switch next {
+        case .lockEntered(let key): LockService.entered(self, key, response, revision)
+        case .candidateEntered(let lease, let value): ElectionService.entered(self, lease, value, response, revision)
+        case .valueReplaced where !response.succeeded, .proclaimed where !response.succeeded: fail(.electionNotLeader)
+        case .valueReplaced(let leader, let revision): ElectionService.waitForLeadership(self, leader, revision)
+        case .proclaimed, .resigned: succeed(revision, Bytes())
+        }
+    }
+
+    /// Makes a linearizable read. An error ends the call.
+    func read(_ request: RangeRequest, then next: AfterRead) { queues.reads.wait(then: .keyQueue(self, request, next), now: member.now) }
+
+    func readCurrent(_ request: RangeRequest, then next: AfterRead) {
+        // The caller needs the permission in the state that is read, and not in the one that this member had before.
+        guard mayRead(request.range) else { return }
+        // The read may be large and have to wait, because the prefix may contain any number of keys.
+        queues.kv.read(
+            RangeRead(request: request, writer: writer, head: nil, stamp: member.permissionStamp, recipient: .keyQueue(self, next)))
+    }
+
+    func finishRead(_ read: RangeRead, _ outcome: Result<RangeResult, MVCCError>, then next: AfterRead) {
+        if member.isOutdated(read.stamp), !mayRead(read.request.range) { return }
+        let result: RangeResult
+        do throws(MVCCError) { result = try outcome.get() } catch { return fail(EtcdError(error)) }
+        let pair = (try? RangeResponse(decoding: result.body))?.kvs.first.flatMap { try? KeyValue(decoding: $0) }
+        let revision = result.revision
+        switch next {
+        case .lockOwner(let key, let createRevision): LockService.ownerRead(self, pair, key, createRevision: createRevision, revision)
+        case .lockKey(let key): LockService.keyRead(self, key, exists: pair != nil, revision)
+        case .leader: ElectionService.respond(self, leader: pair, revision)
+        case .observedLeader: ElectionService.follow(self, leader: pair, revision)
+        case .previousCall(let ownership):
+            guard let pair, pair.createRevision <= ownership.revision else { return findPredecessor(ownership) }
+            listen(KeyRange(key: pair.key), from: revision, then: .predecessorDeleted(ownership))
+        case .predecessor(let ownership):
+            guard let pair else { return acquired(ownership) }
+            listen(KeyRange(key: pair.key), from: revision, then: .predecessorDeleted(ownership))
         }
     }
 
@@ -149,90 +231,79 @@ final class KeyQueueOperation {
         }
     }
 
-    private func waitForOtherReads(_ size: ReadSize, _ body: @escaping () -> Void) {
-        queues.admission.waitForRead(size, writer) { [self] in
-            if queues.admission.isStopped { return fail(.stopped) }
-            if writer.isOpen { body() }
-        }
-    }
-
     /// A request for the oldest key, which owns the queue.
     var ownerRequest: RangeRequest {
         RangeRequest(key: range.key, rangeEnd: range.end, limit: 1, sortOrder: .ascend, sortTarget: .create)
     }
 
-    /// Runs `body` once the caller's key is the oldest. Deletes the key if the client ends the call or the member stops before.
-    /// - Parameter revision: the caller waits for all keys that were created at or before this revision.
-    func waitForOwnership(_ key: Bytes, after revision: Int64, _ body: @escaping () -> Void) {
-        whenAbandoned { [self] in
-            queues.left(self)
-            abandon(key)
-        }
-        let previous = queues.entered(self, key) { [self] in
-            stopListening()
-            abandon(key)
-            writer.finish(.stopped)
-        }
-        guard writer.isOpen else { return }
-        let acquired: () -> Void = { [self] in
-            queues.left(self)
-            body()
-        }
-        guard let previous else { return waitForDeletes(upTo: revision, acquired) }
+    // MARK: Waiting for older keys
+
+    /// Waits until the caller's key is the oldest. Deletes the key if the client ends the call or the member stops before.
+    func wait(for ownership: Ownership) {
+        (abandonedKey, queuedKey) = (ownership.key, ownership.key)
+        guard writer.isOpen else { return clientLeft() }
+        if queues.isDraining { return giveUp() }
+        queues.add(self)
+        guard let previous = queues.entered(self) else { return findPredecessor(ownership) }
         // Waits for the key of the previous call in this queue first, because this member knows that key. Searching for the newest
         // older key would mean reading the whole queue.
-        read(RangeRequest(key: previous)) { [self] pairs, current in
-            guard let pair = pairs.first, pair.createRevision <= revision else { return waitForDeletes(upTo: revision, acquired) }
-            waitForDelete(of: pair.key, from: current) { [self] in waitForDeletes(upTo: revision, acquired) }
-        }
+        read(RangeRequest(key: previous), then: .previousCall(ownership))
     }
 
-    /// Runs `body` when all keys of the queue that were created at or before `revision` are deleted.
-    private func waitForDeletes(upTo revision: Int64, _ body: @escaping () -> Void) {
+    private func findPredecessor(_ ownership: Ownership) {
         let newest = RangeRequest(
-            key: range.key, rangeEnd: range.end, limit: 1, sortOrder: .descend, sortTarget: .create, maxCreateRevision: revision)
-        read(newest) { [self] pairs, revision in
-            guard let pair = pairs.first else { return body() }
-            waitForDelete(of: pair.key, from: revision) { [self] in waitForDeletes(upTo: newest.maxCreateRevision, body) }
-        }
+            key: range.key, rangeEnd: range.end, limit: 1, sortOrder: .descend, sortTarget: .create, maxCreateRevision: ownership.revision)
+        read(newest, then: .predecessor(ownership))
     }
 
-    private func waitForDelete(of key: Bytes, from revision: Int64, _ body: @escaping () -> Void) {
-        listen(KeyRange(key: key), from: revision) { [self] _, events in
-            guard events.contains(where: { $0.type == .delete }) else { return }
-            stopListening()
-            body()
-        }
+    private func acquired(_ ownership: Ownership) {
+        queuedKey = nil
+        guard let leadership = ownership.leadership else { return read(RangeRequest(key: ownership.key), then: .lockKey(ownership.key)) }
+        ElectionService.respond(self, elected: leadership.key, leadership.revision)
+    }
+
+    /// Ends the call if it waits for older keys, because the member is about to stop.
+    func giveUp() {
+        guard queuedKey != nil else { return }
+        clientLeft()
+        writer.finish(.stopped)
+    }
+
+    func clientLeft() {
+        stopListening()
+        queuedKey = nil
+        if let key = abandonedKey.take() { abandon(key) }
     }
 
     // MARK: Listening
 
-    /// Passes the changes of a range to `body` until `stopListening`. If the watch is cancelled, the call ends with an error.
-    func listen(_ range: KeyRange, from revision: Int64, _ body: @escaping (WatchResponse, [Event]) -> Void) {
+    /// Watches a range until `stopListening`. If the watch is cancelled, the call ends with an error.
+    func listen(_ range: KeyRange, from revision: Int64, then next: AfterEvents) {
         stopListening()
-        let callback = CallbackWriter(for: writer) { [self] response in
-            if response.canceled { return fail(.lostWatcher) }
-            if !response.events.isEmpty { body(response, response.events.compactMap { try? Event(decoding: $0) }) }
-        } onFinish: { [self] error in
-            fail(error ?? .lostWatcher)
+        guard writer.isOpen else { return }
+        let watch = KeyQueueWatch(self, next)
+        self.watch = watch
+        queues.watches.received(.create(WatchCreateRequest(key: range.key, rangeEnd: range.end, startRevision: revision)), metadata, watch)
+    }
+
+    fileprivate func received(_ response: WatchResponse, then next: AfterEvents) {
+        if response.canceled { return fail(.lostWatcher) }
+        let events = response.events.compactMap { try? Event(decoding: $0) }
+        switch next {
+        case .predecessorDeleted(let ownership):
+            guard events.contains(where: { $0.type == .delete }) else { return }
+            stopListening()
+            findPredecessor(ownership)
+        case .firstCandidate:
+            if let pair = events.first(where: { $0.type == .put })?.kv { ElectionService.follow(self, leader: pair, pair.modRevision) }
+        case .leaderChanged: ElectionService.report(self, events, revision: response.header?.revision)
         }
-        watch = callback
-        let create = WatchCreateRequest(key: range.key, rangeEnd: range.end, startRevision: revision)
-        queues.watches.received(.create(create), metadata, callback)
-        if !writer.isOpen { stopListening() }
     }
 
     func stopListening() {
-        watch?.end()
-        watch = nil
-    }
-
-    /// Runs `body` if the client ends the call.
-    func whenAbandoned(_ body: @escaping () -> Void) {
-        writer.whenEnded { [self] in
-            stopListening()
-            body()
-        }
+        guard let watch = watch.take() else { return }
+        watch.operation = nil
+        queues.watches.ended(ObjectIdentifier(watch))
     }
 
     /// Removes a key from the queue. If its lease was granted for this call, revokes the lease, which also deletes the key.
@@ -242,34 +313,30 @@ final class KeyQueueOperation {
     func abandon(_ key: Bytes) {
         waitingKey = nil
         if revokeOwnLease() { return }
-        queues.proposer.proposeInternally(.deleteRange(DeleteRangeRequest(key: key))) { _ in }
+        queues.proposer.proposeInternally(.deleteRange(DeleteRangeRequest(key: key)), then: .nothing)
     }
 }
 
-/// Receives the responses of a watch that the member uses itself.
-final class CallbackWriter: ResponseWriter {
-    /// The client to which the callback passes events on. While it has too much to read, the watch sends none.
-    private let client: (any ResponseWriter)?
-    private var onMessage: (WatchResponse) -> Void
-    private var onFinish: (EtcdError?) -> Void
-    private var endCallback: (() -> Void)?
-    private(set) var isOpen = true
-    var queuedBytes: Int { client?.queuedBytes ?? 0 }
-    var hasEventMemory: Bool { client?.hasEventMemory ?? true }
-    var eventCaller: CallerName { client?.eventCaller ?? .unknown }
+/// Receives the responses of an operation's watch. While the operation's client has too much to read, the watch sends no events.
+final class KeyQueueWatch: ResponseWriter {
+    /// Nil when the watch has ended.
+    fileprivate var operation: KeyQueueOperation?
+    private let client: any ResponseWriter
+    private let next: KeyQueueOperation.AfterEvents
 
-    init(
-        for client: (any ResponseWriter)? = nil, _ onMessage: @escaping (WatchResponse) -> Void = { _ in },
-        onFinish: @escaping (EtcdError?) -> Void = { _ in }
-    ) {
-        self.client = client
-        self.onMessage = onMessage
-        self.onFinish = onFinish
+    init(_ operation: KeyQueueOperation, _ next: KeyQueueOperation.AfterEvents) {
+        self.operation = operation
+        self.next = next
+        client = operation.writer
     }
 
+    var isOpen: Bool { operation != nil }
+    var queuedBytes: Int { client.queuedBytes }
+    var hasEventMemory: Bool { client.hasEventMemory }
+    var eventCaller: CallerName { client.eventCaller }
+
     func send(_ message: Bytes) {
-        guard isOpen, let response = try? WatchResponse(decoding: message) else { return }
-        onMessage(response)
+        if let operation, let response = try? WatchResponse(decoding: message) { operation.received(response, then: next) }
     }
 
     func succeed(_ message: Bytes) {
@@ -277,32 +344,5 @@ final class CallbackWriter: ResponseWriter {
         finish(nil)
     }
 
-    func finish(_ error: EtcdError?) {
-        guard isOpen else { return }
-        let callback = onFinish
-        close()
-        callback(error)
-    }
-
-    func whenWritable(_ body: @escaping () -> Void) { if let client { client.whenWritable(body) } else { body() } }
-    func whenEnded(_ body: @escaping () -> Void) {
-        if isOpen { endCallback = body } else { body() }
-    }
-
-    /// Ends the watch, because its user needs no more events.
-    func end() {
-        guard isOpen else { return }
-        let callback = endCallback
-        close()
-        callback?()
-    }
-
-    /// Releases the callbacks to break a reference cycle: they refer to the operation that uses the watch, which refers to this
-    /// writer.
-    private func close() {
-        isOpen = false
-        endCallback = nil
-        onMessage = { _ in }
-        onFinish = { _ in }
-    }
+    func finish(_ error: EtcdError?) { operation?.fail(error ?? .lostWatcher) }
 }

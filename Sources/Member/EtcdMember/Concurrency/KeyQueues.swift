@@ -3,33 +3,24 @@
 
 import EtcdBase
 
-/// A call that waits for a lock or an election that another client holds, possibly forever.
-private struct QueuedCall {
-    let writer: any ResponseWriter
-    let key: Bytes
-    /// Deletes the call's key from the queue and ends the call.
-    let giveUp: () -> Void
-}
-
 final class KeyQueues {
     let member: MemberState
     let proposer: RequestProposer
     let authorizer: CallAuthorizer
     let reads: ReadIndexQueue
-    let admission: AdmissionControl
     let kv: KVService
     let watches: WatchHub
-    private var calls: [ObjectIdentifier: QueuedCall] = [:]
+    /// The calls that have begun to wait for other clients, possibly forever, by their identity.
+    private var calls: [ObjectIdentifier: KeyQueueOperation] = [:]
     /// The newest call in each queue, by the prefix of the queue.
     private var newestCalls: [Bytes: ObjectIdentifier] = [:]
-    private var isDraining = false
+    private(set) var isDraining = false
 
     init(_ shared: SharedComponents, _ kv: KVService, _ watches: WatchHub) {
         member = shared.member
         proposer = shared.proposer
         authorizer = shared.authorizer
         reads = shared.reads
-        admission = shared.admission
         self.kv = kv
         self.watches = watches
     }
@@ -38,28 +29,29 @@ final class KeyQueues {
     /// not for the member, so they end now.
     func beginDraining() {
         isDraining = true
-        let waiting = calls
-        (calls, newestCalls) = ([:], [:])
-        for call in waiting.values where call.writer.isOpen { call.giveUp() }
+        for operation in calls.values where operation.writer.isOpen { operation.giveUp() }
     }
 
+    /// Keeps a call until it has ended.
+    func add(_ operation: KeyQueueOperation) { calls[operation.writer.identity] = operation }
+
+    /// Makes the call the newest one in its queue.
     /// - Returns: the key of the previous call that entered the same queue; nil if that call no longer waits.
-    func entered(_ operation: KeyQueueOperation, _ key: Bytes, giveUp: @escaping () -> Void) -> Bytes? {
-        if isDraining {
-            giveUp()
-            return nil
-        }
-        let call = ObjectIdentifier(operation)
-        calls[call] = QueuedCall(writer: operation.writer, key: key, giveUp: giveUp)
-        let previous = newestCalls.updateValue(call, forKey: operation.prefix)
-        return previous.flatMap { calls[$0]?.key }
+    func entered(_ operation: KeyQueueOperation) -> Bytes? {
+        newestCalls.updateValue(operation.writer.identity, forKey: operation.prefix).flatMap { calls[$0]?.queuedKey }
     }
 
-    func left(_ operation: KeyQueueOperation) {
-        let call = ObjectIdentifier(operation)
-        calls[call] = nil
-        if newestCalls[operation.prefix] == call { newestCalls[operation.prefix] = nil }
+    /// The watch that a call uses at the moment; nil if there is none.
+    func watch(of writer: any ResponseWriter) -> (any ResponseWriter)? { calls[writer.identity]?.watch }
+
+    func clientLeft(_ writer: any ResponseWriter) {
+        guard let operation = calls.removeValue(forKey: writer.identity) else { return }
+        if newestCalls[operation.prefix] == writer.identity { newestCalls[operation.prefix] = nil }
+        operation.clientLeft()
     }
+
+    /// Drops the calls, because they refer to this object.
+    func stop() { (calls, newestCalls) = ([:], [:]) }
 
     func forgetClosedCalls() {
         if calls.isEmpty { return }

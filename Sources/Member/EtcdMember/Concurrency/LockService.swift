@@ -22,24 +22,24 @@ final class LockService {
         // Field 1 of an unlock request is the key.
         let delete = DeleteRangeRequest(key: try decode(request, ConcurrencyFields.init(_:)).name)
         try RequestChecks.check(delete)
-        let finish: (Result<Reply, EtcdError>) -> Void = { [member] outcome in
-            switch outcome {
-            case .success(let reply): writer.succeed(member.message(reply.revision, Bytes()))
-            case .failure(let error): writer.finish(error)
-            }
+        proposer.propose(.deleteRange, delete.encoded(), metadata, for: .step(.unlock(writer)))
+    }
+
+    func unlocked(_ writer: any ResponseWriter, _ outcome: Result<Reply, EtcdError>) {
+        switch outcome {
+        case .success(let reply): writer.succeed(member.message(reply.revision, Bytes()))
+        case .failure(let error): writer.finish(error)
         }
-        proposer.propose(.deleteRange, delete.encoded(), metadata, for: .callback(finish, caller: writer.caller))
     }
 
     func lock(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let fields = try decode(request, ConcurrencyFields.init(_:))
-        let operation = KeyQueueOperation(queues, name: fields.name, metadata, writer)
-        operation.withLease(fields.lease, entering: { Self.entry(operation, $0) }) { lease in Self.acquire(operation, lease) }
+        KeyQueueOperation(queues, name: fields.name, metadata, writer).enter(.lock, lease: fields.lease)
     }
 
     /// The transaction that puts the caller's key into the queue. It also counts the keys: a caller whose key is the only one holds
     /// the lock. The count comes from the index, whereas finding the oldest key would mean reading the whole queue.
-    private static func entry(_ operation: KeyQueueOperation, _ lease: LeaseID) -> TxnRequest {
+    static func entry(_ operation: KeyQueueOperation, _ lease: LeaseID) -> TxnRequest {
         let key = operation.key(of: lease)
         let length = RangeRequest(key: operation.range.key, rangeEnd: operation.range.end, countOnly: true)
         return TxnRequest(
@@ -47,31 +47,28 @@ final class LockService {
             failure: [.range(RangeRequest(key: key)), .range(length)])
     }
 
-    private static func acquire(_ operation: KeyQueueOperation, _ lease: LeaseID) {
-        let key = operation.key(of: lease)
-        operation.transact(entry(operation, lease)) { response, revision in
-            if case .range(let queue)? = response.responses.last, queue.count <= 1 {
-                return respondLocked(operation, key, revision)
-            }
-            if response.succeeded { return wait(operation, key, createdAt: revision) }
-            // An earlier call with this lease may hold the lock. Then the key must stay in the queue even if this call's client leaves.
-            operation.read(operation.ownerRequest) { pairs, revision in
-                if pairs.first?.key == key { return respondLocked(operation, key, revision) }
-                wait(operation, key, createdAt: response.pair(0)?.createRevision ?? 0)
-            }
-        }
+    static func entered(_ operation: KeyQueueOperation, _ key: Bytes, _ response: TxnResponse, _ revision: Int64) {
+        if case .range(let queue)? = response.responses.last, queue.count <= 1 { return respondLocked(operation, key, revision) }
+        if response.succeeded { return wait(operation, key, createdAt: revision) }
+        // An earlier call with this lease may hold the lock. Then the key must stay in the queue even if this call's client leaves.
+        operation.read(operation.ownerRequest, then: .lockOwner(key: key, createRevision: response.pair(0)?.createRevision ?? 0))
+    }
+
+    static func ownerRead(_ operation: KeyQueueOperation, _ owner: KeyValue?, _ key: Bytes, createRevision: Int64, _ revision: Int64) {
+        if owner?.key == key { respondLocked(operation, key, revision) } else { wait(operation, key, createdAt: createRevision) }
     }
 
     private static func wait(_ operation: KeyQueueOperation, _ key: Bytes, createdAt revision: Int64) {
         operation.waitingKey = key
-        operation.waitForOwnership(key, after: revision - 1) {
-            operation.read(RangeRequest(key: key)) { pairs, revision in
-                guard pairs.isEmpty else { return respondLocked(operation, key, revision) }
-                // The lease has expired while the key was waiting.
-                operation.waitingKey = nil
-                operation.fail(.mutexSessionExpired)
-            }
-        }
+        operation.wait(for: .init(key: key, revision: revision - 1))
+    }
+
+    /// Responds when all older keys are deleted.
+    static func keyRead(_ operation: KeyQueueOperation, _ key: Bytes, exists: Bool, _ revision: Int64) {
+        if exists { return respondLocked(operation, key, revision) }
+        // The lease has expired while the key was waiting.
+        operation.waitingKey = nil
+        operation.fail(.mutexSessionExpired)
     }
 
     private static func respondLocked(_ operation: KeyQueueOperation, _ key: Bytes, _ revision: Int64) {

@@ -19,6 +19,7 @@ final class PlainErrorWriter: ResponseWriter {
     }
 
     var isOpen: Bool { writer.isOpen }
+    var identity: ObjectIdentifier { writer.identity }
     var caller: CallerName { writer.caller }
     var connectionID: ObjectIdentifier { writer.connectionID }
     var queuedBytes: Int { writer.queuedBytes }
@@ -26,8 +27,6 @@ final class PlainErrorWriter: ResponseWriter {
     var eventCaller: CallerName { writer.eventCaller }
     func send(_ message: Bytes) { writer.send(message) }
     func succeed(_ message: Bytes) { writer.succeed(message) }
-    func whenWritable(_ body: @escaping () -> Void) { writer.whenWritable(body) }
-    func whenEnded(_ body: @escaping () -> Void) { writer.whenEnded(body) }
 
     func finish(_ error: EtcdError?) {
         writer.finish(error.map { $0 == .stopped ? $0 : EtcdError(code: .unknown, message: $0.message) })

@@ -39,19 +39,21 @@ final class DatabaseCheck {
     /// check ends.
     /// - Parameters:
     ///   - last: the check with its progress; nil at the start of the file.
+    ///   - hostToken: identifies the host's request. Its response has the first problem, or none if the whole file is sound.
     ///   - pause: called on the thread of the check after each megabyte.
-    ///   - finish: gets the first problem, or nil if the whole file is sound.
-    func run(after last: StoreCheck? = nil, pause: @escaping @Sendable () -> Void, _ finish: @escaping (String?) -> Void) {
+    func run(after last: StoreCheck? = nil, hostToken: UInt64, pause: @escaping @Sendable () -> Void) {
         // The file of a leader's snapshot needs no check.
         if replacements > 0 { return }
         let check = StoreCheck(member.view, hasCompactedRows: member.replica.apply.hasCompactedRows, after: last)
-        jobs.run(.checkDatabase(check, pause: pause)) { [self] result in
-            guard replacements == 0, case .databaseChecked(let outcome) = result else { return }
-            switch outcome {
-            case .success(let check) where check.isFinished: finish(nil)
-            case .success(let check): run(after: check, pause: pause, finish)
-            case .failure(let error): finish(record(error))
-            }
+        jobs.run(.checkDatabase(check, pause: pause), then: .databaseCheck(hostToken: hostToken, pause: pause))
+    }
+
+    func partChecked(_ outcome: Result<StoreCheck, MVCCError>, hostToken: UInt64, pause: @escaping @Sendable () -> Void) {
+        guard replacements == 0 else { return }
+        switch outcome {
+        case .success(let check) where check.isFinished: member.respond(toHost: hostToken, .finished(problem: nil))
+        case .success(let check): run(after: check, hostToken: hostToken, pause: pause)
+        case .failure(let error): member.respond(toHost: hostToken, .finished(problem: record(error)))
         }
     }
 
@@ -59,19 +61,20 @@ final class DatabaseCheck {
     /// - Parameter replacements: the value of this property when the check began; nil at the start.
     func run(on snapshot: OutgoingSnapshot, replacements: Int? = nil) {
         if problem != nil { return refuse(snapshot) }
-        let replacements = replacements ?? self.replacements
-        jobs.run(.checkDatabase(snapshot.check, pause: nil)) { [self] result in
-            guard case .databaseChecked(let outcome) = result else { return }
-            switch outcome {
-            case .success(let check) where check.isFinished: checkedSnapshots.append(snapshot)
-            case .success(let check):
-                var rest = snapshot
-                rest.check = check
-                run(on: rest, replacements: replacements)
-            case .failure(let error):
-                if replacements == self.replacements { member.record(.snapshotRefused(to: snapshot.message.to, record(error))) }
-                refuse(snapshot)
-            }
+        jobs.run(
+            .checkDatabase(snapshot.check, pause: nil), then: .snapshotCheck(snapshot, replacements: replacements ?? self.replacements))
+    }
+
+    func partChecked(of snapshot: OutgoingSnapshot, replacements: Int, _ outcome: Result<StoreCheck, MVCCError>) {
+        switch outcome {
+        case .success(let check) where check.isFinished: checkedSnapshots.append(snapshot)
+        case .success(let check):
+            var rest = snapshot
+            rest.check = check
+            run(on: rest, replacements: replacements)
+        case .failure(let error):
+            if replacements == self.replacements { member.record(.snapshotRefused(to: snapshot.message.to, record(error))) }
+            refuse(snapshot)
         }
     }
 

@@ -45,18 +45,28 @@ package enum HostResponse: Sendable {
 
 extension MemberServices {
     func begin(_ request: HostRequest, token: UInt64) {
-        let respond: (HostResponse) -> Void = { [member] in member.effects.hostResponses.append((token, $0)) }
         switch request {
-        case .propose(let body): proposeInternally(body) { respond(.applied($0)) }
-        case .readIndex: shared.reads.whenCurrent(now: now) { respond(.current($0)) }
-        case .readDatabase: shared.jobs.whenFlushed { respond(.database($0)) }
-        case .hash(let view, let revision): hasher.hash(view, at: revision) { respond(.hash($0)) }
-        case .findUser(let token): findUser(ofToken: token) { respond(.user($0)) }
+        case .propose(let body): shared.proposer.proposeInternally(body, then: .host(token: token))
+        case .readIndex: shared.reads.wait(then: .host(token: token), now: now)
+        case .readDatabase: shared.jobs.flush(then: .host(token: token))
+        case .hash(let view, let revision): hasher.hash(view, at: revision, then: .host(token: token))
+        case .findUser(let userToken): findUser(ofToken: userToken, for: .host(token: token))
         case .saveKeyIndex(let checkpoint, let file, let pause):
-            maintenance.databaseTasks.saveKeyIndex(checkpoint, to: file, pause: pause) { respond(.finished(problem: $0)) }
+            shared.jobs.run(.saveKeyIndex(checkpoint, to: file, pause: pause), then: .keyIndex(hostToken: token))
         case .searchFreePages(let database, let pause):
-            maintenance.databaseTasks.searchFreePages(of: database, pause: pause) { respond(.finished(problem: $0?.description)) }
-        case .checkDatabase(let pause): maintenance.databaseCheck.run(pause: pause) { respond(.finished(problem: $0)) }
+            shared.jobs.run(.searchFreePages(database, pause: pause), then: .freePages(hostToken: token))
+        case .checkDatabase(let pause): maintenance.databaseCheck.run(hostToken: token, pause: pause)
+        }
+    }
+
+    func freePagesFound(_ outcome: Result<[Range<UInt64>], BBoltError>, hostToken: UInt64) {
+        switch outcome {
+        case .success(let pages):
+            member.replica.outbox.commit.append(.addFreePages(pages))
+            member.respond(toHost: hostToken, .finished(problem: nil))
+        case .failure(let error):
+            maintenance.databaseCheck.found(error)
+            member.respond(toHost: hostToken, .finished(problem: error.description))
         }
     }
 }

@@ -119,9 +119,7 @@ extension Member {
 
     private mutating func compactionBegins(at revision: Int64, _ before: StoreView) {
         tasks.compactions[revision] = .init(begun: state.clock(), removedBefore: state.replica.apply.compactedRows)
-        services.compactionBegins(at: revision, before) { [state] outcome in
-            if case .success(let hash) = outcome { state.record(.compactionHashed(hash)) }
-        }
+        services.hasher.compactionBegins(at: revision, before)
     }
 
     private mutating func compactionFinished(_ revision: Int64) {
@@ -131,11 +129,7 @@ extension Member {
         let took = Duration.nanoseconds(Int64(clamping: state.clock().nanoseconds &- running.begun.nanoseconds))
         report.work = (took, state.replica.apply.compactedRows - running.removedBefore)
         // The hash is computed while the compaction runs, and may be ready only after the compaction has ended.
-        services.hasher.hash(state.view, at: revision) { [state, report] outcome in
-            var report = report
-            if case .success(let hash) = outcome { report.hash = hash.hash }
-            state.record(.compacted(report))
-        }
+        services.hasher.hash(state.view, at: revision, then: .compactionFinished(report))
     }
 
     // MARK: Periodic tasks
@@ -152,7 +146,7 @@ extension Member {
         guard state.replica.apply.state.lessor.isPrimary else { return }
         let expired = state.replica.apply.state.lessor.expired(now: now, retryAfter: .seconds(7))
         effects.measurements.expiredLeases += expired.count
-        services.revoke(expired: expired) { [state] in state.now }
+        services.leases.revoke(expired: expired)
         chooseCheckpointInterval(supportingCheckpoints, now)
         tasks.isCheckpointTime = true
     }

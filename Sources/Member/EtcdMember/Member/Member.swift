@@ -27,13 +27,13 @@ package struct Member: ~Copyable {
 
     /// - Parameter clock: measures durations for metrics. Its time advances during a step, so no decision may depend on it.
     package init(
-        _ settings: MemberSettings, _ replica: consuming Replica, _ credentials: any CredentialOperations,
-        statistics: DatabaseStatistics, clock: @escaping @Sendable () -> Instant
+        _ settings: MemberSettings, _ replica: consuming Replica, statistics: DatabaseStatistics, clock: @escaping @Sendable () -> Instant
     ) {
-        let state = MemberState(settings, replica, credentials, statistics: statistics, clock: clock)
+        let state = MemberState(settings, replica, statistics: statistics, clock: clock)
         let services = MemberServices(state)
         services.isLearner = state.membership.isLocalLearner
-        let (backlog, requestMemory) = (ResponseBacklog(bytesMax: settings.services.readMemoryBudget), RequestMemory())
+        let backlog = ResponseBacklog(bytesMax: settings.services.readMemoryBudget, services.shared.continuations)
+        let requestMemory = RequestMemory()
         clientCalls = (0..<settings.clientLoops).map { _ in ClientCalls(services, backlog, requestMemory) }
         self.state = state
         self.services = services
@@ -62,7 +62,11 @@ package struct Member: ~Copyable {
         state.now = now
         let hadResults = deliverResults()
         if services.watches.hasMore { services.watches.notifyMore() }
-        for event in events { receive(event) }
+        services.resumeRequests()
+        for event in events {
+            receive(event)
+            services.resumeRequests()
+        }
         if services.turns.hasWaiting { handleWaitingRequests() }
         if !hasFailed, !hadResults || !events.isEmpty || hasSteps { step() }
         if !hasFailed, !hadResults, !effects.areUrgent { deliverResults() }
@@ -75,7 +79,7 @@ package struct Member: ~Copyable {
     }
 
     private func handleWaitingRequests() {
-        services.turns.run()
+        services.turns.run(services.take)
         services.closeBurst()
     }
 
@@ -111,8 +115,8 @@ package struct Member: ~Copyable {
         case .messages(let messages): for message in messages { state.replica.receive(message) }
         case .unreachable(let id): state.replica.consensus.reportUnreachable(id)
         case .snapshotReported(let id, let succeeded): state.replica.reportSnapshot(id, success: succeeded, now: state.now)
-        case .forwarded(let token, let request): respond(token, request)
-        case .leaderResponded(let token, let response): leaderResponded(token, response)
+        case .forwarded(let token, let request): services.respond(to: request, token: token)
+        case .leaderResponded(let token, let response): services.leaderResponded(token, response)
         case .tick(let connections):
             state.connections = connections
             state.replica.tick(now: state.now)
@@ -129,22 +133,11 @@ package struct Member: ~Copyable {
         case .transferLeadership(let target): state.replica.consensus.transferLeadership(to: target)
         case .defragment: defragment(0)
         case .corruptionChanged(let corruption): corruptionChanged(corruption)
-        case .limitsChanged(let limits): services.setLimits(limits)
+        case .limitsChanged(let limits): services.limiter.set(limits)
         case .request(let token, let request): services.begin(request, token: token)
         case .propose(let body): services.proposeInternally(body)
         case .beginDraining: services.beginDraining()
         }
-    }
-
-    private func respond(_ token: UInt64, _ request: ForwardedRequest) {
-        services.respond(request) { [state] response in state.effects.forwardedResponses.append((token, response)) }
-    }
-
-    private func leaderResponded(_ token: UInt64, _ response: ForwardedResponse) {
-        guard case .unreachable = response else { return services.forwardedRequestDone(token, response) }
-        // Reports the failure with the next tick, and not immediately, so that requests to an unreachable leader are not repeated
-        // too often.
-        services.retry { [services] in services.forwardedRequestDone(token, response) }
     }
 
     private mutating func committed(_ reply: CommitReply) {
@@ -194,10 +187,11 @@ package struct Member: ~Copyable {
         } catch {
             return fail(.state(error))
         }
-        if let job = state.replica.apply.state.takeJob() { services.run(job) }
+        if let job = state.replica.apply.state.takeJob() { services.shared.jobs.run(.entry(job), then: .entry) }
         services.setDatabaseBehind(state.replica.apply.isDatabaseBehind)
         passResults()
         recordFirstCommit()
+        services.resumeRequests()
     }
 
     /// Passes requests from the services to Raft, the store and the host.
@@ -252,6 +246,7 @@ package struct Member: ~Copyable {
     private mutating func deliverResults() -> Bool {
         guard let results = results.take() else { return false }
         deliver(results)
+        services.resumeRequests()
         return true
     }
 
@@ -265,7 +260,8 @@ package struct Member: ~Copyable {
         if !out.replies.isEmpty {
             services.deliver(out.replies, applied: (state.replica.apply.begunApplying, state.replica.apply.lastApplied))
         }
-        services.resumeCalls()
+        services.authorizer.resumeParkedCalls()
+        services.resumeRequests()
         if !out.compactionsBegun.isEmpty { services.compactionsBegan(out.compactionsBegun) }
         if !out.readIndexes.isEmpty { services.readIndexesConfirmed(out.readIndexes) }
         for (token, reader) in out.flushed { services.flushed(token, reader) }
@@ -286,7 +282,7 @@ package struct Member: ~Copyable {
     /// Ends waiting calls with the error that the member has stopped. Later calls get the same error.
     package mutating func stop() -> Effects {
         services.stop()
-        services.turns.stop()
+        services.turns.stop(services.take)
         for calls in clientCalls { calls.stop() }
         collectResponses()
         return takeEffects()

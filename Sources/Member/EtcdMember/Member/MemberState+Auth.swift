@@ -48,7 +48,7 @@ extension MemberState {
         case .simple:
             guard let user = replica.apply.state.tokens.user(of: token, now: now) else { return nil }
             return AuthSubject(user: user, revision: authRevision)
-        case .signed: return verifiedTokens.subject(of: token, credentials, now: unixTime)
+        case .signed: return verifiedTokens.subject(of: token, now: unixTime)
         }
     }
 
@@ -59,7 +59,7 @@ extension MemberState {
         switch tokenKind {
         case .none: return nil
         case .simple: return replica.apply.state.tokens.owner(of: token)
-        case .signed: return verifiedTokens.subject(of: token, credentials, now: unixTime)?.user
+        case .signed: return verifiedTokens.subject(of: token, now: unixTime)?.user
         }
     }
 

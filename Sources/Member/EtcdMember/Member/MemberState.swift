@@ -45,7 +45,6 @@ struct ServiceEffects {
 package final class MemberState {
     package let settings: MemberSettings
     package var replica: Replica
-    let credentials: any CredentialOperations
     /// Writes the headers of responses. `at` adds the current term.
     let head: MessageHead
     /// Statistics of the database file.
@@ -69,14 +68,12 @@ package final class MemberState {
 
     /// - Parameter clock: for metrics only.
     package init(
-        _ settings: MemberSettings, _ replica: consuming Replica, _ credentials: any CredentialOperations,
-        statistics: DatabaseStatistics, clock: @escaping @Sendable () -> Instant
+        _ settings: MemberSettings, _ replica: consuming Replica, statistics: DatabaseStatistics, clock: @escaping @Sendable () -> Instant
     ) {
         self.settings = settings
         quota = QuotaMonitor(
             settings.services.quota, isAlarmRaised: replica.apply.state.alarms.isRaised(.noSpace, by: settings.services.memberID))
         self.replica = replica
-        self.credentials = credentials
         self.statistics = statistics
         self.clock = clock
         head = MessageHead(clusterID: settings.services.clusterID, memberID: settings.services.memberID)
@@ -87,6 +84,9 @@ package final class MemberState {
     }
 
     func record(_ notice: MemberNotice) { effects.notices.append(notice) }
+    func respond(toHost token: UInt64, _ response: HostResponse) { effects.hostResponses.append((token, response)) }
+    /// Responds to a request that another member has forwarded.
+    func respond(toFollower token: UInt64, _ response: ForwardedResponse) { effects.forwardedResponses.append((token, response)) }
 
     // MARK: Raft and the store
 

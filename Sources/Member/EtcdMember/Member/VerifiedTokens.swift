@@ -1,26 +1,27 @@
-// A cache of signed tokens that were already verified. Verifying a signature costs much more than a look-up.
+// A cache of signed tokens that a job has verified. Verifying a signature costs much more than a look-up, so the member's thread never
+// does it. A token that is not in the cache counts as invalid, and its client logs in again.
 
 import EtcdAuth
 
 struct VerifiedTokens {
-    /// Limit on the number of valid tokens, and on the number of invalid tokens. When one kind reaches the limit, all tokens of
-    /// that kind are removed from the cache, and are verified again when they are next used.
-    private static let countMax = 4096
+    private typealias Claims = (subject: AuthSubject, expiry: Double?)
 
-    private var claims: [String: (subject: AuthSubject, expiry: Double?)] = [:]
+    /// The most tokens in each of the three tables. A call needs its token for as long as it waits, so a valid token stays until this
+    /// many others were used after it.
+    static let countMax = 16_384
+
+    /// The valid tokens that were used recently, and those that were used before.
+    private var (recent, older): ([String: Claims], [String: Claims]) = ([:], [:])
     /// Invalid tokens. They are stored only for a short time, because a token may become valid later.
     private var rejected: Set<String> = []
 
-    func knows(_ token: String) -> Bool { claims[token] != nil || rejected.contains(token) }
+    /// Whether the token needs no verification. This counts as a use.
+    mutating func knows(_ token: String) -> Bool { claims(of: token) != nil || rejected.contains(token) }
 
     mutating func remember(_ token: String, _ subject: AuthSubject?, expiry: Double?) {
-        guard let subject else {
-            if rejected.count >= Self.countMax { rejected = [] }
-            rejected.insert(token)
-            return
-        }
-        if claims.count >= Self.countMax { claims = [:] }
-        claims[token] = (subject, expiry)
+        if let subject { return add(token, (subject, expiry)) }
+        if rejected.count >= Self.countMax { rejected = [] }
+        rejected.insert(token)
     }
 
     /// Removes the invalid tokens from the cache, so that they are verified again. Called every half second.
@@ -28,18 +29,22 @@ struct VerifiedTokens {
         if !rejected.isEmpty { rejected = [] }
     }
 
-    /// The user of the token; nil if the token is invalid or has expired.
+    /// The user of the token; nil if the token is invalid, has expired or was not verified.
     /// - Parameter now: in seconds since 1970.
-    mutating func subject(of token: String, _ credentials: any CredentialOperations, now: Double) -> AuthSubject? {
-        if let known = claims[token] {
-            if known.expiry.map({ now < $0 }) ?? true { return known.subject }
-            claims[token] = nil
-            return nil
-        }
-        if rejected.contains(token) { return nil }
-        // The token was removed from the cache since it was verified.
-        let (subject, expiry) = credentials.verify(token)
-        remember(token, subject, expiry: expiry)
-        return subject
+    mutating func subject(of token: String, now: Double) -> AuthSubject? {
+        guard let known = claims(of: token), known.expiry.map({ now < $0 }) ?? true else { return nil }
+        return known.subject
+    }
+
+    private mutating func claims(of token: String) -> Claims? {
+        if let known = recent[token] { return known }
+        guard let known = older.removeValue(forKey: token) else { return nil }
+        add(token, known)
+        return known
+    }
+
+    private mutating func add(_ token: String, _ claims: Claims) {
+        if recent.count >= Self.countMax { (recent, older) = ([:], recent) }
+        recent[token] = claims
     }
 }

@@ -1,5 +1,6 @@
 // Limits on waiting and running calls, so that no client can use up the member's memory or threads.
 
+import EtcdBase
 import EtcdMessages
 
 /// The expected size of the response to a write.
@@ -7,6 +8,8 @@ struct ResponseSize {
     var bytes = 0
     /// Whether the response may have too many keys to determine its size in advance.
     var isLarge = false
+
+    fileprivate var reservedBytes: Int { isLarge ? bytes + AdmissionControl.largeResponseBytes : bytes }
 
     mutating func add(_ other: ResponseSize) {
         bytes += other.bytes
@@ -18,21 +21,31 @@ struct ResponseSize {
     }
 }
 
-/// A waiting call. It continues once, or is dropped.
-private final class ParkedCall {
-    private var body: (() -> Void)?
-
-    init(_ body: @escaping () -> Void) {
-        self.body = body
-    }
-
-    func take() -> (() -> Void)? {
-        defer { body = nil }
-        return body
-    }
-}
-
+/// It has more than 15 properties because each kind of expensive work has its own limit.
 final class AdmissionControl {
+    /// What a parked call waits for.
+    enum Wait: Equatable {
+        /// Its caller's turn, because the iteration has done enough.
+        case turn
+        /// The client has read enough large responses on its connection.
+        case backlog
+        /// The client has read most of this call's responses.
+        case writable
+        // A place within one of the limits.
+        case read(ReadSize)
+        case streamPiece, largeWrite, hash, requestCheck
+    }
+
+    private struct ParkedCall {
+        let continuation: CallContinuation
+        let writer: any ResponseWriter
+        let wait: Wait
+        /// The order of arrival.
+        let number: UInt64
+        /// What the call counts in `parkedCalls`. Nil if it must not be refused.
+        let memory: (caller: CallerName, requestBytes: Int)?
+    }
+
     /// Memory that is reserved for each large response, whose size is not known in advance.
     static let largeResponseBytes = 8 << 20
 
@@ -40,7 +53,7 @@ final class AdmissionControl {
     /// permits, plus one value.
     private static let smallReadsMax = 32
 
-    let turns = RequestTurns()
+    let turns: RequestTurns
     /// Limits the large reads on other threads.
     var largeReads = ConcurrencyLimiter(needsReadMemory: true)
     /// Limits the pieces of streamed ranges that are read at the same time. A stream that has begun waits for no memory, and not behind
@@ -62,52 +75,81 @@ final class AdmissionControl {
     /// Writes that this member would refuse. They wait until the newest changes of users and roles are applied here, because these
     /// may permit them. They have their own limit, so that a flood of them does not block calls that wait for their token.
     var refusedWrites = WaitingCallLimit()
-    var passwords = PasswordQueue()
+    var passwords = PasswordQueue<PasswordWork>()
     /// The mean size of a pair in the responses to large reads. The size of the next response is estimated with it.
     private var pairBytes = 1024
     private(set) var parkedCalls = WaitingCallLimit(countMax: .max, bytesMax: 64 << 20)
+    /// The parked calls by their identity. The queues have only their writers, so a call that ends frees its request at once.
+    private var parked: [ObjectIdentifier: ParkedCall] = [:]
+    private var lastNumber: UInt64 = 0
     private(set) var isStopped = false
-    private var isStarting = false
+    private let continuations: ContinuationQueue
 
-    /// Keeps a call until it can continue, or until its client ends it. Refuses the call if the caller's parked calls already use too
-    /// much memory.
-    /// - Parameters:
-    ///   - requestBytes: the size of the request data that is kept with the call.
-    ///   - start: gets the closure that continues the call, and must run it once.
-    func park(
-        _ writer: any ResponseWriter, requestBytes: Int, until start: (@escaping () -> Void) -> Void, _ body: @escaping () -> Void
-    ) {
+    init(_ turns: RequestTurns, _ continuations: ContinuationQueue) {
+        self.turns = turns
+        self.continuations = continuations
+    }
+
+    // MARK: Parked calls
+
+    /// Keeps a call until it can continue, or until it ends. Refuses the call if the caller's parked calls already use too much memory.
+    /// - Parameter requestBytes: the size of the request data that is kept with the call.
+    func park(_ writer: any ResponseWriter, requestBytes: Int = 0, until wait: Wait, then continuation: CallContinuation) {
+        guard writer.isOpen else { return }
+        if isStopped { return continuations.append(.refusedCall(continuation, writer, .stopped)) }
         let caller = writer.caller
-        guard parkedCalls.enter(caller, requestBytes: requestBytes) else { return writer.finish(.requestTooManyRequests) }
-        let call = ParkedCall(body)
-        writer.whenEnded { [self] in
-            if call.take() != nil { parkedCalls.leave(caller, requestBytes: requestBytes) }
+        // A stream would lose what it has sent, and a lock or a campaign its place in the queue.
+        let isCounted = wait != .writable && continuation.keyQueueOperation == nil
+        guard !isCounted || parkedCalls.enter(caller, requestBytes: requestBytes) else {
+            return continuations.append(.refusedCall(continuation, writer, .requestTooManyRequests))
         }
-        start { [self] in
-            guard let body = call.take() else { return }
-            parkedCalls.leave(caller, requestBytes: requestBytes)
-            writer.whenEnded {}
-            if isStopped { return writer.finish(.stopped) }
-            if writer.isOpen { body() }
+        lastNumber += 1
+        parked[writer.identity] = ParkedCall(
+            continuation: continuation, writer: writer, wait: wait, number: lastNumber, memory: isCounted ? (caller, requestBytes) : nil)
+        switch wait {
+        case .turn: turns.wait(caller, requestBytes: requestBytes, .parked(writer))
+        case .backlog: writer.waitForBacklog()
+        case .writable: break
+        case .read(.small): smallReads.wait(writer)
+        case .read(.large): largeReads.wait(writer)
+        case .streamPiece: streamPieces.wait(writer)
+        case .largeWrite: largeWrites.wait(writer)
+        case .hash: hashes.wait(writer)
+        case .requestCheck: requestChecks.wait(writer)
         }
     }
 
-    /// Keeps a read whose iteration has done enough until it is its caller's turn.
-    func waitForTurn(_ writer: any ResponseWriter, requestBytes: Int, _ body: @escaping () -> Void) {
-        park(writer, requestBytes: requestBytes, until: { turns.wait(writer.caller, requestBytes: requestBytes, $0) }, body)
+    var hasParkedCalls: Bool { !parked.isEmpty }
+
+    func waitsUntilWritable(_ writer: any ResponseWriter) -> Bool { parked[writer.identity]?.wait == .writable }
+
+    /// Removes and returns the next call that a limit admits now; nil if there is none. The call has not entered the limit yet,
+    /// and may have ended.
+    func nextAdmitted() -> (any ResponseWriter)? {
+        smallReads.next() ?? streamPieces.next() ?? largeReads.next() ?? largeWrites.next() ?? hashes.next() ?? requestChecks.next()
     }
+
+    /// Removes a parked call, and returns its continuation; nil if the call has ended.
+    func unpark(_ writer: any ResponseWriter) -> CallContinuation? {
+        guard let call = parked.removeValue(forKey: writer.identity) else { return nil }
+        if let (caller, requestBytes) = call.memory { parkedCalls.leave(caller, requestBytes: requestBytes) }
+        return call.continuation
+    }
+
+    /// Forgets a call that has ended, if it is parked.
+    func drop(_ writer: any ResponseWriter) { _ = unpark(writer) }
+
+    // MARK: Limits
 
     /// Reserves memory for the response to a write, from its proposal until the response is complete.
-    /// - Returns: a closure that releases the memory, to be called once.
-    func reserve(_ size: ResponseSize, for writer: any ResponseWriter) -> () -> Void {
-        guard size.isLarge else { return writer.expectResponse(size.bytes) }
-        _ = largeWrites.enter()
-        let release = writer.expectResponse(size.bytes + Self.largeResponseBytes)
-        return { [self] in
-            release()
-            largeWrites.leave()
-            startWaitingCalls()
-        }
+    func reserve(_ size: ResponseSize, for writer: any ResponseWriter) {
+        if size.isLarge { _ = largeWrites.enter() }
+        writer.recordResponse(size.reservedBytes)
+    }
+
+    func release(_ size: ResponseSize, for writer: any ResponseWriter) {
+        writer.recordResponse(-size.reservedBytes)
+        if size.isLarge { leave(\.largeWrites) }
     }
 
     /// Begins a read on another thread.
@@ -124,56 +166,26 @@ final class AdmissionControl {
         if pairs > 0 { pairBytes = max(1, (pairBytes + bytes / pairs) / 2) }
     }
 
-    /// Queues `body` until another read of that size may begin.
-    func waitForRead(_ size: ReadSize, _ writer: any ResponseWriter, _ body: @escaping () -> Void) {
-        if size == .small { smallReads.wait(writer, body) } else { largeReads.wait(writer, body) }
-    }
-
     /// To be called when a read ends for which `beginRead` has returned true.
-    func readEnded(_ size: ReadSize) {
-        if size == .small { smallReads.leave() } else { largeReads.leave() }
-        startWaitingCalls()
+    func readEnded(_ size: ReadSize) { leave(size == .small ? \.smallReads : \.largeReads) }
+
+    /// To be called when work ends that has entered a limit.
+    func leave(_ limit: ReferenceWritableKeyPath<AdmissionControl, ConcurrencyLimiter>) {
+        self[keyPath: limit].leave()
+        continuations.append(.capacityFreed)
     }
 
-    /// To be called when a read ends that has entered `streamPieces`.
-    func streamPieceEnded() {
-        streamPieces.leave()
-        startWaitingCalls()
-    }
-
-    /// To be called when a hash that has entered `hashes` ends.
-    func hashEnded() {
-        hashes.leave()
-        startWaitingCalls()
-    }
-
-    /// To be called when a job ends that has entered `requestChecks`.
-    func requestCheckEnded() {
-        requestChecks.leave()
-        startWaitingCalls()
-    }
-
-    /// Continues waiting calls as far as the limits and the unread responses of their clients permit.
-    func startWaitingCalls() {
-        // A continued call may end immediately and call this method again. With many waiting calls, that recursion could overflow
-        // the stack, so the inner call returns here.
-        if isStarting { return }
-        isStarting = true
-        defer { isStarting = false }
-        while let next = smallReads.next() ?? streamPieces.next() ?? largeReads.next() ?? largeWrites.next() ?? hashes.next()
-            ?? requestChecks.next() ?? watchStreams.next()
-        {
-            next()
-        }
-    }
-
-    /// Refuses all waiting calls.
+    /// Refuses all waiting calls, and all that would have to wait later.
     func stop() {
         isStopped = true
         for writer in passwords.takeAll() { writer.finish(.stopped) }
-        // The waiting calls continue, find that the member has stopped, and end with that error.
-        let reads = smallReads.takeAll() + streamPieces.takeAll() + largeReads.takeAll()
-        for call in reads + largeWrites.takeAll() + hashes.takeAll() + requestChecks.takeAll() { call() }
+        for call in parked.values.sorted(by: { $0.number < $1.number }) {
+            drop(call.writer)
+            continuations.append(.refusedCall(call.continuation, call.writer, .stopped))
+        }
+        for limit in [\AdmissionControl.smallReads, \.streamPieces, \.largeReads, \.largeWrites, \.hashes, \.requestChecks] {
+            self[keyPath: limit].removeAll()
+        }
         // The streams themselves have already ended.
         watchStreams.removeAll()
     }

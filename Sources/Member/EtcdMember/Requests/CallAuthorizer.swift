@@ -22,153 +22,170 @@ package enum AuthorizationRequest: Sendable {
     case allLeases
 }
 
+/// A write whose permission is checked.
+enum WriteOperation {
+    case encoded(RaftRequestKind, Bytes)
+    /// Decoding 1.5 MiB again can take several milliseconds.
+    case decoded(RequestOp)
+}
+
+/// A write that waits for another check of its permission.
+struct RefusedWrite {
+    let operation: WriteOperation
+    let metadata: CallMetadata
+    let caller: CallerName
+    let memoryBytes: Int
+    let continuation: PermissionContinuation
+}
+
 final class CallAuthorizer {
+    /// A call that counts in `AdmissionControl.unverifiedCalls`.
+    private struct UnverifiedCall {
+        let continuation: TokenContinuation
+        /// The name with which the call has entered.
+        let caller: CallerName
+    }
+
     /// A call whose simple token is not known here yet.
     private struct ParkedCall {
         /// The log index in the token. It is the index of the entry before the one that assigns the token.
         let after: UInt64
         let deadline: Instant
-        let writer: any ResponseWriter
-        let caller: CallerName
-        let requestBytes: Int
-        let run: () -> Void
+        let call: UnverifiedCall
     }
 
     private let member: MemberState
     private let reads: ReadIndexQueue
     private let admission: AdmissionControl
     private let jobs: WorkerJobs
-    private let recorder: RequestRecorder
+    private let continuations: ContinuationQueue
     private var parked: [ParkedCall] = []
     /// The lowest `after` of the parked calls.
     private var parkedIndexMin = UInt64.max
     /// Calls whose signed token is being verified, by token and in order of arrival.
-    private var callsByToken: [String: [(writer: any ResponseWriter, caller: CallerName, requestBytes: Int, run: () -> Void)]] = [:]
+    private var callsByToken: [String: [UnverifiedCall]] = [:]
 
-    init(_ member: MemberState, _ reads: ReadIndexQueue, _ admission: AdmissionControl, _ jobs: WorkerJobs, _ recorder: RequestRecorder) {
+    init(
+        _ member: MemberState, _ reads: ReadIndexQueue, _ admission: AdmissionControl, _ jobs: WorkerJobs,
+        _ continuations: ContinuationQueue
+    ) {
         self.member = member
         self.reads = reads
         self.admission = admission
         self.jobs = jobs
-        self.recorder = recorder
+        self.continuations = continuations
     }
 
     // MARK: Permission to write
 
     /// The reason to refuse a proposal; nil if it is permitted. The permission is checked again when the entry is applied,
     /// because users and roles may change in between.
-    func refusal(of kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata) -> EtcdError? {
-        // An `Authenticate` request has no user yet.
-        guard member.isAuthEnabled, kind != .authenticate else { return nil }
+    func refusal(of write: WriteOperation, _ metadata: CallMetadata) -> EtcdError? {
+        guard member.isAuthEnabled else { return nil }
         do throws(EtcdError) {
-            let body = try decode(request) { bytes throws(WireError) in try InternalRaftRequest.Body(kind, decoding: bytes) }
-            return refusal(ofDecoded: body, metadata)
+            if let body = try body(of: write) { try member.authorize(.request(body), metadata) }
+            return nil
         } catch {
             return error
         }
     }
 
-    private func refusal(ofDecoded body: InternalRaftRequest.Body, _ metadata: CallMetadata) -> EtcdError? {
-        do throws(EtcdError) { try member.authorize(.request(body), metadata) } catch { return error }
-        return nil
-    }
-
-    /// The reason to refuse a write; nil if it is permitted. Takes the decoded request, because decoding 1.5 MiB again can take
-    /// several milliseconds.
-    private func refusal(of write: RequestOp, _ metadata: CallMetadata) -> EtcdError? {
-        guard member.isAuthEnabled else { return nil }
+    /// Nil if the request needs no permission.
+    private func body(of write: WriteOperation) throws(EtcdError) -> InternalRaftRequest.Body? {
         switch write {
-        case .put(let put): return refusal(ofDecoded: .put(put), metadata)
-        case .deleteRange(let delete): return refusal(ofDecoded: .deleteRange(delete), metadata)
-        case .txn(let txn): return refusal(ofDecoded: .txn(txn), metadata)
-        case .range, .none: return nil
+        // An `Authenticate` request has no user yet.
+        case .encoded(.authenticate, _): nil
+        case .encoded(let kind, let request):
+            try decode(request) { bytes throws(WireError) in try InternalRaftRequest.Body(kind, decoding: bytes) }
+        case .decoded(.put(let put)): .put(put)
+        case .decoded(.deleteRange(let delete)): .deleteRange(delete)
+        case .decoded(.txn(let txn)): .txn(txn)
+        case .decoded(.range), .decoded(.none): nil
         }
     }
 
-    /// Runs `body` if the caller is permitted to propose the request. Otherwise the call ends with an error.
-    func whenPermitted(
-        _ kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter,
-        _ body: @escaping () -> Void
-    ) {
-        guard let refusal = refusal(of: kind, request, metadata) else { return body() }
-        confirm(refusal, of: kind, request, metadata, writer.caller) { [self] error in
-            if let error { recorder.abandon(writer, error) } else { body() }
+    /// Whether the caller is permitted to propose the write now. If not, the write is checked again when this member has applied
+    /// everything that is committed, because one of these entries may grant the missing role.
+    /// - Parameters:
+    ///   - memoryBytes: the memory that the request needs while it waits.
+    ///   - continuation: gets the result of the second check.
+    func isPermitted(
+        _ operation: WriteOperation, memoryBytes: Int, _ metadata: CallMetadata,
+        otherwise continuation: @autoclosure () -> PermissionContinuation
+    ) -> Bool {
+        guard let refusal = refusal(of: operation, metadata) else { return true }
+        let continuation = continuation()
+        let caller = continuation.caller
+        if refusal == .invalidAuthToken {
+            // Waiting cannot help: the call has already waited for its token.
+            continuations.append(.permission(continuation, refusal))
+        } else if admission.refusedWrites.enter(caller, requestBytes: memoryBytes) {
+            let write = RefusedWrite(
+                operation: operation, metadata: metadata, caller: caller, memoryBytes: memoryBytes, continuation: continuation)
+            reads.wait(then: .refusedWrite(write), now: member.now)
+        } else {
+            continuations.append(.permission(continuation, .requestTooManyRequests))
         }
+        return false
     }
 
-    /// The same for a decoded write.
-    /// - Parameter memoryBytes: the memory that the request needs while it waits.
-    func whenPermitted(
-        _ write: RequestOp, memoryBytes: Int, _ metadata: CallMetadata, _ writer: any ResponseWriter, _ body: @escaping () -> Void
-    ) {
-        guard let first = refusal(of: write, metadata) else { return body() }
-        confirm(first, memoryBytes: memoryBytes, writer.caller, check: { [self] in refusal(of: write, metadata) }) { [self] error in
-            if let error { recorder.abandon(writer, error) } else { body() }
-        }
-    }
+    func checkAgain(_ write: RefusedWrite) { finish(write, refusal(of: write.operation, write.metadata)) }
+    func fail(_ write: RefusedWrite, _ error: EtcdError) { finish(write, error) }
 
-    /// Checks a refused request again when this member has applied everything that is committed now. One of these entries may grant
-    /// the missing role.
-    /// - Parameter body: gets the reason to refuse the request, or nil if it is permitted.
-    func confirm(
-        _ refusal: EtcdError, of kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, _ caller: CallerName,
-        _ body: @escaping (EtcdError?) -> Void
-    ) {
-        confirm(refusal, memoryBytes: request.count, caller, check: { [self] in self.refusal(of: kind, request, metadata) }, body)
-    }
-
-    private func confirm(
-        _ refusal: EtcdError, memoryBytes: Int, _ caller: CallerName, check: @escaping () -> EtcdError?,
-        _ body: @escaping (EtcdError?) -> Void
-    ) {
-        // Waiting cannot help: the call has already waited for its token.
-        if refusal == .invalidAuthToken { return body(refusal) }
-        guard admission.refusedWrites.enter(caller, requestBytes: memoryBytes) else { return body(.requestTooManyRequests) }
-        let again: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-            admission.refusedWrites.leave(caller, requestBytes: memoryBytes)
-            if case .failure(let error) = outcome { return body(error) }
-            body(check())
-        }
-        reads.wait(.callback(again), now: member.now)
+    private func finish(_ write: RefusedWrite, _ refusal: EtcdError?) {
+        admission.refusedWrites.leave(write.caller, requestBytes: write.memoryBytes)
+        continuations.append(.permission(write.continuation, refusal))
     }
 
     // MARK: Tokens
 
-    /// Runs `body` as soon as this member knows or has verified the call's token, or immediately if there is nothing to wait for.
-    /// Another member may have just assigned a simple token, so the call waits for the entry with that token.
-    /// - Parameter requestBytes: the size of the request data that is kept with the call while it waits.
-    func whenTokenIsKnown(_ metadata: CallMetadata, _ writer: any ResponseWriter, requestBytes: Int, _ body: @escaping () -> Void) {
-        guard let token = metadata.token, member.isAuthEnabled else { return body() }
-        if member.tokenKind == .signed { return whenVerified(token, writer, requestBytes, body) }
-        guard member.tokenKind == .simple, let index = SimpleTokens.index(of: token), index >= member.appliedIndex,
-            !member.isTokenKnown(token)
-        else { return body() }
-        let caller = writer.caller
-        guard admission.unverifiedCalls.enter(caller, requestBytes: requestBytes) else { return writer.finish(.requestTooManyRequests) }
-        parkedIndexMin = min(parkedIndexMin, index)
-        let deadline = member.now + member.settings.services.requestTimeout
-        parked.append(
-            ParkedCall(after: index, deadline: deadline, writer: writer, caller: caller, requestBytes: requestBytes, run: body))
+    /// Whether the call has no token, or this member can tell now whether the token is valid. If not, the call waits: for a job that
+    /// verifies a signed token, or for the entry with a simple token that another member may have just assigned.
+    func isTokenKnown(_ metadata: CallMetadata, otherwise continuation: @autoclosure () -> TokenContinuation) -> Bool {
+        guard let token = metadata.token else { return true }
+        switch member.tokenKind {
+        case .none: return true
+        case .signed:
+            // Also while authentication is off, because it may be enabled before the call is finished.
+            if callsByToken[token] == nil, member.isTokenVerified(token) { return true }
+            if let call = admit(continuation()) { verify(token, for: call) }
+        case .simple:
+            guard member.isAuthEnabled else { return true }
+            guard let index = SimpleTokens.index(of: token), index >= member.appliedIndex, !member.isTokenKnown(token) else { return true }
+            guard let call = admit(continuation()) else { return false }
+            parkedIndexMin = min(parkedIndexMin, index)
+            parked.append(ParkedCall(after: index, deadline: member.now + member.settings.services.requestTimeout, call: call))
+        }
+        return false
     }
 
-    /// Verifies new signed tokens on another thread. Calls with the same token share one verification.
-    private func whenVerified(_ token: String, _ writer: any ResponseWriter, _ requestBytes: Int, _ body: @escaping () -> Void) {
-        let isUnderWay = callsByToken[token] != nil
-        if !isUnderWay, member.isTokenVerified(token) { return body() }
-        if admission.isStopped { return writer.finish(.stopped) }
-        let caller = writer.caller
-        guard admission.unverifiedCalls.enter(caller, requestBytes: requestBytes) else { return writer.finish(.requestTooManyRequests) }
-        callsByToken[token, default: []].append((writer, caller, requestBytes, body))
-        if isUnderWay { return }
-        jobs.run(.verifyToken(token), for: writer.caller) { [self] result in
-            guard case .verifiedToken(let subject, let expiry) = result else { return }
-            member.tokenVerified(token, subject, expiry: expiry)
-            for call in callsByToken.removeValue(forKey: token) ?? [] {
-                admission.unverifiedCalls.leave(call.caller, requestBytes: call.requestBytes)
-                if call.writer.isOpen { call.run() }
-            }
-            reads.closeBurst()
+    /// Counts a call that has to wait. Returns nil if it is refused.
+    private func admit(_ continuation: TokenContinuation) -> UnverifiedCall? {
+        let caller = continuation.caller
+        guard !admission.isStopped, admission.unverifiedCalls.enter(caller, requestBytes: continuation.memoryBytes) else {
+            continuations.append(.token(continuation, admission.isStopped ? .stopped : .requestTooManyRequests))
+            return nil
         }
+        return UnverifiedCall(continuation: continuation, caller: caller)
+    }
+
+    private func finish(_ call: UnverifiedCall, _ error: EtcdError?) {
+        admission.unverifiedCalls.leave(call.caller, requestBytes: call.continuation.memoryBytes)
+        continuations.append(.token(call.continuation, error))
+    }
+
+    /// Verifies a signed token on another thread. Calls with the same token share one verification.
+    private func verify(_ token: String, for call: UnverifiedCall) {
+        if callsByToken[token] == nil { jobs.run(.verifyToken(token), for: call.caller, then: .verifiedToken(token)) }
+        callsByToken[token, default: []].append(call)
+    }
+
+    /// - Parameters:
+    ///   - subject: nil if the token is invalid.
+    ///   - expiry: in seconds since 1970; nil if the token never expires.
+    func verified(_ token: String, _ subject: AuthSubject?, expiry: Double?) {
+        member.tokenVerified(token, subject, expiry: expiry)
+        for call in callsByToken.removeValue(forKey: token) ?? [] { finish(call, nil) }
     }
 
     /// Whether `resumeParkedCalls` would continue a call because of an applied entry.
@@ -184,22 +201,19 @@ final class CallAuthorizer {
         let calls = parked
         parked = []
         parkedIndexMin = .max
-        for call in calls {
-            if call.writer.isOpen, call.after >= applied, call.deadline > member.now {
-                parkedIndexMin = min(parkedIndexMin, call.after)
-                parked.append(call)
-                continue
+        for waiting in calls {
+            if waiting.call.continuation.isOpen, waiting.after >= applied, waiting.deadline > member.now {
+                parkedIndexMin = min(parkedIndexMin, waiting.after)
+                parked.append(waiting)
+            } else {
+                finish(waiting.call, waiting.after < applied ? nil : .invalidAuthToken)
             }
-            admission.unverifiedCalls.leave(call.caller, requestBytes: call.requestBytes)
-            guard call.writer.isOpen else { continue }
-            if call.after < applied { call.run() } else { call.writer.finish(.invalidAuthToken) }
         }
     }
 
     /// Refuses all waiting calls.
     func stop() {
-        for call in parked { call.writer.finish(.stopped) }
-        for call in callsByToken.values.joined() { call.writer.finish(.stopped) }
+        for call in parked.map(\.call) + callsByToken.values.joined() { finish(call, .stopped) }
         (parked, callsByToken) = ([], [:])
     }
 }

@@ -53,6 +53,7 @@ final class ClientLimiter {
     /// Whether there are any limits. Everything else may only be used if there are.
     private(set) var isOn = false
 
+    /// Replaces the limits of the callers. Their rates and leases are counted anew.
     func set(_ limits: ClientLimits) {
         self.limits = limits
         isOn = !limits.rules.isEmpty

@@ -3,22 +3,10 @@
 // Equal requests are forwarded once for all their callers. Streams take turns, so that a stream that renews many leases does not
 // delay the others.
 
-import EtcdBase
-
-/// A caller that waits for the leader's response.
-struct ForwardingCaller {
-    /// The client's call. Nil if the request must be forwarded even if the client disconnects.
-    let writer: (any ResponseWriter)?
-    let deadline: Instant
-    let finish: (ForwardedResponse) -> Void
-
-    var isOpen: Bool { writer?.isOpen ?? true }
-}
-
 struct ForwardingQueue {
     private struct Waiting {
         var turn: Int
-        var callers: [ForwardingCaller]
+        var callers: [ForwardingContinuation]
     }
 
     private var waiting: [ForwardedRequest: Waiting] = [:]
@@ -31,7 +19,7 @@ struct ForwardingQueue {
 
     var isEmpty: Bool { waiting.isEmpty }
 
-    mutating func append(_ request: ForwardedRequest, _ caller: ForwardingCaller) {
+    mutating func append(_ request: ForwardedRequest, _ caller: ForwardingContinuation) {
         var stream: ObjectIdentifier?
         if case .renewLease = request { stream = caller.writer.map { ObjectIdentifier($0) } }
         let next = max(turn, lastTurns[stream].map { $0 + 1 } ?? 0)
@@ -46,7 +34,7 @@ struct ForwardingQueue {
     }
 
     /// Removes and returns the next request that somebody still waits for.
-    mutating func popFirst() -> (request: ForwardedRequest, callers: [ForwardingCaller])? {
+    mutating func popFirst() -> (request: ForwardedRequest, callers: [ForwardingContinuation])? {
         defer { reset() }
         while !waiting.isEmpty {
             guard let request = turns[turn]?.popFirst() else {
@@ -63,8 +51,8 @@ struct ForwardingQueue {
     }
 
     /// Removes and returns callers in the order of their turns.
-    mutating func remove(where isRemoved: (ForwardedRequest, ForwardingCaller) -> Bool) -> [ForwardingCaller] {
-        var removed: [ForwardingCaller] = []
+    mutating func remove(where isRemoved: (ForwardedRequest, ForwardingContinuation) -> Bool) -> [ForwardingContinuation] {
+        var removed: [ForwardingContinuation] = []
         for turn in turns.keys.sorted() {
             let requests = turns[turn] ?? []
             for request in requests {

@@ -31,41 +31,32 @@ final class LeaderForwarder {
     private static let expiryInterval: Duration = .seconds(1)
 
     private var lastToken: UInt64 = 0
-    private var underWay: [UInt64: (request: ForwardedRequest, callers: [ForwardingCaller])] = [:]
+    private var underWay: [UInt64: (request: ForwardedRequest, callers: [ForwardingContinuation])] = [:]
     private var waiting = ForwardingQueue()
     private var nextExpiry = Instant(nanoseconds: 0)
     /// Members to which this member should transfer leadership.
     private var leaderTransfers: [MemberID] = []
-    private var retries: [() -> Void] = []
+    private var retries: [Retry] = []
     private(set) var isStopped = false
 
     var hasRequests: Bool { !leaderTransfers.isEmpty || (!waiting.isEmpty && underWay.count < Self.underWayMax) }
 
     /// Forwards a request to the leader, which must be another member.
-    /// - Parameters:
-    ///   - writer: the call that needs the response. The request is dropped if the call ends while the request waits for its turn.
-    ///   - deadline: when the request gives up waiting for its turn and fails.
-    func forward(
-        _ request: ForwardedRequest, for writer: (any ResponseWriter)? = nil, until deadline: Instant = Instant(nanoseconds: .max),
-        _ finish: @escaping (ForwardedResponse) -> Void
-    ) {
-        waiting.append(request, ForwardingCaller(writer: writer, deadline: deadline, finish: finish))
-    }
+    func forward(_ request: ForwardedRequest, then continuation: ForwardingContinuation) { waiting.append(request, continuation) }
 
-    func received(_ token: UInt64, _ response: ForwardedResponse) {
-        for caller in underWay.removeValue(forKey: token)?.callers ?? [] { caller.finish(response) }
-    }
+    /// Removes and returns the callers of the request with this token, which has its response.
+    func takeCallers(of token: UInt64) -> [ForwardingContinuation] { underWay.removeValue(forKey: token)?.callers ?? [] }
 
     /// To be called when a leader was elected. The previous one may never respond. So the requests that may be carried out
     /// twice fail now, and their callers send them to the new leader.
-    func leaderChanged() {
-        var callers: [ForwardingCaller] = []
+    /// - Returns: these callers.
+    func leaderChanged() -> [ForwardingContinuation] {
+        var callers: [ForwardingContinuation] = []
         for (token, call) in underWay.sorted(by: { $0.key < $1.key }) where call.request.isRepeatable {
             underWay[token] = nil
             callers += call.callers
         }
-        callers += waiting.remove { request, _ in request.isRepeatable }
-        for caller in callers { caller.finish(.unreachable) }
+        return callers + waiting.remove { request, _ in request.isRepeatable }
     }
 
     func transferLeadership(to target: MemberID) { leaderTransfers.append(target) }
@@ -81,28 +72,25 @@ final class LeaderForwarder {
         return (requests, leaderTransfers)
     }
 
-    /// Ends the wait of callers whose deadline has passed or whose call has ended. To be called with every tick.
-    func expire(now: Instant) {
-        guard !waiting.isEmpty, now >= nextExpiry else { return }
+    /// Removes and returns the callers whose deadline has passed or whose call has ended. To be called with every tick.
+    func expire(now: Instant) -> [ForwardingContinuation] {
+        guard !waiting.isEmpty, now >= nextExpiry else { return [] }
         nextExpiry = now + Self.expiryInterval
-        for caller in waiting.remove(where: { $1.deadline <= now || !$1.isOpen }) { caller.finish(.unreachable) }
+        return waiting.remove { $1.deadline <= now || !$1.isOpen }
     }
 
-    /// Runs `body` with the next tick, or when the member stops.
-    func retry(_ body: @escaping () -> Void) { retries.append(body) }
+    /// Keeps a step until the next tick, or until the member stops.
+    func retry(_ retry: Retry) { if !isStopped { retries.append(retry) } }
 
-    func tick() {
-        guard !retries.isEmpty else { return }
-        let bodies = retries
-        retries = []
-        for body in bodies { body() }
+    func takeRetries() -> [Retry] {
+        defer { retries = [] }
+        return retries
     }
 
-    /// Runs the pending retries, which find that the member has stopped.
+    /// Drops the forwarded requests. The pending retries will find that the member has stopped.
     func stop() {
         isStopped = true
-        tick()
-        (retries, underWay, waiting) = ([], [:], ForwardingQueue())
+        (underWay, waiting) = ([:], ForwardingQueue())
     }
 }
 

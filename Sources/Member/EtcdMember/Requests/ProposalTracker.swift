@@ -5,7 +5,6 @@ import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
-import EtcdStateMachine
 
 /// Knows each proposal from its beginning until it is applied, times out or the member stops.
 ///
@@ -19,15 +18,21 @@ final class ProposalTracker {
     enum Recipient {
         /// The client that sent the request. It gets the response of the state machine.
         case client(any ResponseWriter)
-        /// A step of a call, or of the member's own work. The caller is unknown for the latter.
-        case callback((Result<Reply, EtcdError>) -> Void, caller: CallerName = .unknown)
+        /// A step of a call, or of the member's own work.
+        case step(ProposalContinuation)
 
         var caller: CallerName {
             switch self {
             case .client(let writer): writer.caller
-            case .callback(_, let caller): caller
+            case .step(let continuation): continuation.caller
             }
         }
+    }
+
+    /// What a proposal counts in its caller's limits until it has its outcome.
+    indirect enum Reservation {
+        case response(ResponseSize, any ResponseWriter)
+        case lease(LeaseID, CallerName)
     }
 
     struct Pending {
@@ -36,8 +41,7 @@ final class ProposalTracker {
         let recipient: Recipient
         let begun: Instant
         fileprivate var deadline: Instant
-        /// Releases the memory that is reserved for the response.
-        let release: (() -> Void)?
+        let reservation: Reservation?
         /// The proposal while it waits for the log or the database. A timeout frees it.
         fileprivate var waiting: Proposal?
         /// The size of the proposal while it counts in `window`.
@@ -110,14 +114,12 @@ final class ProposalTracker {
     /// An unused lease ID. It is positive, because clients would print a negative one with a sign.
     func newLeaseID() -> LeaseID { LeaseID(bitPattern: newID() & UInt64(LeaseID.max)) }
 
-    /// - Parameters:
-    ///   - hasLeader: if false, the proposal waits for a leader.
-    ///   - release: releases the memory that is reserved for the response.
+    /// - Parameter hasLeader: if false, the proposal waits for a leader.
     func propose(
         _ proposal: Proposal, kind: RaftRequestKind?, for recipient: Recipient, now: Instant, hasLeader: Bool,
-        release: (() -> Void)? = nil
+        reservation: Reservation? = nil
     ) {
-        var call = begin(kind, recipient, now, release)
+        var call = begin(kind, recipient, now, reservation)
         window.arrived(from: recipient.caller, now: now)
         if !hasLeader {
             parked.append(.proposal(proposal))
@@ -169,9 +171,9 @@ final class ProposalTracker {
     /// Proposes an entry whose outcome nobody needs.
     func propose(_ data: Bytes) { requests.proposals.append(Proposal(data: data)) }
 
-    private func begin(_ kind: RaftRequestKind?, _ recipient: Recipient, _ now: Instant, _ release: (() -> Void)?) -> Pending {
+    private func begin(_ kind: RaftRequestKind?, _ recipient: Recipient, _ now: Instant, _ reservation: Reservation?) -> Pending {
         let deadline = Instant(nanoseconds: now.nanoseconds + timeoutNanoseconds)
-        return Pending(kind: kind, recipient: recipient, begun: now, deadline: deadline, release: release)
+        return Pending(kind: kind, recipient: recipient, begun: now, deadline: deadline, reservation: reservation)
     }
 
     var hasRequests: Bool {

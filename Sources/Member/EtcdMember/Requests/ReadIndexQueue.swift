@@ -8,9 +8,9 @@ import EtcdReplica
 
 final class ReadIndexQueue {
     enum Read {
-        /// A range request, by far the most frequent read. It has its own case because it then needs no closure.
+        /// A range request, by far the most frequent read. It has its own case because it then needs no allocation.
         case range(RangeRequest, CallMetadata, any ResponseWriter)
-        case callback((Result<Void, EtcdError>) -> Void)
+        case step(ReadContinuation)
         /// Confirms that this member leads.
         case leadership(attempt: UInt64)
     }
@@ -25,6 +25,7 @@ final class ReadIndexQueue {
 
     private let timeoutNanoseconds: UInt64
     private let recorder: RequestRecorder
+    private let continuations: ContinuationQueue
     /// Reads of the current burst.
     private var waiting: [Waiting] = []
     /// Reads whose read index is not confirmed yet.
@@ -39,10 +40,11 @@ final class ReadIndexQueue {
     private var leadership: LeadershipProof
     private(set) var isStopped = false
 
-    init(_ settings: ServiceSettings, _ recorder: RequestRecorder) {
+    init(_ settings: ServiceSettings, _ recorder: RequestRecorder, _ continuations: ContinuationQueue) {
         timeoutNanoseconds = UInt64(max(0, settings.requestTimeout.wholeNanoseconds))
         leadership = LeadershipProof(freshFor: settings.electionTimeout / 2)
         self.recorder = recorder
+        self.continuations = continuations
     }
 
     // MARK: Reads
@@ -54,11 +56,7 @@ final class ReadIndexQueue {
         waiting.append(read)
     }
 
-    /// Runs `body` when everything that is committed now is applied. Does not wait for the end of the burst.
-    func whenCurrent(now: Instant, _ body: @escaping (Result<Void, EtcdError>) -> Void) {
-        wait(.callback(body), now: now)
-        closeBurst()
-    }
+    func wait(then continuation: ReadContinuation, now: Instant) { wait(.step(continuation), now: now) }
 
     /// Ends a burst of requests. All reads of the burst share one read index.
     func closeBurst() {
@@ -104,12 +102,9 @@ final class ReadIndexQueue {
 
     // MARK: Leadership
 
-    /// Runs `body` when a quorum has confirmed that this member leads. Runs it immediately if the last confirmation is recent
-    /// enough.
-    /// - Parameter body: gets whether this member leads.
-    func confirmLeadership(now: Instant, _ body: @escaping (Bool) -> Void) {
-        if leadership.isFresh(now) { return body(true) }
-        guard let attempt = leadership.add(body) else { return }
+    /// Keeps the renewal of a lease until a quorum has confirmed that this member leads, or that has failed.
+    func confirmLeadership(for renewal: Renewal, now: Instant) {
+        guard let attempt = leadership.add(renewal) else { return }
         wait(.leadership(attempt: attempt), now: now)
         closeBurst()
     }
@@ -122,13 +117,15 @@ final class ReadIndexQueue {
     ///   - requested: when the confirmation was requested.
     ///   - leads: whether this member still considers itself the leader.
     func leadershipConfirmed(_ attempt: UInt64, requested: Instant, leads: Bool) {
-        for callback in leadership.finish(attempt, provenAt: leads ? requested : nil) { callback(leads) }
+        resume(leadership.finish(attempt, provenAt: leads ? requested : nil), leads: leads)
     }
 
     /// Tells all callers that wait for a confirmation that this member does not lead. They can then send their requests to the next
     /// leader, instead of waiting until the pending read index times out.
-    func leadershipLost() {
-        for callback in leadership.abandon() { callback(false) }
+    func leadershipLost() { resume(leadership.abandon(), leads: false) }
+
+    private func resume(_ renewals: [Renewal], leads: Bool) {
+        for renewal in renewals { continuations.append(.leadership(renewal, leads: leads)) }
     }
 
     // MARK: Timeouts and stopping
@@ -178,8 +175,8 @@ final class ReadIndexQueue {
         case .range(let request, _, let writer):
             recorder.recordIfSlow(request, arrived: waiting.arrived, failed: error, now: now)
             writer.finish(error)
-        case .callback(let body): body(.failure(error))
-        case .leadership(let attempt): for callback in leadership.finish(attempt, provenAt: nil) { callback(false) }
+        case .step(let continuation): continuations.append(.failedRead(continuation, error))
+        case .leadership(let attempt): resume(leadership.finish(attempt, provenAt: nil), leads: false)
         }
     }
 
@@ -212,7 +209,7 @@ private struct LeadershipProof {
     private let freshNanoseconds: UInt64
     /// When the last successful confirmation was requested.
     private var provenAt: Instant?
-    private var callbacks: [(Bool) -> Void] = []
+    private var renewals: [Renewal] = []
     /// The number of the current attempt. Responses to earlier attempts are ignored.
     private var attempt: UInt64 = 0
 
@@ -225,9 +222,9 @@ private struct LeadershipProof {
 
     /// Adds a caller that waits for a confirmation.
     /// - Returns: the number of the attempt to begin; nil if one is under way.
-    mutating func add(_ callback: @escaping (Bool) -> Void) -> UInt64? {
-        callbacks.append(callback)
-        guard callbacks.count == 1 else { return nil }
+    mutating func add(_ renewal: Renewal) -> UInt64? {
+        renewals.append(renewal)
+        guard renewals.count == 1 else { return nil }
         attempt += 1
         return attempt
     }
@@ -236,17 +233,17 @@ private struct LeadershipProof {
     ///   - finished: the number of the attempt.
     ///   - requested: when the confirmation was requested; nil if the attempt failed.
     /// - Returns: the callers that wait for this attempt.
-    mutating func finish(_ finished: UInt64, provenAt requested: Instant?) -> [(Bool) -> Void] {
+    mutating func finish(_ finished: UInt64, provenAt requested: Instant?) -> [Renewal] {
         guard finished == attempt else { return [] }
         if let requested { provenAt = requested }
-        defer { callbacks = [] }
-        return callbacks
+        defer { renewals = [] }
+        return renewals
     }
 
-    mutating func abandon() -> [(Bool) -> Void] {
-        if callbacks.isEmpty { return [] }
+    mutating func abandon() -> [Renewal] {
+        if renewals.isEmpty { return [] }
         attempt += 1
-        defer { callbacks = [] }
-        return callbacks
+        defer { renewals = [] }
+        return renewals
     }
 }

@@ -4,11 +4,22 @@
 import EtcdAuth
 import EtcdBase
 import EtcdLease
+import EtcdMVCC
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
 import EtcdStateMachine
+
+/// The arguments of `RequestProposer.propose`, while the request waits for another check of its permission.
+struct ClientProposal {
+    let kind: RaftRequestKind
+    let request: Bytes
+    let metadata: CallMetadata
+    let recipient: ProposalTracker.Recipient
+    let response: ResponseSize?
+    let demand: SpaceDemand?
+}
 
 final class RequestProposer {
     /// The member refuses requests while it has more than this many committed entries to apply.
@@ -22,10 +33,12 @@ final class RequestProposer {
     private let recorder: RequestRecorder
     private let limiter: ClientLimiter
     private let processorUsage: ProcessorUsage
+    private let continuations: ContinuationQueue
 
     init(
         _ member: MemberState, _ proposals: ProposalTracker, _ authorizer: CallAuthorizer, _ admission: AdmissionControl,
-        _ jobs: WorkerJobs, _ recorder: RequestRecorder, _ limiter: ClientLimiter, _ processorUsage: ProcessorUsage
+        _ jobs: WorkerJobs, _ recorder: RequestRecorder, _ limiter: ClientLimiter, _ processorUsage: ProcessorUsage,
+        _ continuations: ContinuationQueue
     ) {
         self.member = member
         self.proposals = proposals
@@ -35,6 +48,7 @@ final class RequestProposer {
         self.recorder = recorder
         self.limiter = limiter
         self.processorUsage = processorUsage
+        self.continuations = continuations
     }
 
     // MARK: Requests
@@ -46,10 +60,12 @@ final class RequestProposer {
     ///     the entry, so that they have other keys.
     ///   - response: the memory to reserve for the response, if that may be large.
     ///   - demand: the space that the request needs; nil if the request has to be decoded for that.
+    ///   - decoded: the write, so that the check of its permission need not decode `request`.
     ///   - isPermitted: whether the caller has already checked the permission.
     func propose(
         _ kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, for recipient: ProposalTracker.Recipient,
-        response: ResponseSize? = nil, demand: SpaceDemand? = nil, isPermitted: Bool = false
+        response: ResponseSize? = nil, demand: SpaceDemand? = nil, decoded: @autoclosure () -> RequestOp? = nil,
+        isPermitted: Bool = false
     ) {
         if proposals.isStopped { return refuse(recipient, .stopped) }
         let status = member.raftStatus
@@ -57,11 +73,11 @@ final class RequestProposer {
         let isPreferred = kind == .leaseRevoke && member.settings.services.prefersRevocations
         let gapMax = isPreferred ? 2 * Self.applyGapMax : Self.applyGapMax
         if status.commit > member.appliedIndex + gapMax { return refuse(recipient, .requestTooManyRequests) }
-        if !isPermitted, let refusal = authorizer.refusal(of: kind, request, metadata) {
-            return authorizer.confirm(refusal, of: kind, request, metadata, recipient.caller) { [self] error in
-                if let error { return refuse(recipient, error) }
-                propose(kind, request, metadata, for: recipient, response: response, demand: demand, isPermitted: true)
-            }
+        if !isPermitted, member.isAuthEnabled {
+            let write = decoded().map(WriteOperation.decoded) ?? .encoded(kind, request)
+            let proposal = ClientProposal(
+                kind: kind, request: request, metadata: metadata, recipient: recipient, response: response, demand: demand)
+            guard authorizer.isPermitted(write, memoryBytes: request.count, metadata, otherwise: .proposal(proposal)) else { return }
         }
         let size = member.statistics
         switch demand.map({ member.quota.policy.admission(of: $0, size) }) ?? member.quota.admission(of: kind, request, size) {
@@ -69,7 +85,7 @@ final class RequestProposer {
         case .reserved:
             if let event = member.quota.refused() { member.record(.quota(event)) }
             return refuse(recipient, .noSpace)
-        case .exceeded: return raiseNoSpace { [self] in refuse(recipient, .noSpace) }
+        case .exceeded: return raiseNoSpace(refusing: recipient)
         }
         let id = proposals.newID()
         var header = RequestHeader(id: id)
@@ -86,38 +102,47 @@ final class RequestProposer {
         }
         let data = InternalRaftRequest.encode(header: header, kind: kind, request: request)
         if data.count > member.settings.services.requestBytesMax { return refuse(recipient, .requestTooLarge) }
-        var release: (() -> Void)?
-        if let response, case .client(let writer) = recipient { release = admission.reserve(response, for: writer) }
-        if kind == .leaseGrant, limiter.isOn {
-            release = countLease(request, of: recipient.caller)
-            if release == nil { return refuse(recipient, .limitExceeded) }
+        var reservation: ProposalTracker.Reservation?
+        if let response, case .client(let writer) = recipient {
+            admission.reserve(response, for: writer)
+            reservation = .response(response, writer)
+        }
+        if kind == .leaseGrant, limiter.isOn, let lease = newLease(in: request) {
+            let caller = recipient.caller
+            guard limiter.addLease(lease, of: caller, member.now, exists: member.lessor.contains) else {
+                return refuse(recipient, .limitExceeded)
+            }
+            reservation = .lease(lease, caller)
         }
         proposals.propose(
             Proposal(requestID: id, data: data), kind: kind, for: recipient, now: member.now, hasLeader: status.lead != 0,
-            release: release)
+            reservation: reservation)
     }
 
-    /// Counts the lease that a caller requests.
-    /// - Returns: a closure that must be called when the proposal has its outcome; nil if the caller has too many leases.
-    private func countLease(_ request: Bytes, of caller: CallerName) -> (() -> Void)? {
-        guard let id = try? LeaseGrantRequest(decoding: request).id else { return nil }
-        // The request will be refused. If the lease belongs to another caller, it would count for this one until it ends.
-        if member.lessor.contains(id) { return {} }
-        guard limiter.addLease(id, of: caller, member.now, exists: member.lessor.contains) else { return nil }
-        return { [limiter] in limiter.leaseGranted(id, to: caller) }
+    func propose(permitted proposal: ClientProposal) {
+        propose(
+            proposal.kind, proposal.request, proposal.metadata, for: proposal.recipient, response: proposal.response,
+            demand: proposal.demand, isPermitted: true)
+    }
+
+    /// The lease that a caller requests; nil if it exists. The request will then be refused, and the lease of another caller must not
+    /// count for this one.
+    private func newLease(in request: Bytes) -> LeaseID? {
+        guard let id = try? LeaseGrantRequest(decoding: request).id, !member.lessor.contains(id) else { return nil }
+        return id
     }
 
     /// Proposes a membership change.
-    func propose(_ change: ConfChange, _ finish: @escaping (Result<Reply, EtcdError>) -> Void) {
-        if proposals.isStopped { return finish(.failure(.stopped)) }
+    func propose(_ change: ConfChange, then continuation: ProposalContinuation) {
+        if proposals.isStopped { return refuse(.step(continuation), .stopped) }
         var change = change
         change.id = proposals.newID()
-        proposals.propose(change, for: .callback(finish), now: member.now, hasLeader: member.raftStatus.lead != 0)
+        proposals.propose(change, for: .step(continuation), now: member.now, hasLeader: member.raftStatus.lead != 0)
     }
 
     /// Proposes a request of the member itself, with the permissions of root.
-    /// - Parameter finish: gets the outcome; nil if nobody needs it.
-    func proposeInternally(_ body: InternalRaftRequest.Body, finish: ((Result<Reply, EtcdError>) -> Void)? = nil) {
+    /// - Parameter continuation: nil if the proposal may be lost.
+    func proposeInternally(_ body: InternalRaftRequest.Body, then continuation: ProposalContinuation? = nil) {
         let id = proposals.newID()
         var header = RequestHeader(id: id)
         if member.isAuthEnabled {
@@ -125,22 +150,25 @@ final class RequestProposer {
             header.authRevision = member.authRevision
         }
         let data = InternalRaftRequest(header: header, body: body).encoded()
-        guard let finish else { return proposals.propose(data) }
-        if proposals.isStopped { return finish(.failure(.stopped)) }
+        guard let continuation else { return proposals.propose(data) }
+        if proposals.isStopped { return refuse(.step(continuation), .stopped) }
         // If there is no leader, Raft refuses the proposal, which is then parked.
         proposals.propose(
-            Proposal(requestID: id, data: data), kind: nil, for: .callback(finish), now: member.now, hasLeader: true)
+            Proposal(requestID: id, data: data), kind: nil, for: .step(continuation), now: member.now, hasLeader: true)
     }
 
     // MARK: Quota
 
     /// Raises this member's NOSPACE alarm, unless it is on.
-    /// - Parameter finish: called when the alarm is on or could not be raised. As with etcd, the client whose request has exceeded
-    ///   the quota then gets its response.
-    func raiseNoSpace(_ finish: @escaping () -> Void = {}) {
-        if member.quota.isAlarmRaised || member.quota.isAlarmChanging { return finish() }
+    /// - Parameter recipient: that of the request which has exceeded the quota. As with etcd, it gets its error when the alarm is on or
+    ///   could not be raised.
+    func raiseNoSpace(refusing recipient: ProposalTracker.Recipient? = nil) {
+        if member.quota.isAlarmRaised || member.quota.isAlarmChanging {
+            if let recipient { refuse(recipient, .noSpace) }
+            return
+        }
         member.record(.quotaExceeded)
-        changeAlarm(.activate, finish)
+        changeAlarm(.activate, refusing: recipient)
     }
 
     /// Compares the size of the database with the quota, and ends this member's NOSPACE alarm if there is room again. Each member
@@ -152,13 +180,16 @@ final class RequestProposer {
         changeAlarm(.deactivate)
     }
 
-    private func changeAlarm(_ action: AlarmAction, _ finish: @escaping () -> Void = {}) {
+    private func changeAlarm(_ action: AlarmAction, refusing recipient: ProposalTracker.Recipient? = nil) {
         member.quota.isAlarmChanging = true
         let request = AlarmRequest(action: action, memberID: member.settings.services.memberID, alarm: .noSpace)
-        proposeInternally(.alarm(request)) { [member] _ in
-            member.quota.isAlarmChanging = false
-            finish()
-        }
+        proposeInternally(.alarm(request), then: .alarm(refused: recipient))
+    }
+
+    /// To be called when a change of the NOSPACE alarm is applied or has failed.
+    func alarmChanged(refusing recipient: ProposalTracker.Recipient?) {
+        member.quota.isAlarmChanging = false
+        if let recipient { refuse(recipient, .noSpace) }
     }
 
     func newLeaseID() -> LeaseID { proposals.newLeaseID() }
@@ -189,43 +220,53 @@ final class RequestProposer {
 
     private func finish(_ call: ProposalTracker.Pending, _ outcome: Result<Reply, EtcdError>) {
         switch call.recipient {
-        case .callback(let body, _): body(outcome)
+        case .step(let continuation): continuations.append(.proposal(continuation, outcome))
         case .client(let writer):
             switch outcome {
             case .success(let reply): writer.succeed(member.message(reply))
             case .failure(let error): writer.finish(error)
             }
         }
-        call.release?()
+        release(call.reservation)
     }
 
     /// Completes the response to an applied request. Another thread does its large reads.
     private func finish(_ call: ProposalTracker.Pending, _ reply: Reply, _ unfinished: UnfinishedResponse) {
         var head: MessageHead?
         if case .client = call.recipient { head = member.responseHead }
-        jobs.run(.response(unfinished, revision: reply.revision ?? 0, head), for: call.recipient.caller) { [self] result in
-            guard case .response(let outcome) = result else { return }
-            switch outcome {
-            case .success(let response):
-                switch call.recipient {
-                case .callback(let body, _): body(.success(Reply(revision: reply.revision, body: response)))
-                case .client(let writer): writer.succeed(response)
-                }
-                call.release?()
-            case .failure(let error): fail(call, EtcdError(error))
-            }
+        jobs.run(
+            .response(unfinished, revision: reply.revision ?? 0, head), for: call.recipient.caller,
+            then: .response(call, revision: reply.revision))
+    }
+
+    /// Passes on a response that another thread has completed.
+    func completed(_ call: ProposalTracker.Pending, revision: Int64?, _ outcome: Result<Bytes, MVCCError>) {
+        switch (outcome, call.recipient) {
+        case (.failure(let error), _): fail(call, EtcdError(error))
+        case (.success(let body), .step): finish(call, .success(Reply(revision: revision, body: body)))
+        case (.success(let message), .client(let writer)):
+            writer.succeed(message)
+            release(call.reservation)
+        }
+    }
+
+    private func release(_ reservation: ProposalTracker.Reservation?) {
+        switch reservation {
+        case .response(let size, let writer)?: admission.release(size, for: writer)
+        case .lease(let id, let caller)?: limiter.leaseGranted(id, to: caller)
+        case nil: break
         }
     }
 
     private func fail(_ call: ProposalTracker.Pending, _ error: EtcdError) {
         refuse(call.recipient, error)
-        call.release?()
+        release(call.reservation)
     }
 
-    private func refuse(_ recipient: ProposalTracker.Recipient, _ error: EtcdError) {
+    func refuse(_ recipient: ProposalTracker.Recipient, _ error: EtcdError) {
         switch recipient {
         case .client(let writer): recorder.abandon(writer, error)
-        case .callback(let body, _): body(.failure(error))
+        case .step(let continuation): continuations.append(.proposal(continuation, .failure(error)))
         }
     }
 

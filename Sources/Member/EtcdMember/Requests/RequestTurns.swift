@@ -40,19 +40,21 @@ package final class RequestTurns {
 
     /// The most that an iteration does for requests. Simulated members have lower limits.
     package var costMax = iterationCostMax
-    /// How much more than others a caller gets; nil if all get the same.
-    var weight: ((CallerName) -> Int)?
+    /// Knows how much more than others a caller gets.
+    private let limiter: ClientLimiter
     /// What the running iteration has done so far.
     private var cost = 0
     /// The part of `cost` that reads have caused.
     private var readCost = 0
-    private var waiting = FairQueue<CallerName, () -> Void>()
+    private var waiting = FairQueue<CallerName, Turn>()
     /// The last caller that had to wait.
     private var lastCaller: CallerName?
     /// For how many more iterations there are several callers.
     private var iterationsLeft = 0
-    /// Callers whose connections are not read at the moment, and the closures that continue reading.
-    private var heldBack: [CallerName: [() -> Void]] = [:]
+    /// Callers whose connections are not read at the moment, and the turns that continue reading.
+    private var heldBack: [CallerName: [Turn]] = [:]
+
+    init(_ limiter: ClientLimiter) { self.limiter = limiter }
 
     /// Whether requests are left for the next iteration.
     var hasWaiting: Bool { !waiting.isEmpty }
@@ -83,27 +85,27 @@ package final class RequestTurns {
 
     // MARK: Waiting
 
-    /// Queues `body` until it is the caller's turn.
+    /// Queues a request until it is the caller's turn.
     /// - Parameters:
     ///   - requestBytes: the memory that the request needs while it waits.
     ///   - isUrgent: whether the request goes before the caller's other ones.
-    func wait(_ caller: CallerName, requestBytes: Int, isUrgent: Bool = false, _ body: @escaping () -> Void) {
+    func wait(_ caller: CallerName, requestBytes: Int, isUrgent: Bool = false, _ turn: Turn) {
         if caller != lastCaller {
             if lastCaller != nil { iterationsLeft = Self.sharedIterations }
             lastCaller = caller
         }
-        waiting.append(body, from: caller, size: requestBytes + Self.waitingRequestBytes, isUrgent: isUrgent)
+        waiting.append(turn, from: caller, size: requestBytes + Self.waitingRequestBytes, isUrgent: isUrgent)
     }
 
     /// Whether the caller has so many waiting requests that no more should be read from its connections.
     func hasMany(of caller: CallerName) -> Bool { waiting.size(of: caller) > Self.callerBytesMax }
 
-    /// Runs `body` once, when half of the caller's requests were handled.
-    func whenFewer(of caller: CallerName, _ body: @escaping () -> Void) { heldBack[caller, default: []].append(body) }
+    /// Adds a turn for the time when half of the caller's requests were handled.
+    func waitForFewer(of caller: CallerName, _ turn: Turn) { heldBack[caller, default: []].append(turn) }
 
     /// Handles waiting requests until the iteration has done enough.
-    func run() {
-        while !hasDoneEnough, runNext() {}
+    func run(_ take: (Turn) -> Void) {
+        while !hasDoneEnough, runNext(take) {}
     }
 
     /// To be called at the end of an iteration.
@@ -113,17 +115,17 @@ package final class RequestTurns {
     }
 
     /// Handles all waiting requests. The services must have stopped, so that they refuse them.
-    func stop() {
-        while runNext() {}
+    func stop(_ take: (Turn) -> Void) {
+        while runNext(take) {}
     }
 
-    private func runNext() -> Bool {
-        guard let (caller, body) = waiting.popFirst() else { return false }
+    private func runNext(_ take: (Turn) -> Void) -> Bool {
+        guard let (caller, turn) = waiting.popFirst() else { return false }
         let before = cost
-        body()
-        waiting.charge((cost - before) / (weight?(caller) ?? 1))
-        if !heldBack.isEmpty, waiting.size(of: caller) <= Self.callerBytesMax / 2, let callbacks = heldBack.removeValue(forKey: caller) {
-            for callback in callbacks { callback() }
+        take(turn)
+        waiting.charge((cost - before) / (limiter.isOn ? limiter.weight(of: caller) : 1))
+        if !heldBack.isEmpty, waiting.size(of: caller) <= Self.callerBytesMax / 2, let turns = heldBack.removeValue(forKey: caller) {
+            turns.forEach(take)
         }
         return true
     }

@@ -1,6 +1,5 @@
 // Passes the services' work for other threads to the host, and the results back to the services.
 
-import EtcdBBolt
 import EtcdBase
 
 /// The host takes the requests, and reports each result with the token of its request.
@@ -13,8 +12,8 @@ final class WorkerJobs {
     }
 
     private var lastToken: UInt64 = 1
-    private var jobCallbacks: [UInt64: (caller: CallerName, finish: (JobResult) -> Void)] = [:]
-    private var readerCallbacks: [UInt64: (ReadTransaction) -> Void] = [:]
+    private var running: [UInt64: (caller: CallerName, continuation: JobContinuation)] = [:]
+    private var flushes: [UInt64: FlushContinuation] = [:]
     private var requests = Requests()
     private let processorUsage: ProcessorUsage
 
@@ -26,19 +25,17 @@ final class WorkerJobs {
     }
 
     /// Runs a job on another thread.
-    /// - Parameters:
-    ///   - caller: the client for which the job's processor time counts; unknown if the job serves several or none.
-    ///   - finish: gets the result; never runs if the member stops before.
-    func run(_ job: Job, for caller: CallerName = .unknown, _ finish: @escaping (JobResult) -> Void) {
+    /// - Parameter caller: the client for which the job's processor time counts; unknown if the job serves several or none.
+    func run(_ job: Job, for caller: CallerName = .unknown, then continuation: JobContinuation) {
         let token = newToken()
-        jobCallbacks[token] = (caller, finish)
+        running[token] = (caller, continuation)
         requests.jobs.append((token, job))
     }
 
-    /// Passes `body` a reader of the database that contains everything applied so far.
-    func whenFlushed(_ body: @escaping (ReadTransaction) -> Void) {
+    /// Requests a reader of the database that contains everything applied so far.
+    func flush(then continuation: FlushContinuation) {
         let token = newToken()
-        readerCallbacks[token] = body
+        flushes[token] = continuation
         requests.databaseReaders.append(token)
     }
 
@@ -58,15 +55,16 @@ final class WorkerJobs {
         return taken
     }
 
+    /// Removes and returns the continuation of a job; nil if the member has stopped.
     /// - Parameter nanoseconds: the processor time of the job.
-    func finished(_ token: UInt64, _ result: JobResult, nanoseconds: UInt64 = 0) {
-        guard let (caller, finish) = jobCallbacks.removeValue(forKey: token) else { return }
+    func finished(_ token: UInt64, nanoseconds: UInt64 = 0) -> JobContinuation? {
+        guard let (caller, continuation) = running.removeValue(forKey: token) else { return nil }
         processorUsage.add(nanoseconds, to: caller)
-        finish(result)
+        return continuation
     }
 
-    func flushed(_ token: UInt64, _ reader: ReadTransaction) { readerCallbacks.removeValue(forKey: token)?(reader) }
+    func flushed(_ token: UInt64) -> FlushContinuation? { flushes.removeValue(forKey: token) }
 
-    /// Drops the callbacks, so that later results are ignored.
-    func stop() { (jobCallbacks, readerCallbacks) = ([:], [:]) }
+    /// Drops the continuations, so that later results are ignored.
+    func stop() { (running, flushes) = ([:], [:]) }
 }

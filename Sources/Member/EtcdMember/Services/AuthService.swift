@@ -17,10 +17,78 @@ package enum TokenKind: Sendable {
     case signed
 }
 
-final class AuthService {
-    /// How often a login may start again because users or roles changed while the password was compared.
-    private static let loginAttemptsMax = 32
+/// A request that reads users or roles.
+struct AuthQuery {
+    let kind: RaftRequestKind
+    let request: Bytes
+    let metadata: CallMetadata
+    let writer: any ResponseWriter
+    let arrived: Instant
+}
 
+/// An `Authenticate` call.
+struct Login {
+    let name: String
+    let password: String
+    let metadata: CallMetadata
+    let writer: any ResponseWriter
+    /// How often the login may start again because users or roles changed while the password was compared.
+    var attemptsLeft = 32
+}
+
+/// A call that sets a password. The entry gets only its hash, because the log must never contain a password.
+struct NewPassword {
+    /// The request without the password.
+    enum Request {
+        case add(Etcdserverpb_AuthUserAddRequest)
+        case change(Etcdserverpb_AuthUserChangePasswordRequest)
+
+        var kind: RaftRequestKind { if case .add = self { .authUserAdd } else { .authUserChangePassword } }
+
+        /// - Parameter hash: nil to keep what the client has sent.
+        func encoded(hash: String? = nil) throws -> Bytes {
+            switch self {
+            case .add(var request):
+                request.hashedPassword = hash ?? request.hashedPassword
+                return try request.encodedBytes()
+            case .change(var request):
+                request.hashedPassword = hash ?? request.hashedPassword
+                return try request.encodedBytes()
+            }
+        }
+    }
+
+    let request: Request
+    let password: String
+    let memoryBytes: Int
+    let metadata: CallMetadata
+    let writer: any ResponseWriter
+}
+
+/// A password that waits in `PasswordQueue`, or for its job.
+enum PasswordWork {
+    /// - Parameters:
+    ///   - revision: the auth revision at which the user had this hash.
+    ///   - hash: nil if there is no such user.
+    case login(Login, revision: UInt64, hash: Bytes?)
+    case newPassword(NewPassword)
+
+    fileprivate var writer: any ResponseWriter {
+        switch self {
+        case .login(let login, _, _): login.writer
+        case .newPassword(let call): call.writer
+        }
+    }
+
+    fileprivate var job: Job {
+        switch self {
+        case .login(let login, _, let hash): .checkPassword(login.password, hash: hash)
+        case .newPassword(let call): .hashPassword(call.password)
+        }
+    }
+}
+
+final class AuthService {
     private let member: MemberState
     private let proposer: RequestProposer
     private let authorizer: CallAuthorizer
@@ -65,19 +133,19 @@ final class AuthService {
     func respond(_ rpc: RPC, _ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         guard case .query(let kind) = rpc.effect else { throw .unknownMethod }
         if !rpc.definition.accepts(request) { throw .malformedRequest }
-        let arrived = member.now
-        let read: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-            do throws(EtcdError) {
-                if case .failure(let error) = outcome { throw error }
-                if let refusal = authorizer.refusal(of: kind, request, metadata) { throw refusal }
-                let reply = try member.authResponse(kind, request)
-                recorder.recordResponse(.replicated(kind), begun: arrived, now: member.now)
-                writer.succeed(member.message(reply))
-            } catch {
-                writer.finish(error)
-            }
+        let query = AuthQuery(kind: kind, request: request, metadata: metadata, writer: writer, arrived: member.now)
+        reads.wait(then: .authQuery(query), now: member.now)
+    }
+
+    func respond(to query: AuthQuery) {
+        do throws(EtcdError) {
+            if let refusal = authorizer.refusal(of: .encoded(query.kind, query.request), query.metadata) { throw refusal }
+            let reply = try member.authResponse(query.kind, query.request)
+            recorder.recordResponse(.replicated(query.kind), begun: query.arrived, now: member.now)
+            query.writer.succeed(member.message(reply))
+        } catch {
+            query.writer.finish(error)
         }
-        reads.wait(.callback(read), now: arrived)
     }
 
     /// Turns the errors of generated message types into `malformedRequest`. This service uses these types for requests that have no
@@ -92,106 +160,79 @@ final class AuthService {
         let known = try withoutUnknownFields(request, of: .authUserAdd)
         let request = try mapMessageError { try Etcdserverpb_AuthUserAddRequest(decoding: known) }
         try checkLength(of: request.name)
-        let password = request.password
-        // The entry gets only the hash of the password, because the log must never contain a password.
         var user = request
         user.password = ""
-        if user.options.noPassword {
-            return proposer.propose(.authUserAdd, try mapMessageError { try user.encodedBytes() }, metadata, for: .client(writer))
-        }
-        hash(password, .authUserAdd, try mapMessageError { try user.encodedBytes() }, metadata, writer) {
-            [self, user] hash throws(EtcdError) in
-            var user = user
-            user.hashedPassword = hash
-            proposer.propose(.authUserAdd, try mapMessageError { try user.encodedBytes() }, metadata, for: .client(writer))
-        }
+        try set(user.options.noPassword ? nil : request.password, .add(user), metadata, writer)
     }
 
     func changePassword(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let known = try withoutUnknownFields(request, of: .authUserChangePassword)
         let request = try mapMessageError { try Etcdserverpb_AuthUserChangePasswordRequest(decoding: known) }
-        let password = request.password
         var change = request
         change.password = ""
-        let encoded = try mapMessageError { try change.encodedBytes() }
         // As in etcd, an empty password is not hashed, and nobody can log in with it.
-        if password.isEmpty { return proposer.propose(.authUserChangePassword, encoded, metadata, for: .client(writer)) }
-        hash(password, .authUserChangePassword, encoded, metadata, writer) { [self, change] hash throws(EtcdError) in
-            var change = change
-            change.hashedPassword = hash
-            let encoded = try mapMessageError { try change.encodedBytes() }
-            proposer.propose(.authUserChangePassword, encoded, metadata, for: .client(writer))
+        try set(request.password.isEmpty ? nil : request.password, .change(change), metadata, writer)
+    }
+
+    /// Hashes the password if the request is permitted, and proposes the request.
+    /// - Parameter password: nil if there is nothing to hash.
+    private func set(_ password: String?, _ request: NewPassword.Request, _ metadata: CallMetadata, _ writer: any ResponseWriter)
+        throws(EtcdError)
+    {
+        let encoded = try mapMessageError { try request.encoded() }
+        guard let password else { return proposer.propose(request.kind, encoded, metadata, for: .client(writer)) }
+        let bytes = password.utf8.count + encoded.count
+        let call = NewPassword(request: request, password: password, memoryBytes: bytes, metadata: metadata, writer: writer)
+        if authorizer.isPermitted(.encoded(request.kind, encoded), memoryBytes: bytes, metadata, otherwise: .newPassword(call)) {
+            hash(call)
         }
     }
 
-    /// Hashes a password if the request is permitted.
-    private func hash(
-        _ password: String, _ kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter,
-        _ body: @escaping (String) throws(EtcdError) -> Void
-    ) {
-        authorizer.whenPermitted(kind, request, metadata, writer) { [self] in
-            let bytes = password.utf8.count + request.count
-            runPasswordJob(.hashPassword(password), of: .administrator, writer, bytes: bytes) { result in
-                guard case .passwordHash(let outcome) = result else { return }
-                do throws(EtcdError) {
-                    try body(Base64.encode(try outcome.get()))
-                } catch {
-                    writer.finish(error)
-                }
-            }
+    func hash(_ call: NewPassword) { queue(.newPassword(call), of: .administrator, bytes: call.memoryBytes) }
+
+    func hashed(_ call: NewPassword, _ outcome: Result<Bytes, EtcdError>) {
+        passwordJobEnded()
+        do throws(EtcdError) {
+            let hash = Base64.encode(try outcome.get())
+            let encoded = try mapMessageError { try call.request.encoded(hash: hash) }
+            proposer.propose(call.request.kind, encoded, call.metadata, for: .client(call.writer))
+        } catch {
+            call.writer.finish(error)
         }
     }
 
     /// Hashes or compares a password when it is its owner's turn.
     /// - Parameter bytes: the size of the data that is kept with the call while it waits.
-    private func runPasswordJob(
-        _ job: Job, of owner: PasswordQueue.Owner, _ writer: any ResponseWriter, bytes: Int,
-        _ finish: @escaping (JobResult) -> Void
-    ) {
-        let isAdded = admission.passwords.add(owner, writer, bytes: bytes) { [self] in
-            jobs.run(job, for: writer.caller) { [self] result in
-                admission.passwords.done()
-                finish(result)
-                admission.passwords.next()?()
-            }
-        }
-        if isAdded { admission.passwords.next()?() } else { writer.finish(.requestTooManyRequests) }
+    private func queue(_ work: PasswordWork, of owner: PasswordOwner, bytes: Int) {
+        guard admission.passwords.add(owner, work.writer, bytes: bytes, work) else { return work.writer.finish(.requestTooManyRequests) }
+        runNextPasswordJob()
+    }
+
+    private func runNextPasswordJob() {
+        if let work = admission.passwords.next() { jobs.run(work.job, for: work.writer.caller, then: .password(work)) }
+    }
+
+    private func passwordJobEnded() {
+        admission.passwords.done()
+        runNextPasswordJob()
     }
 
     // MARK: Logging in
 
     func authenticate(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let login = try mapMessageError { try Etcdserverpb_AuthenticateRequest(decoding: request) }
-        let begin: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-            if case .failure(let error) = outcome { return writer.finish(error) }
-            logIn(login.name, login.password, metadata, writer, attemptsLeft: Self.loginAttemptsMax)
-        }
-        reads.wait(.callback(begin), now: member.now)
+        let request = try mapMessageError { try Etcdserverpb_AuthenticateRequest(decoding: request) }
+        reads.wait(then: .login(Login(name: request.name, password: request.password, metadata: metadata, writer: writer)), now: member.now)
     }
 
-    private func logIn(
-        _ name: String, _ password: String, _ metadata: CallMetadata, _ writer: any ResponseWriter, attemptsLeft: Int
-    ) {
+    func checkPassword(of login: Login) {
         do throws(EtcdError) {
-            if attemptsLeft == 0 || !writer.isOpen { throw .timeout }
-            let revision = member.authRevision
-            let user = try knownUser(name)
-            let bytes = name.utf8.count + password.utf8.count
-            runPasswordJob(
-                .checkPassword(password, hash: user?.password), of: user == nil ? .unknownUser : .user(name), writer, bytes: bytes
-            ) {
-                [self] result in
-                guard case .passwordMatches(let matches) = result else { return }
-                guard matches else {
-                    if user != nil { member.passwordIsWrong(of: name) }
-                    return writer.finish(.authFailed)
-                }
-                issueToken(name, metadata, writer, checkedAt: revision) { [self] in
-                    logIn(name, password, metadata, writer, attemptsLeft: attemptsLeft - 1)
-                }
-            }
+            if login.attemptsLeft == 0 || !login.writer.isOpen { throw .timeout }
+            let user = try knownUser(login.name)
+            queue(
+                .login(login, revision: member.authRevision, hash: user?.password), of: user == nil ? .unknownUser : .user(login.name),
+                bytes: login.name.utf8.count + login.password.utf8.count)
         } catch {
-            writer.finish(error)
+            login.writer.finish(error)
         }
     }
 
@@ -206,34 +247,43 @@ final class AuthService {
         }
     }
 
-    /// Issues a token to a user whose password was correct.
-    /// - Parameter retry: starts the login again. Runs if users or roles changed since the password was compared.
-    private func issueToken(
-        _ name: String, _ metadata: CallMetadata, _ writer: any ResponseWriter, checkedAt revision: UInt64,
-        retry: @escaping () -> Void
-    ) {
-        if member.tokenKind == .none { return writer.finish(.authFailed) }
-        var request = WireWriter()
-        request.field(1, name)
-        request.field(3, member.tokenKind == .simple ? member.credentials.newTokenPrefix() : "")
-        let issue: (Result<Reply, EtcdError>) -> Void = { [self] outcome in
-            switch outcome {
-            case .failure(let error): writer.finish(error)
-            case .success(let reply):
-                if member.authRevision != revision { return retry() }
-                if member.tokenKind == .simple { return writer.succeed(member.message(reply)) }
-                jobs.run(.signToken(AuthSubject(user: name, revision: revision)), for: writer.caller) { [self] result in
-                    guard case .token(let outcome) = result else { return }
-                    do throws(EtcdError) {
-                        var fields = WireWriter()
-                        fields.field(2, try outcome.get())
-                        writer.succeed(member.message(Reply(revision: 0, body: fields.bytes)))
-                    } catch {
-                        writer.finish(error)
-                    }
-                }
-            }
+    /// Proposes the login if the password is correct.
+    /// - Parameter tokenPrefix: the random part of a simple token; nil if the password is wrong.
+    func passwordChecked(of login: Login, at revision: UInt64, isKnownUser: Bool, tokenPrefix: String?) {
+        passwordJobEnded()
+        guard let tokenPrefix else {
+            if isKnownUser { member.passwordIsWrong(of: login.name) }
+            return login.writer.finish(.authFailed)
         }
-        proposer.propose(.authenticate, request.bytes, metadata, for: .callback(issue))
+        if member.tokenKind == .none { return login.writer.finish(.authFailed) }
+        var request = WireWriter()
+        request.field(1, login.name)
+        request.field(3, member.tokenKind == .simple ? tokenPrefix : "")
+        proposer.propose(.authenticate, request.bytes, login.metadata, for: .step(.login(login, revision: revision)))
+    }
+
+    /// Responds with a token when the login is applied. Starts again if users or roles have changed since the password was compared.
+    func issueToken(for login: Login, checkedAt revision: UInt64, _ outcome: Result<Reply, EtcdError>) {
+        switch outcome {
+        case .failure(let error): login.writer.finish(error)
+        case .success where member.authRevision != revision:
+            var again = login
+            again.attemptsLeft -= 1
+            checkPassword(of: again)
+        case .success(let reply) where member.tokenKind == .simple: login.writer.succeed(member.message(reply))
+        case .success:
+            jobs.run(
+                .signToken(AuthSubject(user: login.name, revision: revision)), for: login.writer.caller, then: .signedToken(login.writer))
+        }
+    }
+
+    func respond(withToken outcome: Result<String, EtcdError>, _ writer: any ResponseWriter) {
+        do throws(EtcdError) {
+            var fields = WireWriter()
+            fields.field(2, try outcome.get())
+            writer.succeed(member.message(Reply(revision: 0, body: fields.bytes)))
+        } catch {
+            writer.finish(error)
+        }
     }
 }

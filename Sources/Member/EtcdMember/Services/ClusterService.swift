@@ -8,6 +8,20 @@ import EtcdRaftMessages
 import EtcdStateMachine
 import EtcdWireFormat
 
+/// A request to promote a learner.
+struct Promotion {
+    enum Recipient {
+        case client(any ResponseWriter)
+        /// A member that has forwarded the request because it considers this member the leader, as in etcd.
+        case follower(token: UInt64)
+    }
+
+    let learner: MemberID
+    let metadata: CallMetadata
+    let deadline: Instant
+    let recipient: Recipient
+}
+
 final class ClusterService {
     /// A learner can be promoted when its log has reached this share of the leader's.
     private static let readyShare = 0.9
@@ -16,6 +30,7 @@ final class ClusterService {
 
     private let member: MemberState
     private let proposer: RequestProposer
+    private let authorizer: CallAuthorizer
     private let reads: ReadIndexQueue
     private let forwarder: LeaderForwarder
     private let recorder: RequestRecorder
@@ -23,6 +38,7 @@ final class ClusterService {
     init(_ shared: SharedComponents) {
         member = shared.member
         proposer = shared.proposer
+        authorizer = shared.authorizer
         reads = shared.reads
         forwarder = shared.forwarder
         recorder = shared.recorder
@@ -31,12 +47,10 @@ final class ClusterService {
     func memberList(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let isLinearizable = try decode(request, MemberRequest.init(_:)).isLinearizable
         try member.authorize(.anyUser, metadata)
-        guard isLinearizable else { return respond(with: member.membership.members, writer) }
-        let read: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-            if case .failure(let error) = outcome { writer.finish(error) } else { respond(with: member.membership.members, writer) }
-        }
-        reads.wait(.callback(read), now: member.now)
+        if isLinearizable { reads.wait(then: .memberList(writer), now: member.now) } else { respondWithMembers(writer) }
     }
+
+    func respondWithMembers(_ writer: any ResponseWriter) { respond(with: member.membership.members, writer) }
 
     private func respond(with members: [ClusterMember], _ writer: any ResponseWriter) {
         writer.succeed(member.message(nil, Self.memberList(members, field: 2)))
@@ -56,20 +70,22 @@ final class ClusterService {
         if member.membership.hasEquivalentPeerURL(to: urls) { throw .peerURLExist }
         let change = ConfChange(
             type: isLearner ? .addLearnerNode : .addNode, nodeID: id, context: Bytes(added.json.encoded))
-        proposer.propose(change) { [self] outcome in
-            if case .failure(let error) = outcome { return writer.finish(error) }
-            var response = WireWriter()
-            response.explicit(2, Self.encoded(added))
-            response.append(Self.memberList(member.membership.members, field: 3))
-            writer.succeed(member.message(nil, response.bytes))
-        }
+        proposer.propose(change, then: .memberAdded(added, writer))
+    }
+
+    func added(_ added: ClusterMember, _ writer: any ResponseWriter, _ outcome: Result<Reply, EtcdError>) {
+        if case .failure(let error) = outcome { return writer.finish(error) }
+        var response = WireWriter()
+        response.explicit(2, Self.encoded(added))
+        response.append(Self.memberList(member.membership.members, field: 3))
+        writer.succeed(member.message(nil, response.bytes))
     }
 
     func memberRemove(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let id = try decode(request, MemberRequest.init(_:)).id
         try member.authorize(.administration, metadata)
         try checkRemoval(id)
-        propose(ConfChange(type: .removeNode, nodeID: id), respondingTo: writer)
+        proposer.propose(ConfChange(type: .removeNode, nodeID: id), then: .memberChanged(writer))
     }
 
     func memberUpdate(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -83,40 +99,34 @@ final class ClusterService {
         let isLearner = member.membership.member(id)?.isLearner ?? false
         // The URLs stay in the client's order, as in etcd. Only MemberAdd sorts them.
         let updated = ClusterMember(id: id, peerURLs: urls, isLearner: isLearner)
-        propose(ConfChange(type: .updateNode, nodeID: id, context: Bytes(updated.json.encoded)), respondingTo: writer)
+        proposer.propose(ConfChange(type: .updateNode, nodeID: id, context: Bytes(updated.json.encoded)), then: .memberChanged(writer))
     }
 
-    private func propose(_ change: ConfChange, respondingTo writer: any ResponseWriter) {
-        proposer.propose(change) { [self] outcome in
-            if case .failure(let error) = outcome { return writer.finish(error) }
-            respond(with: member.membership.members, writer)
-        }
+    /// Responds to the removal or update of a member.
+    func changed(_ writer: any ResponseWriter, _ outcome: Result<Reply, EtcdError>) {
+        if case .failure(let error) = outcome { writer.finish(error) } else { respondWithMembers(writer) }
     }
 
     // MARK: Promotion (only the leader knows whether the learner is ready)
 
     func memberPromote(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        promote(try decode(request, MemberRequest.init(_:)).id, metadata) { [self] outcome in
-            switch outcome {
-            case .success(let members): respond(with: members, writer)
-            case .failure(let error): writer.finish(error)
-            }
-        }
+        promote(try decode(request, MemberRequest.init(_:)).id, metadata, for: .client(writer))
     }
 
-    /// Responds to a promotion that another member has forwarded because it considers this member the leader, as in etcd.
-    func respond(promotionOf id: MemberID, _ metadata: CallMetadata, _ reply: @escaping (ForwardedResponse) -> Void) {
-        promote(id, metadata) { outcome in reply(Self.respond(toPromotion: outcome)) }
+    func promote(_ learner: MemberID, _ metadata: CallMetadata, for recipient: Promotion.Recipient) {
+        let deadline = member.now + member.settings.services.requestTimeout
+        let promotion = Promotion(learner: learner, metadata: metadata, deadline: deadline, recipient: recipient)
+        // A forwarded token may be new to this member.
+        if authorizer.isTokenKnown(metadata, otherwise: .promotion(promotion)) { attempt(promotion) }
     }
 
-    /// - Parameter finish: gets the members after the promotion, or the error.
-    private func promote(
-        _ id: MemberID, _ metadata: CallMetadata,
-        _ finish: @escaping (Result<[ClusterMember], EtcdError>) -> Void
-    ) {
-        attemptPromotion(id, metadata, deadline: member.now + member.settings.services.requestTimeout) { [self] outcome in
-            if case .failure(let error) = outcome { recorder.metrics.promotionFailures.append(Self.promotionFailure(error)) }
-            finish(outcome)
+    /// - Parameter outcome: the members after the promotion, or the error.
+    func finish(_ promotion: Promotion, _ outcome: Result<[ClusterMember], EtcdError>) {
+        if case .failure(let error) = outcome { recorder.metrics.promotionFailures.append(Self.promotionFailure(error)) }
+        switch (promotion.recipient, outcome) {
+        case (.client(let writer), .success(let members)): respond(with: members, writer)
+        case (.client(let writer), .failure(let error)): writer.finish(error)
+        case (.follower(let token), _): member.respond(toFollower: token, Self.respond(toPromotion: outcome))
         }
     }
 
@@ -130,47 +140,41 @@ final class ClusterService {
     }
 
     /// - Parameter isCurrent: whether everything is applied here that was committed when the call arrived.
-    private func attemptPromotion(
-        _ id: MemberID, _ metadata: CallMetadata, deadline: Instant, isCurrent: Bool = false,
-        _ finish: @escaping (Result<[ClusterMember], EtcdError>) -> Void
-    ) {
-        if forwarder.isStopped { return finish(.failure(.stopped)) }
+    func attempt(_ promotion: Promotion, isCurrent: Bool = false) {
+        let (id, status) = (promotion.learner, member.raftStatus)
         do throws(EtcdError) {
-            try member.authorize(.administration, metadata)
-            if member.now >= deadline { throw member.leaderTimeoutError }
-            let status = member.raftStatus
-            if member.isLeader, isCurrent || member.appliedIndex >= status.commit {
-                try checkPromotion(id)
-                let promoted = ConfigurationChangeContext(member: ClusterMember(id: id, peerURLs: []), isPromotion: true)
-                let change = ConfChange(type: .addNode, nodeID: id, context: Bytes(promoted.json.encoded))
-                return proposer.propose(change) { [self] outcome in
-                    if case .success = outcome { recorder.metrics.promotions += 1 }
-                    finish(outcome.map { _ in member.membership.members })
-                }
+            if forwarder.isStopped { throw .stopped }
+            try member.authorize(.administration, promotion.metadata)
+            if member.now >= promotion.deadline { throw member.leaderTimeoutError }
+            if status.lead == 0 { return forwarder.retry(.promotion(promotion)) }
+            guard member.isLeader else {
+                return forwarder.forward(.promote(id, token: promotion.metadata.token), then: .promotion(promotion))
             }
-            let again: () -> Void = { [self] in attemptPromotion(id, metadata, deadline: deadline, finish) }
-            if status.lead == 0 { return forwarder.retry(again) }
-            if member.isLeader {
-                // One of the entries that are not applied yet may have added the learner. A leader with a slow disk always has such
-                // entries while clients write, so this waits only for those that are committed now.
-                let applied: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-                    guard case .success = outcome else { return forwarder.retry(again) }
-                    attemptPromotion(id, metadata, deadline: deadline, isCurrent: true, finish)
-                }
-                return reads.wait(.callback(applied), now: member.now)
-            }
-            forwarder.forward(.promote(id, token: metadata.token), until: deadline) { [self] response in
-                switch response {
-                case .http(200, let body): finish(.success(Self.members(json: body)))
-                case .http(404, _): finish(.failure(.memberNotFound))
-                case .http(412, let body):
-                    let isLagging = body.description.contains(EtcdError.learnerNotReady.message)
-                    finish(.failure(isLagging ? .learnerNotReady : .memberNotLearner))
-                default: forwarder.retry(again)
-                }
-            }
+            // One of the entries that are not applied yet may have added the learner. A leader with a slow disk always has such
+            // entries while clients write, so this waits only for those that are committed now.
+            guard isCurrent || member.appliedIndex >= status.commit else { return reads.wait(then: .promotion(promotion), now: member.now) }
+            try checkPromotion(id)
+            let promoted = ConfigurationChangeContext(member: ClusterMember(id: id, peerURLs: []), isPromotion: true)
+            proposer.propose(ConfChange(type: .addNode, nodeID: id, context: Bytes(promoted.json.encoded)), then: .promotion(promotion))
         } catch {
-            finish(.failure(error))
+            finish(promotion, .failure(error))
+        }
+    }
+
+    /// To be called when the entry of a promotion is applied or has failed.
+    func promoted(_ promotion: Promotion, _ outcome: Result<Reply, EtcdError>) {
+        if case .success = outcome { recorder.metrics.promotions += 1 }
+        finish(promotion, outcome.map { _ in member.membership.members })
+    }
+
+    func leaderResponded(to promotion: Promotion, _ response: ForwardedResponse) {
+        switch response {
+        case .http(200, let body): finish(promotion, .success(Self.members(json: body)))
+        case .http(404, _): finish(promotion, .failure(.memberNotFound))
+        case .http(412, let body):
+            let isLagging = body.description.contains(EtcdError.learnerNotReady.message)
+            finish(promotion, .failure(isLagging ? .learnerNotReady : .memberNotLearner))
+        default: forwarder.retry(.promotion(promotion))
         }
     }
 

@@ -6,32 +6,45 @@ import EtcdBase
 import EtcdMVCC
 import EtcdMessages
 
-extension KVService {
-    /// Queues the given closure until another read of that size may run.
-    typealias ReadQueue = (ReadSize, @escaping () -> Void) -> Void
+/// A read of a range whose permission was checked.
+struct RangeRead {
+    enum Recipient {
+        case client(ReadTimes)
+        case keyQueue(KeyQueueOperation, KeyQueueOperation.AfterRead)
+    }
 
-    /// Reads a range of keys.
-    /// - Parameters:
-    ///   - writer: the call that needs the read.
-    ///   - head: writes the header of the response; nil for a response without a header.
-    ///   - whenFree: lets the call wait while too many reads run on other threads.
-    ///   - body: gets the result; runs before this method returns if the read is small and finds everything in memory.
-    func read(
-        _ request: RangeRequest, for writer: any ResponseWriter, head: MessageHead?, whenFree: @escaping ReadQueue,
-        _ body: @escaping (Result<RangeResult, MVCCError>) -> Void
-    ) {
+    let request: RangeRequest
+    /// The call that needs the read.
+    let writer: any ResponseWriter
+    /// Writes the header of the response; nil for a response without a header.
+    let head: MessageHead?
+    let stamp: PermissionStamp
+    let recipient: Recipient
+}
+
+extension KVService {
+    /// Reads a range of keys. The recipient gets the result at once if the read is small and finds everything in memory.
+    func read(_ read: RangeRead) {
         let view = member.viewInMemory
-        if isKnownToBeLarge(request, view) { return runRange(request, .large, for: writer, head: head, whenFree: whenFree, body) }
+        if isKnownToBeLarge(read.request, view) { return runRange(read, .large) }
         var cost = ReadCost.small
         defer { admission.turns.read(keys: cost.keys, bytes: cost.bytes) }
         do throws(MVCCError) {
-            body(.success(try view.range(request, head: head, cost: &cost)))
+            finish(read, .success(try view.range(read.request, head: read.head, cost: &cost)))
         } catch {
             switch error {
-            case .costExceeded: runRange(request, .large, for: writer, head: head, whenFree: whenFree, body)
-            case .notInMemory: runRange(request, .small, for: writer, head: head, whenFree: whenFree, body)
-            default: body(.failure(error))
+            case .costExceeded: runRange(read, .large)
+            case .notInMemory: runRange(read, .small)
+            default: finish(read, .failure(error))
             }
+        }
+    }
+
+    private func finish(_ read: RangeRead, _ outcome: Result<RangeResult, MVCCError>) {
+        switch read.recipient {
+        case .client where member.isOutdated(read.stamp): read.writer.finish(.authOldRevision)
+        case .client(let times): finish(read.request, outcome, times, read.writer)
+        case .keyQueue(let operation, let next): operation.finishRead(read, outcome, then: next)
         }
     }
 
@@ -44,34 +57,30 @@ extension KVService {
     }
 
     /// Reads a range of keys on another thread. A small read that turns out to be large begins again as a large one.
-    private func runRange(
-        _ request: RangeRequest, _ size: ReadSize, for writer: any ResponseWriter, head: MessageHead?, whenFree: @escaping ReadQueue,
-        _ body: @escaping (Result<RangeResult, MVCCError>) -> Void
-    ) {
-        guard admission.beginRead(size, for: writer) else {
-            return whenFree(size) { [self] in
-                switch size {
-                // Other reads may have loaded the missing page into memory meanwhile, so the read begins on this thread again.
-                case .small: read(request, for: writer, head: head, whenFree: whenFree, body)
-                case .large: runRange(request, .large, for: writer, head: head, whenFree: whenFree, body)
-                }
-            }
+    private func runRange(_ read: RangeRead, _ size: ReadSize) {
+        guard admission.beginRead(size, for: read.writer) else {
+            return admission.park(read.writer, requestBytes: read.request.memoryBytes, until: .read(size), then: .rangeJob(read, size))
         }
         let view = member.view
-        let release = size == .large ? writer.expectLargeRead(expectedBytes(request, view)) : nil
-        runRead(.range(view, request, head, size), size, for: writer.caller) { [self] result in
-            guard case .range(let outcome) = result else { return nil }
-            if size == .small, case .failure(.costExceeded) = outcome {
-                runRange(request, .large, for: writer, head: head, whenFree: whenFree, body)
-                return nil
-            }
-            if size == .large, case .success(let response) = outcome {
-                admission.largeReadEnded(pairs: response.pairCount, bytes: response.body.count)
-            }
-            body(outcome)
-            release?()
-            return nil
+        let bytes = size == .large ? expectedBytes(read.request, view) : 0
+        read.writer.recordLargeRead(bytes)
+        jobs.run(.range(view, read.request, read.head, size), for: read.writer.caller, then: .range(read, size, expectedBytes: bytes))
+    }
+
+    /// Continues a read that has waited for others.
+    func continueRead(_ waiting: RangeRead, _ size: ReadSize) {
+        // Other reads may have loaded the missing page into memory meanwhile, so a small read begins on this thread again.
+        if size == .small { read(waiting) } else { runRange(waiting, .large) }
+    }
+
+    func jobFinished(_ read: RangeRead, _ size: ReadSize, expectedBytes: Int, _ outcome: Result<RangeResult, MVCCError>) {
+        defer { admission.readEnded(size) }
+        if size == .small, case .failure(.costExceeded) = outcome { return runRange(read, .large) }
+        if size == .large, case .success(let response) = outcome {
+            admission.largeReadEnded(pairs: response.pairCount, bytes: response.body.count)
         }
+        finish(read, outcome)
+        read.writer.recordLargeRead(-expectedBytes)
     }
 
     /// The approximate size of the response to a large read.
@@ -79,13 +88,5 @@ extension KVService {
         if request.countOnly { return 0 }
         let found = view.liveCount(request.range)
         return admission.expectedBytes(pairs: request.limit > 0 ? min(found, Int(clamping: request.limit)) : found)
-    }
-
-    /// Runs a read on another thread. Requires that `AdmissionControl.beginRead` has returned true for it.
-    /// - Parameter next: gets the result, and returns the next job or nil at the end.
-    func runRead(_ job: Job, _ size: ReadSize, for caller: CallerName, _ next: @escaping (JobResult) -> Job?) {
-        jobs.run(job, for: caller) { [self] result in
-            if let job = next(result) { runRead(job, size, for: caller, next) } else { admission.readEnded(size) }
-        }
     }
 }

@@ -7,7 +7,7 @@ import EtcdStateMachine
 import EtcdTracing
 
 /// A read-only transaction of a client.
-private struct ReadOnlyCall {
+struct ReadOnlyCall {
     let request: TxnRequest
     /// The memory that the request needs, in bytes.
     let requestBytes: Int
@@ -27,39 +27,36 @@ extension KVService {
         case .write(let logged, let demand):
             propose(Write(.txn, .txn(txn.request), logged, memoryBytes: txn.memoryBytes, demand: demand), metadata, writer)
         case .conflict(let error):
-            authorizer.whenPermitted(.txn(txn.request), memoryBytes: txn.memoryBytes, metadata, writer) { writer.finish(error) }
+            if authorizer.isPermitted(
+                .decoded(.txn(txn.request)), memoryBytes: txn.memoryBytes, metadata, otherwise: .conflict(error, writer))
+            {
+                writer.finish(error)
+            }
         case .read(let isSerializable):
             let call = ReadOnlyCall(
                 request: txn.request, requestBytes: txn.memoryBytes, metadata: metadata, writer: writer,
                 times: ReadTimes(arrived: member.now))
-            if isSerializable { respond(to: call) } else { respondWhenCurrent(to: call) }
+            if isSerializable { respond(to: call) } else { reads.wait(then: .txn(call), now: member.now) }
         }
     }
 
-    private func respondWhenCurrent(to call: ReadOnlyCall) {
-        let read: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-            if case .failure(let error) = outcome { return call.writer.finish(error) }
-            var call = call
-            call.times = ReadTimes(arrived: call.times.arrived, readIndexApplied: member.now)
-            processorUsage.measure(for: call.writer) { respond(to: call) }
-        }
-        reads.wait(.callback(read), now: member.now)
+    func readIndexApplied(for call: ReadOnlyCall) {
+        var call = call
+        call.times = ReadTimes(arrived: call.times.arrived, readIndexApplied: member.now)
+        processorUsage.measure(for: call.writer) { respond(to: call) }
+    }
+
+    func respondAfterWaiting(to call: ReadOnlyCall) {
+        var call = call
+        call.times.begun = member.clock()
+        respond(to: call)
     }
 
     private func respond(to call: ReadOnlyCall) {
         let writer = call.writer
         guard writer.isOpen else { return }
-        if writer.isBacklogFull {
-            return admission.park(writer, requestBytes: call.requestBytes, until: writer.whenBacklogShrinks) { [self] in
-                var call = call
-                call.times.begun = member.clock()
-                respond(to: call)
-            }
-        }
-        if admission.turns.isOverForReads {
-            return admission.waitForTurn(writer, requestBytes: call.requestBytes) { [self] in
-                processorUsage.measure(for: writer) { respond(to: call) }
-            }
+        if let wait = wait(beforeReadingFor: writer) {
+            return admission.park(writer, requestBytes: call.requestBytes, until: wait, then: .txn(call))
         }
         do throws(EtcdError) {
             try member.authorize(.request(.txn(call.request)), call.metadata)
@@ -81,30 +78,28 @@ extension KVService {
     private func run(_ txn: ReadOnlyTxn, _ head: MessageHead, _ stamp: PermissionStamp, for call: ReadOnlyCall) {
         let (writer, size) = (call.writer, txn.isLarge ? ReadSize.large : .small)
         guard admission.beginRead(size, for: writer) else {
-            let wait: (@escaping () -> Void) -> Void = { [self] in admission.waitForRead(size, writer, $0) }
-            return admission.park(writer, requestBytes: call.requestBytes, until: wait) { [self] in
-                var call = call
-                call.isLarge = size == .large
-                respond(to: call)
-            }
+            var call = call
+            call.isLarge = size == .large
+            return admission.park(writer, requestBytes: call.requestBytes, until: .read(size), then: .txn(call))
         }
-        runRead(.txn(txn, head), size, for: writer.caller) { [self] result in
-            guard case .txn(let txn, let outcome) = result else { return nil }
-            if member.isOutdated(stamp) {
-                writer.finish(.authOldRevision)
-                return nil
-            }
-            switch outcome {
-            case .success(let response?): finish(call.request, response, call.times, writer)
-            case .success(nil):
-                guard writer.isOpen else { return nil }
-                // The next part is a new job, so that reads of other clients can run before it.
-                if size == .large { return .txn(txn, head) }
-                run(txn, head, stamp, for: call)
-            case .failure(let error): writer.finish(error)
-            }
-            return nil
+        jobs.run(.txn(txn, head), for: writer.caller, then: .txn(call, head, stamp, size))
+    }
+
+    /// - Parameter outcome: nil if more parts follow.
+    func partFinished(
+        of txn: ReadOnlyTxn, _ head: MessageHead, _ stamp: PermissionStamp, _ size: ReadSize, for call: ReadOnlyCall,
+        _ outcome: Result<TxnResult?, EtcdError>
+    ) {
+        let writer = call.writer
+        switch member.isOutdated(stamp) ? .failure(.authOldRevision) : outcome {
+        case .success(let response?): finish(call.request, response, call.times, writer)
+        case .success(nil) where !writer.isOpen: break
+        // The next part is a new job, so that reads of other clients can run before it. It keeps its place in the limit.
+        case .success(nil) where size == .large: return jobs.run(.txn(txn, head), for: writer.caller, then: .txn(call, head, stamp, size))
+        case .success(nil): run(txn, head, stamp, for: call)
+        case .failure(let error): writer.finish(error)
         }
+        admission.readEnded(size)
     }
 
     private func finish(_ request: TxnRequest, _ response: TxnResult, _ times: ReadTimes, _ writer: any ResponseWriter) {

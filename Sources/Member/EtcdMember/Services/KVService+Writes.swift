@@ -34,23 +34,22 @@ extension KVService {
 
     /// Proposes a write if it is permitted, as soon as there is memory for its response.
     func propose(_ write: Write, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
-        // This case allocates no closure.
-        guard member.isAuthEnabled else { return proposeWhenReady(write, metadata, writer) }
-        authorizer.whenPermitted(write.operation, memoryBytes: write.memoryBytes, metadata, writer) { [self] in
-            proposeWhenReady(write, metadata, writer)
-        }
+        let isPermitted =
+            !member.isAuthEnabled
+            || authorizer.isPermitted(
+                .decoded(write.operation), memoryBytes: write.memoryBytes, metadata, otherwise: .write(write, metadata, writer))
+        if isPermitted { proposeWhenReady(write, metadata, writer) }
     }
 
-    private func proposeWhenReady(_ write: Write, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    func proposeWhenReady(_ write: Write, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         var cost = ReadCost(keysMax: Self.sizedKeysMax)
         let size = responseSize(of: write.operation, ownBytes: write.logged.count, &cost)
         if size.bytes > 0 || size.isLarge {
-            let again: () -> Void = { [self] in proposeWhenReady(write, metadata, writer) }
             if writer.isBacklogFull {
-                return admission.park(writer, requestBytes: write.memoryBytes, until: writer.whenBacklogShrinks, again)
+                return admission.park(writer, requestBytes: write.memoryBytes, until: .backlog, then: .write(write, metadata))
             }
             if size.isLarge, admission.largeWrites.isFull {
-                return admission.park(writer, requestBytes: write.memoryBytes, until: { admission.largeWrites.wait(writer, $0) }, again)
+                return admission.park(writer, requestBytes: write.memoryBytes, until: .largeWrite, then: .write(write, metadata))
             }
         }
         let isSmall = !size.isLarge && size.bytes <= Self.smallResponseBytes

@@ -9,20 +9,43 @@ import EtcdLease
 import EtcdMessages
 import EtcdRaft
 import EtcdStateMachine
-import EtcdWireFormat
+
+/// A request about a lease that another member has forwarded.
+struct FollowerRequest {
+    enum Kind {
+        /// `/leases`.
+        /// - Parameter waits: whether the response for an expired lease waits until the lease is revoked, at most until the deadline.
+        case renewal(waits: Bool)
+        /// `/leases/internal`.
+        case timeToLive(wantsKeys: Bool)
+    }
+
+    let kind: Kind
+    let lease: LeaseID
+    let token: UInt64
+    /// The commit index when the request arrived.
+    let index: LogIndex
+    let deadline: Instant
+}
+
+/// The renewal of a lease.
+enum Renewal {
+    case client(KeepAlive)
+    case follower(FollowerRequest)
+
+    var lease: LeaseID {
+        switch self {
+        case .client(let keepAlive): keepAlive.lease
+        case .follower(let request): request.lease
+        }
+    }
+}
 
 extension LeaseService {
     /// How long a forwarded request waits for committed entries to be applied. One of them may grant the lease.
     private static let applyWait: Duration = .seconds(1)
     /// The HTTP status for a forwarded renewal of a lease that is being revoked. Go's members don't know it and repeat the request.
     static let revocationStatus = 409
-
-    /// Runs `body` when it is certain that this member leads, or led less than half an election timeout ago.
-    /// - Parameter body: gets whether this member leads; runs before this method returns if that is already known.
-    func whenLeading(_ body: @escaping (Bool) -> Void) {
-        guard member.isLeader, !member.isLagging else { return body(false) }
-        reads.confirmLeadership(now: member.now, body)
-    }
 
     // MARK: Renewals
 
@@ -55,104 +78,112 @@ extension LeaseService {
         return expiry <= member.now
     }
 
+    /// Renews a lease when it is certain that this member leads, or led less than half an election timeout ago.
+    func checkLeadership(for renewal: Renewal) {
+        guard member.isLeader, !member.isLagging else { return leadershipChecked(for: renewal, leads: false) }
+        if reads.isLeadershipFresh(member.now) { return leadershipChecked(for: renewal, leads: true) }
+        reads.confirmLeadership(for: renewal, now: member.now)
+    }
+
+    func leadershipChecked(for renewal: Renewal, leads: Bool) {
+        guard leads else { return finish(renewal, .failure(.notPrimary)) }
+        switch renewal {
+        // An entry that is committed and not yet applied may grant the lease.
+        case .client(let keepAlive) where !mayRenew(keepAlive.lease) || isBeingRevoked(keepAlive.lease):
+            forwarder.retry(.keepAlive(keepAlive))
+        case .follower(let request) where isBeingRevoked(request.lease):
+            if case .renewal(waits: true) = request.kind { return forwarder.retry(.revocation(renewal, end: request.deadline)) }
+            // The follower waits for the revocation itself. It sends a limited number of requests at a time. If these waited here,
+            // renewals of other leases could come too late.
+            member.respond(toFollower: request.token, .beingRevoked)
+        default: renewAsLeader(renewal)
+        }
+    }
+
     /// Renews a lease on the leader. If the other members have stored less time for it, the leader first corrects that with a
     /// checkpoint, so that the time promised to the client also holds under the next leader.
-    /// - Parameter finish: gets the time to live in seconds; `.notPrimary` if this member's lessor is not the primary, or not yet.
-    func renewAsLeader(_ id: LeaseID, _ finish: @escaping (Result<Int64, EtcdError>) -> Void) {
-        let renewal: LeaseRenewal
+    private func renewAsLeader(_ renewal: Renewal) {
+        let result: LeaseRenewal
         do throws(LeaseError) {
-            renewal = try member.renewLease(id)
+            result = try member.renewLease(renewal.lease)
         } catch {
-            return finish(.failure(EtcdError(error)))
+            return finish(renewal, .failure(EtcdError(error)))
         }
         recorder.metrics.keepAlives += 1
-        guard renewal.hasCheckpoint else { return finish(.success(renewal.ttl)) }
-        let request = LeaseCheckpointRequest(checkpoints: [LeaseCheckpoint(id: id, remainingTTL: 0)])
-        proposer.proposeInternally(.leaseCheckpoint(request)) { outcome in finish(outcome.map { _ in renewal.ttl }) }
+        guard result.hasCheckpoint else { return finish(renewal, .success(result.ttl)) }
+        let request = LeaseCheckpointRequest(checkpoints: [LeaseCheckpoint(id: renewal.lease, remainingTTL: 0)])
+        proposer.proposeInternally(.leaseCheckpoint(request), then: .renewal(renewal, ttl: result.ttl))
+    }
+
+    /// - Parameter outcome: the time to live in seconds; `.notPrimary` if this member's lessor is not the primary, or not yet.
+    func finish(_ renewal: Renewal, _ outcome: Result<Int64, EtcdError>) {
+        switch (renewal, outcome) {
+        case (.client(let keepAlive), .failure(.leaseNotFound)): respond(to: keepAlive, .success(0))
+        case (.client(let keepAlive), .failure(.notPrimary)): forwarder.retry(.keepAlive(keepAlive))
+        case (.client(let keepAlive), _): respond(to: keepAlive, outcome)
+        case (.follower(let request), _): member.respond(toFollower: request.token, ForwardedResponse(renewalOf: request.lease, outcome))
+        }
+    }
+
+    /// Continues the renewal of an expired lease when this member has applied the revocation, or at `end`.
+    func checkRevocation(for renewal: Renewal, until end: Instant) {
+        let exists = member.lessor.contains(renewal.lease)
+        if exists, !forwarder.isStopped, member.now < end { return forwarder.retry(.revocation(renewal, end: end)) }
+        switch renewal {
+        case .client(let keepAlive): if keepAlive.writer.isOpen { attempt(keepAlive) }
+        case .follower(let request): member.respond(toFollower: request.token, exists ? .beingRevoked : .leaseNotFound)
+        }
     }
 
     // MARK: Expiry
 
-    /// Proposes the revocation of expired leases.
-    /// - Parameters:
-    ///   - expired: the leases that the lessor returned. Those that are renewed in the meantime are not revoked.
-    ///   - time: returns the current time of the lessor's clock.
-    func revoke(expired: [LeaseID], time: @escaping () -> Instant) {
-        if expired.isEmpty { return }
-        // Always waits for a new read index, which confirms that this member still leads. The revocation is proposed in the same
-        // step. If it were proposed later, Raft could forward it to a newer leader, which may have renewed the lease.
-        reads.whenCurrent(now: member.now) { [self] outcome in
-            guard case .success = outcome, member.isLeader else { return }
-            let now = time()
-            for id in expired {
-                guard let expiry = member.lessor.leases[id]?.expiry, expiry <= now else { continue }
-                proposer.proposeInternally(.leaseRevoke(LeaseRevokeRequest(id: id)))
-            }
-        }
+    /// Revokes the leases that the lessor has returned as expired.
+    func revoke(expired: [LeaseID]) {
+        // Always waits for a new read index, which confirms that this member still leads.
+        if !expired.isEmpty { reads.wait(then: .expiredLeases(expired), now: member.now) }
+    }
+
+    /// Must be called in the step in which the read index is confirmed. If the revocations were proposed later, Raft could forward them
+    /// to a newer leader, which may have renewed the leases.
+    func revokeIfStillExpired(_ leases: [LeaseID]) {
+        guard member.isLeader else { return }
+        for id in leases where isBeingRevoked(id) { proposer.proposeInternally(.leaseRevoke(LeaseRevokeRequest(id: id))) }
     }
 
     // MARK: Requests of other members
 
     /// Responds to another member's request about a lease.
-    /// - Parameters:
-    ///   - isRenewal: true for `/leases`, false for `/leases/internal`.
-    ///   - waits: whether the response to a renewal of an expired lease waits until the lease is revoked, for a second at most.
-    ///   - reply: gets the HTTP response.
-    func respond(_ query: LeaseQuery, isRenewal: Bool, waits: Bool = false, _ reply: @escaping (ForwardedResponse) -> Void) {
-        let deadline = member.now + Self.applyWait
-        respond(query, isRenewal, upTo: member.raftStatus.commit, deadline: deadline) { [self] response in
-            guard waits, case .http(Self.revocationStatus, _) = response else { return reply(response) }
-            whenRevoked(query.id, until: deadline) { [self] in
-                reply(member.lessor.contains(query.id) ? response : .refused(404, "lease not found"))
-            }
-        }
+    func respond(_ kind: FollowerRequest.Kind, of lease: LeaseID, toFollower token: UInt64) {
+        attempt(
+            FollowerRequest(kind: kind, lease: lease, token: token, index: member.raftStatus.commit, deadline: member.now + Self.applyWait))
     }
 
-    private func respond(
-        _ query: LeaseQuery,
-        _ isRenewal: Bool,
-        upTo index: LogIndex,
-        deadline: Instant,
-        _ reply: @escaping (ForwardedResponse) -> Void
-    ) {
-        if member.appliedIndex < index {
-            if member.now >= deadline || member.isStalled {
-                return reply(.refused(408, "waiting for node to catch up its applied index has timed out"))
-            }
-            return forwarder.retry { [self] in respond(query, isRenewal, upTo: index, deadline: deadline, reply) }
+    func attempt(_ request: FollowerRequest) {
+        if member.appliedIndex < request.index {
+            guard member.now >= request.deadline || member.isStalled else { return forwarder.retry(.followerRequest(request)) }
+            return member.respond(toFollower: request.token, .refused(408, "waiting for node to catch up its applied index has timed out"))
         }
-        guard isRenewal else { return timeToLive(query, reply) }
-        whenLeading { [self] leads in
-            guard leads else { return reply(.refused(400, "not a primary lessor")) }
-            // The follower waits for the revocation itself. It sends a limited number of requests at a time. If these waited here,
-            // renewals of other leases could come too late.
-            if isBeingRevoked(query.id) { return reply(.refused(Self.revocationStatus, "lease is being revoked")) }
-            renewAsLeader(query.id) { outcome in
-                switch outcome {
-                case .success(let ttl): reply(.http(status: 200, body: LeaseTime.renewed(query.id, ttl: ttl)))
-                case .failure(.leaseNotFound): reply(.refused(404, "lease not found"))
-                case .failure(.notPrimary): reply(.refused(400, "not a primary lessor"))
-                case .failure(let error): reply(.refused(400, error.message))
-                }
-            }
-        }
-    }
-
-    private func timeToLive(_ query: LeaseQuery, _ reply: @escaping (ForwardedResponse) -> Void) {
-        let time = LeaseTime(query, member.lessor, now: member.now)
-        if !time.isKnown { return reply(.refused(404, "lease not found")) }
-        if !member.lessor.isPrimary { return reply(.refused(500, "not a primary lessor")) }
-        encode(time) { fields in
-            var (writer, inner) = (WireWriter(), WireWriter())
-            inner.explicit(1, Bytes())
-            inner.append(fields)
-            writer.explicit(1, inner.bytes)
-            reply(.http(status: 200, body: writer.bytes))
-        }
+        guard case .timeToLive(let wantsKeys) = request.kind else { return checkLeadership(for: .follower(request)) }
+        let time = LeaseTime(LeaseQuery(request.lease, wantsKeys: wantsKeys), member.lessor, now: member.now)
+        if !time.isKnown { return member.respond(toFollower: request.token, .leaseNotFound) }
+        if !member.lessor.isPrimary { return member.respond(toFollower: request.token, .refused(500, "not a primary lessor")) }
+        encode(time, for: .follower(token: request.token))
     }
 }
 
 extension ForwardedResponse {
+    fileprivate static let leaseNotFound = refused(404, "lease not found")
+    fileprivate static let beingRevoked = refused(LeaseService.revocationStatus, "lease is being revoked")
+
+    fileprivate init(renewalOf lease: LeaseID, _ outcome: Result<Int64, EtcdError>) {
+        switch outcome {
+        case .success(let ttl): self = .http(status: 200, body: LeaseTime.renewed(lease, ttl: ttl))
+        case .failure(.leaseNotFound): self = .leaseNotFound
+        case .failure(.notPrimary): self = .refused(400, "not a primary lessor")
+        case .failure(let error): self = .refused(400, error.message)
+        }
+    }
+
     fileprivate static func refused(_ status: Int, _ reason: String) -> ForwardedResponse {
         .http(status: status, body: Bytes(reason))
     }

@@ -10,6 +10,33 @@ import EtcdStateMachine
 import EtcdTracing
 import EtcdWireFormat
 
+/// A `LeaseTimeToLive` call.
+struct TimeToLiveCall {
+    let query: LeaseQuery
+    let metadata: CallMetadata
+    let writer: any ResponseWriter
+    let deadline: Instant
+    let stamp: PermissionStamp
+}
+
+/// Gets the remaining time of a lease, and its keys.
+enum LeaseTimeRecipient {
+    /// - Parameter revision: the revision for the header of the response.
+    case client(TimeToLiveCall, revision: Int64)
+    case follower(token: UInt64)
+}
+
+/// One request of a keepalive stream that has to wait.
+struct KeepAlive {
+    let lease: LeaseID
+    let writer: any ResponseWriter
+    let deadline: Instant
+    /// The revision for the header of the response.
+    var revision: Int64 = 0
+    /// Identifies the span of the request; nil if the stream is not traced.
+    var traceKey: Int64?
+}
+
 final class LeaseService {
     let member: MemberState
     let proposer: RequestProposer
@@ -64,9 +91,7 @@ final class LeaseService {
         if leases.count <= ReadCost.smallKeysMax {
             return writer.succeed(LeaseDeadline.list(leases, revision: revision, head: head))
         }
-        jobs.run(.leases(leases, revision: revision, head), for: writer.caller) { result in
-            if case .leases(let message) = result { writer.succeed(message) }
-        }
+        jobs.run(.leases(leases, revision: revision, head), for: writer.caller, then: .leases(writer))
     }
 
     /// Checks a permission for all keys of a lease. The compared keys count for `RequestTurns`: a lease may have a million, and a
@@ -85,106 +110,78 @@ final class LeaseService {
         // Reading the keys needs a permission, reading the remaining time does not.
         if query.wantsKeys { try authorize(.read, keysOf: query.id, metadata) }
         let stamp = query.wantsKeys ? member.permissionStamp : .none
-        timeToLive(query, metadata, writer, deadline: member.now + member.settings.services.requestTimeout, stamp)
+        let deadline = member.now + member.settings.services.requestTimeout
+        attempt(TimeToLiveCall(query: query, metadata: metadata, writer: writer, deadline: deadline, stamp: stamp))
     }
 
-    /// Responds with the remaining time, which only the leader knows.
-    private func timeToLive(
-        _ query: LeaseQuery, _ metadata: CallMetadata, _ writer: any ResponseWriter, deadline: Instant, _ stamp: PermissionStamp
-    ) {
-        if forwarder.isStopped { return writer.finish(.stopped) }
-        if member.now >= deadline { return writer.finish(member.leaderTimeoutError) }
-        let again: () -> Void = { [self] in
-            if writer.isOpen { timeToLive(query, metadata, writer, deadline: deadline, stamp) }
-        }
-        if member.raftStatus.lead == 0 || (member.isLeader && member.isLagging) { return forwarder.retry(again) }
-        if member.isLeader {
-            let respond: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-                if case .failure(let error) = outcome { return writer.finish(error) }
-                respondAsLeader(query, metadata, writer, stamp, orRetry: again)
-            }
-            return reads.wait(.callback(respond), now: member.now)
-        }
-        forwarder.forward(.timeToLive(query.id, wantsKeys: query.wantsKeys), for: writer, until: deadline) { [self] response in
-            if member.isOutdated(stamp) { return writer.finish(.authOldRevision) }
-            switch response {
-            case .http(200, let body):
-                if query.wantsKeys { return respond(body, metadata, writer, stamp, orRetry: again) }
-                guard let (fields, _) = LeaseTime.fields(inForwarded: body) else { return forwarder.retry(again) }
-                writer.succeed(member.message(member.view.latestRevision, fields))
-            case .http(404, _):
-                writer.succeed(member.message(member.view.latestRevision, LeaseTime.unknown(query.id)))
-            default: forwarder.retry(again)
-            }
+    /// Finds the remaining time, which only the leader knows.
+    func attempt(_ call: TimeToLiveCall) {
+        if forwarder.isStopped { return call.writer.finish(.stopped) }
+        if member.now >= call.deadline { return call.writer.finish(member.leaderTimeoutError) }
+        if member.raftStatus.lead == 0 || (member.isLeader && member.isLagging) { return forwarder.retry(.timeToLive(call)) }
+        if member.isLeader { return reads.wait(then: .timeToLive(call), now: member.now) }
+        forwarder.forward(.timeToLive(call.query.id, wantsKeys: call.query.wantsKeys), then: .timeToLive(call))
+    }
+
+    func leaderResponded(to call: TimeToLiveCall, _ response: ForwardedResponse) {
+        if member.isOutdated(call.stamp) { return call.writer.finish(.authOldRevision) }
+        switch response {
+        // Others may have attached keys since the request arrived. So the caller needs the permission for the returned keys, in a
+        // state that is at least as new as the leader's was.
+        case .http(200, let body) where call.query.wantsKeys: reads.wait(then: .leaseKeys(call, body: body), now: member.now)
+        case .http(200, let body):
+            guard let (fields, _) = LeaseTime.fields(inForwarded: body) else { return forwarder.retry(.timeToLive(call)) }
+            call.writer.succeed(member.message(member.view.latestRevision, fields))
+        case .http(404, _): call.writer.succeed(member.message(member.view.latestRevision, LeaseTime.unknown(call.query.id)))
+        default: forwarder.retry(.timeToLive(call))
         }
     }
 
-    /// Responds with the keys that the leader has returned. Others may have attached some since the request arrived. So the caller
-    /// needs the permission for these keys, in a state that is at least as new as the leader's was.
-    private func respond(
-        _ body: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter, _ stamp: PermissionStamp,
-        orRetry again: @escaping () -> Void
-    ) {
-        let respond: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-            if case .failure(let error) = outcome { return writer.finish(error) }
-            respondWhenCurrent(body, metadata, writer, stamp, orRetry: again)
-        }
-        reads.wait(.callback(respond), now: member.now)
-    }
-
-    private func respondWhenCurrent(
-        _ body: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter, _ stamp: PermissionStamp,
-        orRetry again: @escaping () -> Void
-    ) {
+    /// Responds with the keys that the leader has returned.
+    func respond(to call: TimeToLiveCall, withKeysIn body: Bytes) {
+        let writer = call.writer
         // The callers take turns, because a lease may have a million keys, and thousands of calls may share the leader's response.
-        if admission.turns.isOverForReads {
-            return admission.waitForTurn(writer, requestBytes: 0) { [self] in
-                respondWhenCurrent(body, metadata, writer, stamp, orRetry: again)
-            }
-        }
+        if admission.turns.isOverForReads { return admission.park(writer, until: .turn, then: .leaseKeys(call, body: body)) }
         guard writer.isOpen else { return }
-        guard let (fields, keys) = LeaseTime.fields(inForwarded: body) else { return forwarder.retry(again) }
+        guard let (fields, keys) = LeaseTime.fields(inForwarded: body) else { return forwarder.retry(.timeToLive(call)) }
         admission.turns.read(keys: keys.count, bytes: 0)
         do throws(EtcdError) {
-            if member.isOutdated(stamp) { throw .authOldRevision }
-            try member.authorize(.keys(keys), metadata)
+            if member.isOutdated(call.stamp) { throw .authOldRevision }
+            try member.authorize(.keys(keys), call.metadata)
             writer.succeed(member.message(member.view.latestRevision, fields))
         } catch {
             writer.finish(error)
         }
     }
 
-    private func respondAsLeader(
-        _ query: LeaseQuery, _ metadata: CallMetadata, _ writer: any ResponseWriter, _ stamp: PermissionStamp,
-        orRetry again: @escaping () -> Void
-    ) {
+    func respondAsLeader(to call: TimeToLiveCall) {
+        let query = call.query
         // A lease may have a million keys, and a client may send any number of these requests.
-        if query.wantsKeys, admission.turns.isOverForReads {
-            return admission.waitForTurn(writer, requestBytes: 0) { [self] in
-                respondAsLeader(query, metadata, writer, stamp, orRetry: again)
-            }
-        }
+        if query.wantsKeys, admission.turns.isOverForReads { return admission.park(call.writer, until: .turn, then: .timeToLive(call)) }
         // If the leadership has ended in the meantime, this lessor knows only the granted time.
-        guard member.lessor.isPrimary else { return forwarder.retry(again) }
+        guard member.lessor.isPrimary else { return forwarder.retry(.timeToLive(call)) }
         // Others may have attached keys since the request arrived.
         do throws(EtcdError) {
-            if query.wantsKeys { try authorize(.read, keysOf: query.id, metadata) }
+            if query.wantsKeys { try authorize(.read, keysOf: query.id, call.metadata) }
         } catch {
-            return writer.finish(error)
+            return call.writer.finish(error)
         }
-        let (revision, time) = (member.latestRevision, LeaseTime(query, member.lessor, now: member.now))
+        let time = LeaseTime(query, member.lessor, now: member.now)
         admission.turns.read(keys: time.keyCount, bytes: 0)
-        encode(time) { [self] fields in
-            if member.isOutdated(stamp) { return writer.finish(.authOldRevision) }
-            writer.succeed(member.message(revision, fields))
-        }
+        encode(time, for: .client(call, revision: member.latestRevision))
     }
 
     /// Encodes the fields of the response. Another thread sorts the keys if there are many.
-    func encode(_ time: LeaseTime, _ body: @escaping (Bytes) -> Void) {
-        if time.keyCount <= ReadCost.smallKeysMax { return body(time.fields) }
-        jobs.run(.leaseTime(time)) { result in
-            if case .leaseTime(let fields) = result { body(fields) }
+    func encode(_ time: LeaseTime, for recipient: LeaseTimeRecipient) {
+        if time.keyCount <= ReadCost.smallKeysMax { return respond(to: recipient, fields: time.fields) }
+        jobs.run(.leaseTime(time), then: .leaseTime(recipient))
+    }
+
+    func respond(to recipient: LeaseTimeRecipient, fields: Bytes) {
+        switch recipient {
+        case .client(let call, _) where member.isOutdated(call.stamp): call.writer.finish(.authOldRevision)
+        case .client(let call, let revision): call.writer.succeed(member.message(revision, fields))
+        case .follower(let token): member.respond(toFollower: token, .http(status: 200, body: LeaseTime.forwarded(fields)))
         }
     }
 
@@ -193,8 +190,7 @@ final class LeaseService {
     /// Handles one request of a keepalive stream. The stream stays open even if the lease does not exist.
     func keepAlive(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if metadata.requiresLeader, !registerForLeaderLoss(writer) { return writer.finish(.noLeader) }
-        if metadata.token == nil || !member.isAuthEnabled { return renew(request, metadata, writer) }
-        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.memoryBytes) { [self] in renew(request, metadata, writer) }
+        if authorizer.isTokenKnown(metadata, otherwise: .request(request, metadata, writer)) { renew(request, metadata, writer) }
     }
 
     /// Registers a stream that ends after a while without a leader.
@@ -218,7 +214,8 @@ final class LeaseService {
         if !streamsRequiringLeader.isEmpty { streamsRequiringLeader = streamsRequiringLeader.filter { $0.value.isOpen } }
     }
 
-    private func renew(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    /// Handles a keepalive request whose token is known.
+    func renew(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         let id: LeaseID
         do throws(EtcdError) {
             id = try request.renewedLease()
@@ -239,12 +236,16 @@ final class LeaseService {
             if let traceKey { writer.trace?.endRequest(traceKey) }
             return writer.send(renewed(id, ttl: ttl, revision))
         }
-        renew(id, for: writer, deadline: member.now + member.settings.services.requestTimeout) { [self, traceKey] outcome in
-            if let traceKey { writer.trace?.endRequest(traceKey) }
-            switch outcome {
-            case .success(let ttl): writer.send(renewed(id, ttl: ttl, revision))
-            case .failure(let error): writer.finish(error)
-            }
+        let deadline = member.now + member.settings.services.requestTimeout
+        attempt(KeepAlive(lease: id, writer: writer, deadline: deadline, revision: revision, traceKey: traceKey))
+    }
+
+    /// - Parameter outcome: the time to live in seconds; 0 if the lease does not exist, which is not an error.
+    func respond(to keepAlive: KeepAlive, _ outcome: Result<Int64, EtcdError>) {
+        if let key = keepAlive.traceKey { keepAlive.writer.trace?.endRequest(key) }
+        switch outcome {
+        case .success(let ttl): keepAlive.writer.send(renewed(keepAlive.lease, ttl: ttl, keepAlive.revision))
+        case .failure(let error): keepAlive.writer.finish(error)
         }
     }
 
@@ -255,51 +256,26 @@ final class LeaseService {
     }
 
     /// Renews a lease, here or on the leader.
-    /// - Parameter finish: gets the time to live in seconds; 0 if the lease does not exist, which is not an error.
-    private func renew(
-        _ id: LeaseID, for writer: any ResponseWriter, deadline: Instant, _ finish: @escaping (Result<Int64, EtcdError>) -> Void
-    ) {
-        if forwarder.isStopped { return finish(.failure(.stopped)) }
-        if member.now >= deadline { return finish(.failure(member.leaderTimeoutError)) }
-        let again: () -> Void = { [self] in
-            if writer.isOpen { renew(id, for: writer, deadline: deadline, finish) }
-        }
-        if member.raftStatus.lead == 0 { return forwarder.retry(again) }
-        if member.isLeader {
-            return whenLeading { [self] leads in
-                // An entry that is committed and not yet applied may grant the lease.
-                guard leads, mayRenew(id), !isBeingRevoked(id) else { return forwarder.retry(again) }
-                renewAsLeader(id) { [self] outcome in
-                    switch outcome {
-                    case .success(let ttl): finish(.success(ttl))
-                    case .failure(.leaseNotFound): finish(.success(0))
-                    case .failure(.notPrimary): forwarder.retry(again)
-                    case .failure(let error): finish(.failure(error))
-                    }
-                }
-            }
-        }
-        forwarder.forward(.renewLease(id), for: writer, until: deadline) { [self] response in
-            switch response {
-            case .http(200, let body):
-                guard let ttl = LeaseTime.renewedTTL(body) else { return forwarder.retry(again) }
-                finish(.success(ttl))
-            case .http(404, _): finish(.success(0))
-            case .http(Self.revocationStatus, _): whenRevoked(id, until: member.now + Self.revocationWait, again)
-            default: forwarder.retry(again)
-            }
-        }
+    func attempt(_ keepAlive: KeepAlive) {
+        if forwarder.isStopped { return respond(to: keepAlive, .failure(.stopped)) }
+        if member.now >= keepAlive.deadline { return respond(to: keepAlive, .failure(member.leaderTimeoutError)) }
+        if member.raftStatus.lead == 0 { return forwarder.retry(.keepAlive(keepAlive)) }
+        if member.isLeader { return checkLeadership(for: .client(keepAlive)) }
+        forwarder.forward(.renewLease(keepAlive.lease), then: .keepAlive(keepAlive))
     }
 
     /// The longest time until a member asks the leader again about an expired lease. The leader may have failed before it revoked
     /// the lease.
     private static let revocationWait: Duration = .seconds(1)
 
-    /// Runs `body` when this member has applied the revocation of a lease, or at `end`.
-    func whenRevoked(_ id: LeaseID, until end: Instant, _ body: @escaping () -> Void) {
-        forwarder.retry { [self] in
-            if forwarder.isStopped || member.now >= end || !member.lessor.contains(id) { return body() }
-            whenRevoked(id, until: end, body)
+    func leaderResponded(to keepAlive: KeepAlive, _ response: ForwardedResponse) {
+        switch response {
+        case .http(200, let body):
+            guard let ttl = LeaseTime.renewedTTL(body) else { return forwarder.retry(.keepAlive(keepAlive)) }
+            respond(to: keepAlive, .success(ttl))
+        case .http(404, _): respond(to: keepAlive, .success(0))
+        case .http(Self.revocationStatus, _): forwarder.retry(.revocation(.client(keepAlive), end: member.now + Self.revocationWait))
+        default: forwarder.retry(.keepAlive(keepAlive))
         }
     }
 }

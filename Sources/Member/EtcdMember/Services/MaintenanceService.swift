@@ -9,6 +9,15 @@ import EtcdRaft
 import EtcdStateMachine
 import EtcdWireFormat
 
+/// A call that validates or enables a downgrade.
+struct DowngradeCall {
+    let clusterVersion: SemanticVersion
+    /// The version to enable; nil if the call only validates.
+    let target: SemanticVersion?
+    let metadata: CallMetadata
+    let writer: any ResponseWriter
+}
+
 final class MaintenanceService {
     /// Reading a snapshot pauses while its client has more unread bytes than this.
     private static let snapshotQueueBytesMax: Int = 1 << 20
@@ -26,7 +35,6 @@ final class MaintenanceService {
     private var defragmentations: [UInt64: any ResponseWriter] = [:]
     private var snapshotReaders = SnapshotReaders()
     let databaseCheck: DatabaseCheck
-    let databaseTasks: DatabaseTasks
 
     init(_ shared: SharedComponents, _ hasher: KeyHasher, _ health: HealthService) {
         member = shared.member
@@ -37,7 +45,6 @@ final class MaintenanceService {
         recorder = shared.recorder
         jobs = shared.jobs
         databaseCheck = DatabaseCheck(shared.member, shared.jobs)
-        databaseTasks = DatabaseTasks(shared.member, shared.jobs, databaseCheck)
         self.hasher = hasher
         self.health = health
     }
@@ -49,12 +56,7 @@ final class MaintenanceService {
         if request.action == .get {
             try member.authorize(.anyUser, metadata)
             // Another member may have raised or ended an alarm that this member has not applied yet.
-            let read: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-                if case .failure(let error) = outcome { return writer.finish(error) }
-                let shown = member.alarms.list(request.alarm)
-                writer.succeed(member.message(member.view.latestRevision, AlarmResponse(alarms: shown).encoded()))
-            }
-            reads.wait(.callback(read), now: member.now)
+            reads.wait(then: .alarms(request.alarm, writer), now: member.now)
         } else {
             try member.authorize(.administration, metadata)
             // Members of Go etcd 3.5 end when they apply an unknown alarm, and again at each start.
@@ -63,6 +65,10 @@ final class MaintenanceService {
             }
             proposer.propose(.alarm, request.encoded(), metadata, for: .client(writer))
         }
+    }
+
+    func listAlarms(_ type: AlarmType, _ writer: any ResponseWriter) {
+        writer.succeed(member.message(member.view.latestRevision, AlarmResponse(alarms: member.alarms.list(type)).encoded()))
     }
 
     func status(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -124,21 +130,26 @@ final class MaintenanceService {
 
     func hashKV(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        let revision = try decode(request, Self.hashRevision)
-        whenHashMayBegin(writer) { [self] in
-            let view = member.view
-            hasher.hash(view, at: revision, for: writer.caller) { [self] outcome in
-                defer { admission.hashEnded() }
-                switch outcome {
-                case .success(let hash):
-                    var fields = WireWriter()
-                    fields.field(2, UInt64(hash.hash))
-                    fields.field(3, hash.compactRevision)
-                    fields.field(4, hash.revision)
-                    writer.succeed(member.message(view.latestRevision, fields.bytes))
-                case .failure(let error): writer.finish(EtcdError(error))
-                }
-            }
+        hashKeys(at: try decode(request, Self.hashRevision), writer)
+    }
+
+    /// Computes the hash when no other client's hash is being computed.
+    func hashKeys(at revision: Int64, _ writer: any ResponseWriter) {
+        guard admission.hashes.enter() else { return admission.park(writer, until: .hash, then: .hashKV(revision: revision)) }
+        let view = member.view
+        hasher.hash(view, at: revision, for: writer.caller, then: .client(revision: view.latestRevision, writer))
+    }
+
+    func respond(withHash outcome: Result<HashKVResult, MVCCError>, revision: Int64, _ writer: any ResponseWriter) {
+        admission.leave(\.hashes)
+        switch outcome {
+        case .success(let hash):
+            var fields = WireWriter()
+            fields.field(2, UInt64(hash.hash))
+            fields.field(3, hash.compactRevision)
+            fields.field(4, hash.revision)
+            writer.succeed(member.message(revision, fields.bytes))
+        case .failure(let error): writer.finish(EtcdError(error))
         }
     }
 
@@ -151,31 +162,24 @@ final class MaintenanceService {
         return revision
     }
 
-    /// Runs `body` when no other client's hash is being computed.
-    private func whenHashMayBegin(_ writer: any ResponseWriter, _ body: @escaping () -> Void) {
-        if admission.hashes.enter() { return body() }
-        admission.park(writer, requestBytes: 0, until: { admission.hashes.wait(writer, $0) }) { [self] in
-            whenHashMayBegin(writer, body)
-        }
-    }
-
     func hash(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        whenHashMayBegin(writer) { [self] in
-            let revision = member.view.latestRevision
-            jobs.whenFlushed { [self] reader in
-                jobs.run(.backendHash(reader), for: writer.caller) { [self] result in
-                    defer { admission.hashEnded() }
-                    guard case .backendHash(let outcome) = result else { return }
-                    switch outcome {
-                    case .success(let hash):
-                        var fields = WireWriter()
-                        fields.field(2, UInt64(hash))
-                        writer.succeed(member.message(revision, fields.bytes))
-                    case .failure(let error): writer.finish(EtcdError(code: .unknown, message: "\(error)"))
-                    }
-                }
-            }
+        hashBackend(writer)
+    }
+
+    func hashBackend(_ writer: any ResponseWriter) {
+        guard admission.hashes.enter() else { return admission.park(writer, until: .hash, then: .backendHash) }
+        jobs.flush(then: .backendHash(revision: member.view.latestRevision, writer))
+    }
+
+    func respond(withBackendHash outcome: Result<UInt32, BBoltError>, revision: Int64, _ writer: any ResponseWriter) {
+        admission.leave(\.hashes)
+        switch outcome {
+        case .success(let hash):
+            var fields = WireWriter()
+            fields.field(2, UInt64(hash))
+            writer.succeed(member.message(revision, fields.bytes))
+        case .failure(let error): writer.finish(EtcdError(code: .unknown, message: "\(error)"))
         }
     }
 
@@ -183,35 +187,34 @@ final class MaintenanceService {
 
     func snapshot(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        jobs.whenFlushed { [self] reader in
-            let begun = member.clock()
-            snapshotReaders.began(writer)
-            let stream = SnapshotStream(
-                DatabaseImage(of: reader),
-                storageVersion: member.storageVersion?.description ?? "",
-                digest: member.credentials.newSnapshotDigest()
-            )
-            member.record(.clientSnapshot(sizeBytes: stream.sizeBytes, storageVersion: stream.storageVersion, took: nil))
-            sendSnapshot(stream, begun: begun, writer)
-        }
+        jobs.flush(then: .snapshot(writer))
     }
 
-    private func sendSnapshot(_ stream: SnapshotStream, begun: Instant, _ writer: any ResponseWriter) {
+    func beginSnapshot(of reader: ReadTransaction, _ writer: any ResponseWriter) {
+        let begun = member.clock()
+        snapshotReaders.began(writer)
+        let stream = SnapshotStream(DatabaseImage(of: reader), storageVersion: member.storageVersion?.description ?? "")
+        member.record(.clientSnapshot(sizeBytes: stream.sizeBytes, storageVersion: stream.storageVersion, took: nil))
+        sendSnapshot(stream, begun: begun, writer)
+    }
+
+    /// Has another thread read the next piece when the client has read enough.
+    func sendSnapshot(_ stream: SnapshotStream, begun: Instant, _ writer: any ResponseWriter) {
         guard writer.isOpen else { return }
         if writer.queuedBytes > Self.snapshotQueueBytesMax {
-            return writer.whenWritable { [self] in sendSnapshot(stream, begun: begun, writer) }
+            return admission.park(writer, until: .writable, then: .snapshotPiece(stream, begun: begun))
         }
-        jobs.run(.snapshotPiece(stream), for: writer.caller) { [self] result in
-            guard case .snapshotPiece(let stream, let messages) = result else { return }
-            for message in messages { writer.send(message) }
-            guard stream.isFinished else { return sendSnapshot(stream, begun: begun, writer) }
-            let took = member.clock().nanoseconds &- begun.nanoseconds
-            recorder.metrics.snapshots.append(took)
-            member.record(
-                .clientSnapshot(
-                    sizeBytes: stream.sizeBytes, storageVersion: stream.storageVersion, took: .nanoseconds(Int64(clamping: took))))
-            writer.finish(nil)
-        }
+        jobs.run(.snapshotPiece(stream), for: writer.caller, then: .snapshotPiece(begun: begun, writer))
+    }
+
+    func send(_ messages: [Bytes], of stream: SnapshotStream, begun: Instant, _ writer: any ResponseWriter) {
+        for message in messages { writer.send(message) }
+        guard stream.isFinished else { return sendSnapshot(stream, begun: begun, writer) }
+        let took = member.clock().nanoseconds &- begun.nanoseconds
+        recorder.metrics.snapshots.append(took)
+        member.record(
+            .clientSnapshot(sizeBytes: stream.sizeBytes, storageVersion: stream.storageVersion, took: .nanoseconds(Int64(clamping: took))))
+        writer.finish(nil)
     }
 
     // MARK: Leadership and versions
@@ -231,11 +234,11 @@ final class MaintenanceService {
         awaitLeader(target, writer, deadline: member.now + member.settings.services.requestTimeout)
     }
 
-    private func awaitLeader(_ target: MemberID, _ writer: any ResponseWriter, deadline: Instant) {
+    func awaitLeader(_ target: MemberID, _ writer: any ResponseWriter, deadline: Instant) {
         if forwarder.isStopped { return writer.finish(.stopped) }
         if member.raftStatus.lead == target { return writer.succeed(Bytes()) }
         if member.now >= deadline { return writer.finish(.timeoutLeaderTransfer) }
-        if writer.isOpen { forwarder.retry { [self] in awaitLeader(target, writer, deadline: deadline) } }
+        if writer.isOpen { forwarder.retry(.leaderTransfer(to: target, writer, deadline: deadline)) }
     }
 
     func downgrade(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -253,33 +256,35 @@ final class MaintenanceService {
         }
         try member.authorize(.administration, metadata)
         guard let clusterVersion = member.membership.clusterVersion else { throw .clusterVersionUnavailable }
-        let respond: (Result<Reply, EtcdError>) -> Void = { [self] outcome in
-            switch outcome {
-            case .success:
-                var fields = WireWriter()
-                fields.field(2, clusterVersion.minorDescription)
-                writer.succeed(member.message(member.view.latestRevision, fields.bytes))
-            case .failure(let error): writer.finish(error)
-            }
-        }
         switch action {
         case 0, 1:
             guard let target = SemanticVersion(version, minorIsEnough: true) else { throw .wrongDowngradeVersionFormat }
             if !VersionRules.isAllowedDowngrade(from: clusterVersion, to: target) { throw .invalidDowngradeTargetVersion }
             // Another member may have begun a downgrade that this member has not applied yet.
-            let begin: (Result<Void, EtcdError>) -> Void = { [self] outcome in
-                if case .failure(let error) = outcome { return writer.finish(error) }
-                if member.membership.downgrade.isEnabled { return writer.finish(.downgradeInProcess) }
-                if action == 0 { return respond(.success(Reply(revision: 0))) }
-                let set = DowngradeInfoSetRequest(enabled: true, version: target.withoutPatch.description)
-                proposer.propose(.downgradeInfoSet, set.encoded(), metadata, for: .callback(respond))
-            }
-            reads.wait(.callback(begin), now: member.now)
+            let call = DowngradeCall(clusterVersion: clusterVersion, target: action == 0 ? nil : target, metadata: metadata, writer: writer)
+            reads.wait(then: .downgrade(call), now: member.now)
         case 2:
-            proposer.propose(.downgradeInfoSet, DowngradeInfoSetRequest().encoded(), metadata, for: .callback(respond))
+            let cancel = DowngradeInfoSetRequest().encoded()
+            proposer.propose(.downgradeInfoSet, cancel, metadata, for: .step(.downgrade(clusterVersion: clusterVersion, writer)))
         default:
             throw .unknownMethod
         }
+    }
+
+    func begin(_ call: DowngradeCall) {
+        if member.membership.downgrade.isEnabled { return call.writer.finish(.downgradeInProcess) }
+        guard let target = call.target else {
+            return respond(toDowngradeFrom: call.clusterVersion, call.writer, .success(Reply(revision: 0)))
+        }
+        let set = DowngradeInfoSetRequest(enabled: true, version: target.withoutPatch.description).encoded()
+        proposer.propose(.downgradeInfoSet, set, call.metadata, for: .step(.downgrade(clusterVersion: call.clusterVersion, call.writer)))
+    }
+
+    func respond(toDowngradeFrom clusterVersion: SemanticVersion, _ writer: any ResponseWriter, _ outcome: Result<Reply, EtcdError>) {
+        if case .failure(let error) = outcome { return writer.finish(error) }
+        var fields = WireWriter()
+        fields.field(2, clusterVersion.minorDescription)
+        writer.succeed(member.message(member.view.latestRevision, fields.bytes))
     }
 }
 

@@ -7,21 +7,18 @@ import EtcdRaft
 extension MemberServices {
     /// Begins a call with one request. Its response may be a stream.
     package func call(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
-        if metadata.token == nil || !member.isAuthEnabled || !request.rpc.needsUser { return start(request, metadata, writer) }
+        if metadata.token == nil || !request.rpc.needsUser { return start(request, metadata, writer) }
         // A learner, or a member without a leader, may learn of a new token much later. It refuses the calls that it does not serve
         // before that, so that their clients can try another member at once.
         do throws(EtcdError) { try checkServes(request, metadata) } catch { return writer.finish(error) }
-        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.memoryBytes) { [self] in start(request, metadata, writer) }
+        if authorizer.isTokenKnown(metadata, otherwise: .request(request, metadata, writer)) { start(request, metadata, writer) }
     }
 
     /// Finds the user to whom a token was given. Verifies a new signed token on another thread.
-    /// - Parameter finish: receives nil if the token is invalid.
-    func findUser(ofToken token: String, _ finish: @escaping (String?) -> Void) {
+    func findUser(ofToken token: String, for recipient: UserRecipient) {
         // There is no need to wait for a simple token that this member does not know yet: it has not accepted any call with it.
-        guard member.tokenKind == .signed else { return finish(member.owner(ofToken: token)) }
-        let writer = CallbackWriter(onFinish: { _ in finish(nil) })
-        authorizer.whenTokenIsKnown(CallMetadata(token: token), writer, requestBytes: token.utf8.count) { [member] in
-            finish(member.owner(ofToken: token))
+        if member.tokenKind != .signed || authorizer.isTokenKnown(CallMetadata(token: token), otherwise: .user(token: token, recipient)) {
+            respond(to: recipient, member.owner(ofToken: token))
         }
     }
 
@@ -39,7 +36,8 @@ extension MemberServices {
         watchService.watch(request, metadata, writer)
     }
 
-    private func start(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    /// Begins a call whose token is known.
+    func start(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         do throws(EtcdError) {
             try checkServes(request, metadata)
             if request.isUnchecked { return check(request, metadata, writer) }
@@ -50,20 +48,19 @@ extension MemberServices {
     }
 
     /// Has a job check a large request, and then starts the call again. The callers take turns, because anybody can send such requests.
-    private func check(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    func check(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isStopped { return writer.finish(.stopped) }
         let admission = shared.admission
         guard admission.requestChecks.enter() else {
-            return admission.park(writer, requestBytes: request.memoryBytes, until: { admission.requestChecks.wait(writer, $0) }) {
-                [self] in check(request, metadata, writer)
-            }
+            return admission.park(writer, requestBytes: request.memoryBytes, until: .requestCheck, then: .requestCheck(request, metadata))
         }
-        shared.jobs.run(.checkRequest(request, operationsMax: member.settings.services.transactionOperationsMax), for: writer.caller) {
-            [self] result in
-            if case .checkedRequest(let checked) = result, writer.isOpen { start(checked, metadata, writer) }
-            admission.requestCheckEnded()
-            closeBurst()
-        }
+        let job = Job.checkRequest(request, operationsMax: member.settings.services.transactionOperationsMax)
+        shared.jobs.run(job, for: writer.caller, then: .requestCheck(metadata, writer))
+    }
+
+    func checked(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        if writer.isOpen { start(request, metadata, writer) }
+        shared.admission.leave(\.requestChecks)
     }
 
     /// Throws if this member does not serve the call in its current state. The caller's permissions are checked later.

@@ -26,7 +26,7 @@ package final class MemberServices {
     let elections: ElectionService
     let health: HealthService
     let usage: UsageService
-    private let queues: KeyQueues
+    let queues: KeyQueues
     let hasher: KeyHasher
     private var leaderAbsence: LeaderAbsence
     /// Whether there has been no leader for three election timeouts.
@@ -43,7 +43,7 @@ package final class MemberServices {
         leases = LeaseService(shared)
         auth = AuthService(shared)
         cluster = ClusterService(shared)
-        hasher = KeyHasher(shared.jobs)
+        hasher = KeyHasher(shared)
         health = HealthService(member.settings.services)
         maintenance = MaintenanceService(shared, hasher, health)
         usage = UsageService(shared, watches)
@@ -57,12 +57,6 @@ package final class MemberServices {
     var authorizer: CallAuthorizer { shared.authorizer }
     package var turns: RequestTurns { shared.admission.turns }
     var limiter: ClientLimiter { shared.limiter }
-
-    /// Replaces the limits of the callers. Their rates and leases are counted anew.
-    func setLimits(_ limits: ClientLimits) {
-        limiter.set(limits)
-        turns.weight = limiter.isOn ? { [limiter] in limiter.weight(of: $0) } : nil
-    }
 
     /// Whether tracing is enabled.
     package var isTraced: Bool {
@@ -101,9 +95,6 @@ package final class MemberServices {
     /// Returns what was recorded since the last call.
     func takeMetrics() -> ServiceMetrics { shared.recorder.take() }
 
-    /// Continues calls that waited because their clients had too many unread responses.
-    func clientsHaveRead() { shared.admission.startWaitingCalls() }
-
     /// Ends a burst of requests. All linearizable reads of the burst share one read index.
     func closeBurst() { shared.reads.closeBurst() }
 
@@ -118,9 +109,6 @@ package final class MemberServices {
     /// Whether an entry was applied that may assign the token of a waiting call.
     var hasResumableCalls: Bool { shared.authorizer.hasResumableCalls }
 
-    /// Continues calls whose token is known now.
-    func resumeCalls() { shared.authorizer.resumeParkedCalls() }
-
     func compactionsBegan(_ ids: [UInt64]) { shared.proposals.compactionsBegan(ids, now: now) }
 
     func readIndexesConfirmed(_ readIndexes: [(ReadIndexID, ReadIndexOutcome)]) {
@@ -134,6 +122,7 @@ package final class MemberServices {
                 for waiting in reads { run(waiting, context) }
             case .leaderChanged: shared.reads.leaderChanged(id)
             }
+            resumeRequests()
         }
         closeBurst()
     }
@@ -144,16 +133,20 @@ package final class MemberServices {
             shared.recorder.recordResponse(.range, begun: waiting.arrived, now: now)
             let times = ReadTimes(arrived: waiting.arrived, readIndexApplied: now)
             shared.processorUsage.measure(for: writer) { kv.respond(request, metadata, writer, times, context) }
-        case .callback(let body): body(.success(()))
+        case .step(let continuation): resume(continuation)
         case .leadership(let attempt):
             shared.reads.leadershipConfirmed(attempt, requested: waiting.arrived, leads: member.isLeader)
         }
     }
 
     func jobDone(_ token: UInt64, _ result: JobResult, nanoseconds: UInt64) {
-        shared.jobs.finished(token, result, nanoseconds: nanoseconds)
+        if let continuation = shared.jobs.finished(token, nanoseconds: nanoseconds) { resume(continuation, result) }
     }
-    func flushed(_ token: UInt64, _ reader: ReadTransaction) { shared.jobs.flushed(token, reader) }
+
+    func flushed(_ token: UInt64, _ reader: ReadTransaction) {
+        if let continuation = shared.jobs.flushed(token) { resume(continuation, reader) }
+    }
+
     func defragmented(_ token: UInt64, _ error: EtcdError?) { maintenance.defragmented(token, error) }
 
     // MARK: Leaders
@@ -162,54 +155,39 @@ package final class MemberServices {
     func leaderChanged(_ status: RaftBasicStatus, now: Instant) {
         guard status.lead != 0 else { return }
         shared.proposals.leaderElected(status, now: now)
-        shared.forwarder.leaderChanged()
+        resume(shared.forwarder.leaderChanged(), .unreachable)
     }
 
     /// The number of proposals that wait to be applied.
     package var pendingProposals: Int { shared.proposals.pendingCount }
 
     func refused(_ proposals: [RefusedProposal]) { shared.proposals.refused(proposals) }
-    func forwardedRequestDone(_ token: UInt64, _ response: ForwardedResponse) { shared.forwarder.received(token, response) }
-    func retry(_ body: @escaping () -> Void) { shared.forwarder.retry(body) }
+
+    /// Handles the leader's response to the forwarded request with this token.
+    func leaderResponded(_ token: UInt64, _ response: ForwardedResponse) {
+        // A failure is reported with the next tick, so that requests to an unreachable leader are not repeated too often.
+        if response == .unreachable { return shared.forwarder.retry(.unreachable(token: token)) }
+        resume(shared.forwarder.takeCallers(of: token), response)
+    }
 
     /// Responds to a request that another member has forwarded for its client.
-    func respond(_ request: ForwardedRequest, _ reply: @escaping (ForwardedResponse) -> Void) {
+    func respond(to request: ForwardedRequest, token: UInt64) {
         switch request {
-        case .renewLease(let id, let waits): leases.respond(LeaseQuery(id, wantsKeys: false), isRenewal: true, waits: waits, reply)
-        case .timeToLive(let id, let wantsKeys): leases.respond(LeaseQuery(id, wantsKeys: wantsKeys), isRenewal: false, reply)
-        case .promote(let id, let token): cluster.respond(promotionOf: id, CallMetadata(token: token), reply)
+        case .renewLease(let id, let waits): leases.respond(.renewal(waits: waits), of: id, toFollower: token)
+        case .timeToLive(let id, let wantsKeys): leases.respond(.timeToLive(wantsKeys: wantsKeys), of: id, toFollower: token)
+        case .promote(let id, let userToken): cluster.promote(id, CallMetadata(token: userToken), for: .follower(token: token))
         }
     }
 
     // MARK: For the member itself
 
-    /// Proposes a request of the member itself, with the permissions of root.
-    /// - Parameter finish: gets the outcome; nil if nobody needs it.
-    func proposeInternally(_ body: InternalRaftRequest.Body, finish: ((Result<Reply, EtcdError>) -> Void)? = nil) {
-        shared.proposer.proposeInternally(body, finish: finish)
-    }
-
-    /// Runs the job that the current entry waits for.
-    func run(_ job: EntryJob) {
-        shared.jobs.run(.entry(job)) { [member] result in
-            if case .entry(let result) = result { member.replica.apply.state.jobFinished(result) }
-        }
-    }
+    /// Proposes a request of the member itself, with the permissions of root. It is lost if there is no leader.
+    func proposeInternally(_ body: InternalRaftRequest.Body) { shared.proposer.proposeInternally(body) }
 
     /// To be called when applying an entry has exceeded the quota.
     func raiseNoSpace() { shared.proposer.raiseNoSpace() }
     /// To be called periodically.
     func updateQuota() { shared.proposer.updateQuota() }
-
-    /// Proposes the revocation of expired leases, except those that are renewed in the meantime.
-    /// - Parameter time: returns the current time of the lessor's clock.
-    func revoke(expired: [LeaseID], time: @escaping () -> Instant) { leases.revoke(expired: expired, time: time) }
-
-    func compactionBegins(
-        at revision: Int64, _ before: StoreView, hashed: @escaping (Result<HashKVResult, MVCCError>) -> Void
-    ) {
-        hasher.compactionBegins(at: revision, before, hashed: hashed)
-    }
 
     package var compactionHashes: CompactionHashes { hasher.compactions }
 
@@ -240,9 +218,9 @@ package final class MemberServices {
         watches.tick(now)
         // Failed writes have released the memory that was reserved for their responses. Calls that wait for this memory continue
         // here. Otherwise they would continue only after the next message from a client.
-        shared.admission.startWaitingCalls()
-        shared.forwarder.expire(now: now)
-        shared.forwarder.tick()
+        startWaitingCalls()
+        resume(shared.forwarder.expire(now: now), .unreachable)
+        resume(shared.forwarder.takeRetries())
         if !member.isLeader || member.isLagging { shared.reads.leadershipLost() }
         queues.forgetClosedCalls()
         leases.forgetClosedStreams()
@@ -250,6 +228,7 @@ package final class MemberServices {
         usage.expire(now: now)
         shared.proposer.expire()
         shared.reads.expire(now: now)
+        resumeRequests()
     }
 
     /// To be called when the member is about to stop. It still serves running and new calls. Only calls that
@@ -266,8 +245,12 @@ package final class MemberServices {
         shared.authorizer.stop()
         shared.admission.stop()
         maintenance.stop()
-        shared.jobs.stop()
-        // The forwarder stops last, because it runs pending retries, which must find that the other parts have stopped.
+        resumeRequests()
+        // The forwarder stops after that, because failed steps may have added retries.
         shared.forwarder.stop()
+        resume(shared.forwarder.takeRetries())
+        resumeRequests()
+        shared.jobs.stop()
+        queues.stop()
     }
 }

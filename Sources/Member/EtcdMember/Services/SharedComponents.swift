@@ -5,7 +5,8 @@ struct SharedComponents {
     let recorder: RequestRecorder
     let proposals: ProposalTracker
     let reads: ReadIndexQueue
-    let admission = AdmissionControl()
+    let continuations = ContinuationQueue()
+    let admission: AdmissionControl
     let limiter = ClientLimiter()
     let forwarder = LeaderForwarder()
     let processorUsage: ProcessorUsage
@@ -20,8 +21,9 @@ struct SharedComponents {
         processorUsage = ProcessorUsage(clock: member.clock)
         jobs = WorkerJobs(processorUsage)
         proposals = ProposalTracker(settings)
-        reads = ReadIndexQueue(settings, recorder)
-        authorizer = CallAuthorizer(member, reads, admission, jobs, recorder)
-        proposer = RequestProposer(member, proposals, authorizer, admission, jobs, recorder, limiter, processorUsage)
+        reads = ReadIndexQueue(settings, recorder, continuations)
+        admission = AdmissionControl(RequestTurns(limiter), continuations)
+        authorizer = CallAuthorizer(member, reads, admission, jobs, continuations)
+        proposer = RequestProposer(member, proposals, authorizer, admission, jobs, recorder, limiter, processorUsage, continuations)
     }
 }

@@ -66,20 +66,21 @@ final class UsageService {
     }
 
     private func compute(_ depth: Int) {
-        let begun = member.now
-        jobs.run(.prefixUsage(member.view, depth: depth, hub.watchedKeys(max: Self.watchersMax))) { [self] result in
-            guard case .prefixUsage(let result) = result else { return }
-            let waiting = sizes[depth]?.waiting ?? []
-            switch result {
-            case .success(let fields):
-                // The job may have waited for others.
-                let pause = min((member.now.nanoseconds &- begun.nanoseconds) * Self.pauseFactor, Self.pauseMaxNanoseconds)
-                sizes[depth] = Sizes(known: (fields, Instant(nanoseconds: member.now.nanoseconds + pause)))
-                for call in waiting { respond(fields, call.writer) }
-            case .failure(let error):
-                sizes[depth] = nil
-                for call in waiting { call.writer.finish(EtcdError(error)) }
-            }
+        let job = Job.prefixUsage(member.view, depth: depth, hub.watchedKeys(max: Self.watchersMax))
+        jobs.run(job, then: .prefixUsage(depth: depth, begun: member.now))
+    }
+
+    func computed(_ depth: Int, begun: Instant, _ outcome: Result<Bytes, MVCCError>) {
+        let waiting = sizes[depth]?.waiting ?? []
+        switch outcome {
+        case .success(let fields):
+            // The job may have waited for others.
+            let pause = min((member.now.nanoseconds &- begun.nanoseconds) * Self.pauseFactor, Self.pauseMaxNanoseconds)
+            sizes[depth] = Sizes(known: (fields, Instant(nanoseconds: member.now.nanoseconds + pause)))
+            for call in waiting { respond(fields, call.writer) }
+        case .failure(let error):
+            sizes[depth] = nil
+            for call in waiting { call.writer.finish(EtcdError(error)) }
         }
     }
 

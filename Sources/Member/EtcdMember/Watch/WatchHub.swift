@@ -115,7 +115,7 @@ package final class WatchHub {
     private func stream(of writer: any ResponseWriter, _ metadata: CallMetadata) -> WatchStream? {
         let key = ObjectIdentifier(writer)
         if let known = streams[key] { return known }
-        if isStopped {
+        if isStopped || !writer.isOpen {
             writer.finish(.stopped)
             return nil
         }
@@ -130,7 +130,6 @@ package final class WatchHub {
         let made = WatchStream(
             writer, metadata, progressInterval: interval + interval * Int(streamsMade * 37 % 100) / 1000, now: member.now)
         streams[key] = made
-        writer.whenEnded { [unowned self] in ended(key) }
         return made
     }
 
@@ -434,19 +433,21 @@ package final class WatchHub {
 
     private func block(_ stream: WatchStream) {
         guard !stream.isBlocked else { return }
-        stream.isBlocked = true
-        let body: () -> Void = { [unowned self, weak stream] in
-            guard let stream else { return }
-            stream.isBlocked = false
-            if stream.isFull { return block(stream) }
-            for size in [ReadSize.small, .large] { schedule(stream, size) }
-            let before = scannedTotal
-            scanHistory()
-            // Thousands of streams may continue at the same time, for example after a client with many unread events has left. A scan
-            // for each would take too long. Those that are left share the scans of the next iteration.
-            scannedCount += scannedTotal.keys - before.keys + (scannedTotal.bytes - before.bytes) / 1024
-        }
-        if stream.writer.hasEventMemory { stream.writer.whenWritable(body) } else { admission.watchStreams.wait(stream.writer, body) }
+        stream.blockage = stream.writer.hasEventMemory ? .unreadEvents : .eventMemory
+        if stream.blockage == .eventMemory { admission.watchStreams.wait(stream.writer) }
+    }
+
+    /// Continues the stream of `writer` if it is blocked for this reason, which has ended.
+    func unblock(_ writer: any ResponseWriter, _ reason: WatchStream.Blockage) {
+        guard let stream = streams[ObjectIdentifier(writer)], stream.blockage == reason else { return }
+        stream.blockage = nil
+        if stream.isFull { return block(stream) }
+        for size in [ReadSize.small, .large] { schedule(stream, size) }
+        let before = scannedTotal
+        scanHistory()
+        // Thousands of streams may continue at the same time, for example after a client with many unread events has left. A scan
+        // for each would take too long. Those that are left share the scans of the next iteration.
+        scannedCount += scannedTotal.keys - before.keys + (scannedTotal.bytes - before.bytes) / 1024
     }
 
     // MARK: History
@@ -506,12 +507,13 @@ package final class WatchHub {
             }
         }
         runningScans.insert(queue)
-        jobs.run(.history(member.view, requests, size)) { [unowned self] result in
-            guard case .history(let parts) = result else { return }
-            runningScans.remove(queue)
-            scanned(scannedWatchers, parts)
-            scanHistory()
-        }
+        jobs.run(.history(member.view, requests, size), then: .history(scannedWatchers, queue: queue))
+    }
+
+    func scanFinished(_ queue: ReadSize, for scannedWatchers: [Watcher], _ outcome: Result<[HistoryPart], MVCCError>) {
+        runningScans.remove(queue)
+        scanned(scannedWatchers, outcome)
+        scanHistory()
     }
 
     private func nextScannedWatchers(_ size: ReadSize) -> [Watcher]? {

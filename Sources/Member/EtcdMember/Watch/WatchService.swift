@@ -17,13 +17,14 @@ final class WatchService {
 
     /// Handles one request of a watch stream. The stream begins with its first request.
     func watch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
-        if metadata.token == nil || !member.isAuthEnabled { return take(request, metadata, writer) }
+        if metadata.token == nil { return take(request, metadata, writer) }
         // Without a leader, this member does not learn of a new token.
         if metadata.requiresLeader, member.raftStatus.lead == 0, !hub.hasStream(of: writer) { return writer.finish(.noLeader) }
-        authorizer.whenTokenIsKnown(metadata, writer, requestBytes: request.memoryBytes) { [self] in take(request, metadata, writer) }
+        if authorizer.isTokenKnown(metadata, otherwise: .request(request, metadata, writer)) { take(request, metadata, writer) }
     }
 
-    private func take(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+    /// Handles a request whose token is known.
+    func take(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         do throws(EtcdError) {
             hub.received(try request.watch(), metadata, writer)
         } catch {

@@ -118,6 +118,14 @@ final class Watcher: WatchTableMember {
 /// A client's watch stream. Confined to the member's thread. It has more than 15 properties because each event for one of its watchers
 /// needs most of them.
 final class WatchStream {
+    /// Why a stream gets no events.
+    enum Blockage {
+        /// Its client has not read the earlier ones.
+        case unreadEvents
+        /// The unread events of all clients use too much memory.
+        case eventMemory
+    }
+
     /// A stream with more unread bytes than this is blocked. Its watchers get the remaining events when
     /// the client has read most of them.
     static let queuedBytesMax = 1 << 20
@@ -135,7 +143,8 @@ final class WatchStream {
     private var nextID: Int64 = 0
     /// Whether the call has ended. Its watchers may stay in the table for some more iterations.
     var hasEnded = false
-    var isBlocked = false
+    /// Nil if the stream is not blocked.
+    var blockage: Blockage?
     /// Unsynced watchers that are not part of a scan.
     var waiting: [ReadSize: WatcherQueue] = [:]
     /// The most watchers of this stream in one scan. It adapts to the number of watchers whose events the stream could take in the
@@ -157,6 +166,8 @@ final class WatchStream {
         self.progressInterval = progressInterval
         nextProgress = now + progressInterval
     }
+
+    var isBlocked: Bool { blockage != nil }
 
     /// Whether no further events may be sent until the client has read some, or until others have if all use too much memory.
     var isFull: Bool { isBlocked || writer.queuedBytes > Self.queuedBytesMax || !writer.hasEventMemory }

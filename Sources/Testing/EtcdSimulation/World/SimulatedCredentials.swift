@@ -5,24 +5,20 @@ import EtcdAuth
 import EtcdBase
 import EtcdMember
 import EtcdMessages
-import Synchronization
 
-final class SimulatedCredentials: CredentialOperations {
+struct SimulatedCredentials: CredentialOperations {
     private struct NoDigest: SnapshotDigest {
         mutating func update(_ bytes: UnsafeRawBufferPointer) {}
         mutating func finish() -> Bytes { Bytes() }
     }
 
-    /// A name for the member's process. It makes the tokens of all processes different.
-    private let process: String
-    private let tokenCount = Atomic(0)
+    /// The number of the job. It makes all tokens different.
+    let jobNumber: UInt64
 
-    init(process: String) {
-        self.process = process
-    }
+    static func hash(of password: String) -> Bytes { Bytes("hash of \(password)") }
 
-    func hash(_ password: String) -> Result<Bytes, EtcdError> { .success(Bytes("hash of \(password)")) }
-    func matches(_ password: String, _ hash: Bytes?) -> Bool { hash == Bytes("hash of \(password)") }
+    func hash(_ password: String) -> Result<Bytes, EtcdError> { .success(Self.hash(of: password)) }
+    func matches(_ password: String, _ hash: Bytes?) -> Bool { hash == Self.hash(of: password) }
     func sign(_ subject: AuthSubject) -> Result<String, EtcdError> { .success("\(subject.revision):\(subject.user)") }
 
     func verify(_ token: String) -> (subject: AuthSubject?, expiry: Double?) {
@@ -31,7 +27,7 @@ final class SimulatedCredentials: CredentialOperations {
         return (AuthSubject(user: String(parts[1]), revision: revision), nil)
     }
 
-    func newTokenPrefix() -> String { "\(process)-\(tokenCount.wrappingAdd(1, ordering: .relaxed).newValue)" }
+    func newTokenPrefix() -> String { "job\(jobNumber)" }
 
     func newSnapshotDigest() -> any SnapshotDigest { NoDigest() }
 }

@@ -1,0 +1,56 @@
+// The requests that wait in `ProposalTracker`, except those whose client gets the response of the state machine.
+
+import EtcdBase
+import EtcdMembership
+import EtcdMessages
+import EtcdStateMachine
+
+/// What follows when a proposal is applied or has failed.
+indirect enum ProposalContinuation {
+    /// - Parameter revision: the auth revision at which the password was compared.
+    case login(Login, revision: UInt64)
+    case memberAdded(ClusterMember, any ResponseWriter)
+    /// A member is removed or gets new URLs.
+    case memberChanged(any ResponseWriter)
+    case promotion(Promotion)
+    /// A lease was renewed for `ttl` seconds, and the entry removes its checkpoint.
+    case renewal(Renewal, ttl: Int64)
+    case downgrade(clusterVersion: SemanticVersion, any ResponseWriter)
+    case unlock(any ResponseWriter)
+    case keyQueueLease(KeyQueueOperation, KeyQueueOperation.Entry, LeaseID)
+    case keyQueueTxn(KeyQueueOperation, KeyQueueOperation.AfterTxn)
+    /// The entry raises or ends the NOSPACE alarm.
+    /// - Parameter refused: the recipient of the request that has exceeded the quota.
+    case alarm(refused: ProposalTracker.Recipient?)
+    case host(token: UInt64)
+    /// Nothing follows. Unlike a proposal without a recipient, this one waits for a leader.
+    case nothing
+
+    /// The client for which the processor time of the entry counts.
+    var caller: CallerName {
+        switch self {
+        case .unlock(let writer): writer.caller
+        case .keyQueueLease(let operation, _, _), .keyQueueTxn(let operation, _): operation.writer.caller
+        default: .unknown
+        }
+    }
+}
+
+extension MemberServices {
+    func resume(_ continuation: ProposalContinuation, _ outcome: Result<Reply, EtcdError>) {
+        switch continuation {
+        case .login(let login, let revision): auth.issueToken(for: login, checkedAt: revision, outcome)
+        case .memberAdded(let added, let writer): cluster.added(added, writer, outcome)
+        case .memberChanged(let writer): cluster.changed(writer, outcome)
+        case .promotion(let promotion): cluster.promoted(promotion, outcome)
+        case .renewal(let renewal, let ttl): leases.finish(renewal, outcome.map { _ in ttl })
+        case .downgrade(let version, let writer): maintenance.respond(toDowngradeFrom: version, writer, outcome)
+        case .unlock(let writer): locks.unlocked(writer, outcome)
+        case .keyQueueLease(let operation, let entry, let lease): operation.granted(lease, for: entry, outcome)
+        case .keyQueueTxn(let operation, let next): operation.transacted(outcome, then: next)
+        case .alarm(let refused): shared.proposer.alarmChanged(refusing: refused)
+        case .host(let token): member.respond(toHost: token, .applied(outcome))
+        case .nothing: break
+        }
+    }
+}
