@@ -37,8 +37,8 @@ unit: tools ## Run unit, scenario and property tests, and compile the fuzz targe
 	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests
 	@# Simulations would keep all threads busy, so that timeouts in the other tests expire.
 	$(SWIFT_TEST) --skip-build --parallel --filter EtcdSimulationTests
-	SWIFT_ETCD_FUZZ=1 $(SWIFT) build --target etcd-fuzz
-	SWIFT_ETCD_MICROBENCH=1 $(SWIFT) build --target microbench
+	SWIFT_ETCD_FUZZ=1 $(SWIFT) build --target EtcdFuzz
+	SWIFT_ETCD_MICROBENCH=1 $(SWIFT) build --target EtcdMicrobenchmarks
 
 programs: tools ## Build the programs for images, packages and interop tests, in .build-image/programs
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) programs
@@ -89,7 +89,7 @@ bench: build ## Compare the performance with Go etcd's
 	.venv/bin/python Benchmarks/proxy.py --ours $(CURDIR)/$(RELEASE)/etcd
 
 microbench: tools ## Measure the time and allocations of single frequent operations
-	SWIFT_ETCD_MICROBENCH=1 $(SWIFT) run -c release microbench
+	SWIFT_ETCD_MICROBENCH=1 $(SWIFT) run -c release EtcdMicrobenchmarks
 
 load: tools ## Build the load generator, .build/release/load
 	SWIFT_ETCD_LOAD=1 $(SWIFT) build $(OPTIMISED) --product load

@@ -3,7 +3,7 @@ import Foundation
 import PackageDescription
 
 // The name of every target begins with `Etcd` or `CEtcd`, because SwiftPM requires names that are unique among all packages of a
-// program. The targets for fuzzing and measuring are exempt: they exist only while `make` builds them.
+// program.
 
 let strict: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
@@ -311,7 +311,7 @@ let fuzzing: [Target] =
     ? []
     : [
         .executableTarget(
-            name: "etcd-fuzz",
+            name: "EtcdFuzz",
             dependencies: [
                 "EtcdGoCompatibility",
                 "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdWAL", "EtcdBBolt",
@@ -328,11 +328,12 @@ let measuring: [Target] =
     ProcessInfo.processInfo.environment["SWIFT_ETCD_MICROBENCH"] == nil
     ? []
     : [
-        .target(name: "CAllocations", path: "Benchmarks/CAllocations"),
+        .target(name: "CEtcdAllocations", path: "Benchmarks/CEtcdAllocations"),
         .executableTarget(
-            name: "microbench",
+            name: "EtcdMicrobenchmarks",
             dependencies: [
-                "CAllocations", "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend",
+                "CEtcdAllocations", "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt",
+                "EtcdBackend",
                 "EtcdMVCC", "EtcdSimulatedDisk",
             ],
             path: "Benchmarks/Micro", swiftSettings: strict),
@@ -343,16 +344,17 @@ let load: [Target] =
     ProcessInfo.processInfo.environment["SWIFT_ETCD_LOAD"] == nil
     ? []
     : [
-        .systemLibrary(name: "CEPoll", path: "Benchmarks/CEPoll"),
+        .systemLibrary(name: "CEtcdEPoll", path: "Benchmarks/CEtcdEPoll"),
         .executableTarget(
-            name: "load",
+            name: "EtcdLoad",
             dependencies: [
-                "CEPoll", "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdMessages", "EtcdGRPCClient", "EtcdCommandLineKit",
+                "CEtcdEPoll", "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdMessages", "EtcdGRPCClient", "EtcdCommandLineKit",
                 nioCore,
             ],
             path: "Benchmarks/Load", swiftSettings: strict),
         .testTarget(
-            name: "LoadTests", dependencies: ["load", "EtcdBase", "EtcdMessages"], path: "Benchmarks/LoadTests", swiftSettings: strict),
+            name: "EtcdLoadTests", dependencies: ["EtcdLoad", "EtcdBase", "EtcdMessages"], path: "Benchmarks/LoadTests",
+            swiftSettings: strict),
     ]
 
 let package = Package(
@@ -372,7 +374,7 @@ let package = Package(
         .executable(name: "etcd-programs", targets: ["EtcdProgramsMain"]),
         .executable(name: "raft-scenarios", targets: ["EtcdRaftScenariosMain"]),
         .executable(name: "simulate", targets: ["EtcdSimulateMain"]),
-    ],
+    ] + (load.isEmpty ? [] : [.executable(name: "load", targets: ["EtcdLoad"])]),
     dependencies: [
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.13.0"),

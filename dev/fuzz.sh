@@ -6,8 +6,8 @@ cd "$(dirname "$0")/.."
 seconds="${1:-60}"
 [ $# -gt 0 ] && shift
 targets="${*:-protobuf peer-streams wal snap bbolt http2 configuration gateway-json service-records tokens revocation-lists command-line client-frames trace-context backup-logs sealed-backups posted-snapshots times metrics-pages key-index access-logs client-limits}"
-SWIFT_ETCD_FUZZ=1 swift build -c release --scratch-path .build/fuzz --sanitize fuzzer --product etcd-fuzz
-program="$(SWIFT_ETCD_FUZZ=1 swift build -c release --scratch-path .build/fuzz --sanitize fuzzer --show-bin-path)/etcd-fuzz"
+SWIFT_ETCD_FUZZ=1 swift build -c release --scratch-path .build/fuzz --sanitize fuzzer --product EtcdFuzz
+program="$(SWIFT_ETCD_FUZZ=1 swift build -c release --scratch-path .build/fuzz --sanitize fuzzer --show-bin-path)/EtcdFuzz"
 
 # The fuzzer hardly ever guesses long words. This dictionary has the string literals of the parsers, and the fields of all messages.
 mkdir -p .build/fuzz-corpus

@@ -1,6 +1,6 @@
 // Waits until sockets can be read or written.
 
-import CEPoll
+import CEtcdEPoll
 import Glibc
 
 struct Poller {

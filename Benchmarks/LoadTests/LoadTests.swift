@@ -4,7 +4,7 @@ import EtcdBase
 import EtcdMessages
 import Testing
 
-@testable import load
+@testable import EtcdLoad
 
 @Suite("Load generator")
 struct LoadTests {

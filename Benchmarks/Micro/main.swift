@@ -1,7 +1,7 @@
 // Measures the time and the allocations of single frequent operations. Allocations are exactly reproducible and the figures to
 // compare; times are only a rough guide.
 
-import CAllocations
+import CEtcdAllocations
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
