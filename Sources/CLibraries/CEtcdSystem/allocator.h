@@ -9,7 +9,13 @@ static inline void allocator_trim(void) { malloc_trim(0); }
 /// Makes the allocator map each block of 1 MB or more separately, and return it to the system when it is freed. By default, the C
 /// library raises this size up to 32 MB when large blocks are freed. It then keeps the memory of smaller blocks after they are
 /// freed.
-static inline void allocator_map_large_blocks(void) { mallopt(M_MMAP_THRESHOLD, 1 << 20); }
+///
+/// That also keeps the library from raising its limit for free memory at the end of a heap, which is 128 KB. Each batch of requests
+/// would then get new pages and return them.
+static inline void allocator_map_large_blocks(void) {
+    mallopt(M_MMAP_THRESHOLD, 1 << 20);
+    mallopt(M_TRIM_THRESHOLD, 8 << 20);
+}
 #else
 static inline void allocator_map_large_blocks(void) {}
 static inline void allocator_trim(void) {}

@@ -22,13 +22,18 @@ final class GRPCApplication: HTTP2ServerApplication {
     private static let usagesMax = 64
     private lazy var unfinishedGatewayRequests = UnfinishedGatewayRequests(clientListener.backlog)
 
-    private struct Route {
+    /// A class, because each call would otherwise retain all its properties.
+    private final class Route {
         let head: RequestHead
         let rpc: RPC
         let metadata: CallMetadata
         let client: CallStatistics.Client
         /// The trace that the client's call belongs to.
         let parent: TraceContext?
+
+        init(head: RequestHead, rpc: RPC, metadata: CallMetadata, client: CallStatistics.Client, parent: TraceContext?) {
+            (self.head, self.rpc, self.metadata, self.client, self.parent) = (head, rpc, metadata, client, parent)
+        }
     }
 
     init(_ clientListener: ClientListener, _ origin: HTTPOrigin) {
@@ -235,6 +240,7 @@ final class GRPCApplication: HTTP2ServerApplication {
 /// splitting it into several objects would double the time that a call takes here.
 final class GRPCCall: CallResponder {
     let rpc: RPC
+    private let isUnary: Bool
     let metadata: CallMetadata
     /// Whether the client has sent a request.
     private(set) var hasRequest = false
@@ -269,6 +275,7 @@ final class GRPCCall: CallResponder {
         self.application = application
         statistics = application.statistics
         self.rpc = rpc
+        isUnary = rpc.isUnary
         self.stream = stream
         self.metadata = metadata
     }
@@ -292,16 +299,16 @@ final class GRPCCall: CallResponder {
         if hasRequest { return }
         hasRequest = true
         begun = application.reports.now
-        if rpc.isUnary || rpc == .rangeStream { request = bytes }
+        if isUnary || rpc == .rangeStream { request = bytes }
         observedStream()?.received(bytes, isFirst: true)
         application.usage(of: self)?.received(bytes.count)
         let id = application.begin(self, bytes)
         self.id = id
-        if !rpc.isUnary { flow = StreamFlow(application.calls, id, stream) }
+        if !isUnary { flow = StreamFlow(application.calls, id, stream) }
     }
 
     /// Whether the member has the only request of the call.
-    var hasUnaryRequest: Bool { rpc.isUnary && hasRequest }
+    var hasUnaryRequest: Bool { isUnary && hasRequest }
 
     /// Whether the client waits for a response.
     var awaitsResponse: Bool { rpc == .leaseKeepAlive ? pendingResponses > 0 : !rpc.isEndless }
@@ -326,7 +333,7 @@ final class GRPCCall: CallResponder {
         application.usage(of: self)?.sent(message.count)
         // Events have three parts.
         if rpc == .watch { watchers += WatchResponse.watchersChange(message) }
-        if rpc.isUnary, request != nil, application.observes(rpc) || application.reports.shouldReport(since: begun) {
+        if isUnary, request != nil, application.observes(rpc) || application.reports.shouldReport(since: begun) {
             response = message
         }
         guard pendingResponses > 0 else { return }
@@ -387,7 +394,7 @@ final class GRPCCall: CallResponder {
 
     /// The description of this stream for the observers; nil if there are none. It may have begun before there were any.
     private func observedStream() -> CallObservation? {
-        guard !rpc.isUnary, application.observes(rpc), hasRequest else { return nil }
+        guard !isUnary, application.observes(rpc), hasRequest else { return nil }
         if observation == nil { observation = application.observation(of: self, begun: begun) }
         return observation
     }
@@ -397,7 +404,7 @@ final class GRPCCall: CallResponder {
         isCounted = true
         statistics.handled(rpc, code)
         // A unary call counts one sent response, even if it failed without one.
-        if code != .ok, rpc.isUnary { statistics.sent(rpc, 0) }
+        if code != .ok, isUnary { statistics.sent(rpc, 0) }
         // As in Go's library, the end of the client's messages counts as one received message.
         if rpc.isBidirectional { statistics.received(rpc, 0) }
         if let trace {
@@ -406,8 +413,8 @@ final class GRPCCall: CallResponder {
         }
         if let timer { statistics.recordHandlingTime?(rpc, timer.clock().nanoseconds &- timer.begun.nanoseconds) }
         observedStream()?.ended(code)
-        if rpc.isUnary, hasRequest, application.observes(rpc) { application.observe(self, request, response, begun: begun, code) }
-        if rpc.isUnary, hasRequest, let usage = application.usage(of: self) {
+        if isUnary, hasRequest, application.observes(rpc) { application.observe(self, request, response, begun: begun, code) }
+        if isUnary, hasRequest, let usage = application.usage(of: self) {
             application.usageCounter.ended(rpc, begun: begun, now: application.reports.now, usage)
         }
     }

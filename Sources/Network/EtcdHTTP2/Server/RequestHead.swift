@@ -3,7 +3,7 @@
 // Most requests of a client have the same header fields. The reader therefore remembers the fields of the last head. If the next
 // head consists of the same bytes, nothing is parsed or allocated, and both requests share one `RequestHead`.
 
-import EtcdBase
+import CEtcdNGHTTP2
 import NIOCore
 
 /// The head of one request, or of many with the same fields. Immutable.
@@ -83,28 +83,33 @@ final class RequestHeadReader {
         size += name.count + value.count + 32
         count += 1
         guard size <= HTTP2ServerSettings.headBytesMax, count <= HTTP2ServerSettings.headFieldsMax else { return false }
-        // The timeout is not compared with that of the last head, because it differs with each request.
+        guard position >= 0, let remembered, let next = Self.end(ofField: remembered, at: position, name, value) else {
+            addNew(name, value)
+            return true
+        }
+        position = next
+        return true
+    }
+
+    /// Adds a field that the last head did not have at this position.
+    @inline(never)
+    private func addNew(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+        // The timeout is not remembered, because it differs with each request.
         if name.isText("grpc-timeout") {
             timeout = grpcTimeout(value)
             timeoutField = String(decoding: value, as: UTF8.self)
-            return true
+            return
         }
-        if position >= 0, let remembered {
-            if let next = Self.end(ofField: remembered, at: position, name, value) {
-                position = next
-                return true
-            }
-            diverge(remembered)
-        }
+        if position >= 0, let remembered { diverge(remembered) }
         for length in [name.count, value.count] {
             withUnsafeBytes(of: UInt32(length)) { block.append(contentsOf: $0) }
         }
         block.append(contentsOf: name)
         block.append(contentsOf: value)
-        return true
     }
 
     /// Compares the field at `position` with a name and a value. Returns the end of the field if they are equal, otherwise nil.
+    @inline(__always)
     private static func end(
         ofField block: UnsafeRawBufferPointer, at position: Int, _ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
     ) -> Int? {
@@ -115,8 +120,8 @@ final class RequestHeadReader {
             block.loadUnaligned(fromByteOffset: position, as: UInt32.self) == UInt32(truncatingIfNeeded: name.count),
             block.loadUnaligned(fromByteOffset: position + 4, as: UInt32.self) == UInt32(truncatingIfNeeded: value.count)
         else { return nil }
-        if let name = name.baseAddress, compareMemory(base + nameStart, name, valueStart - nameStart) != 0 { return nil }
-        if let value = value.baseAddress, compareMemory(base + valueStart, value, end - valueStart) != 0 { return nil }
+        if let name = name.baseAddress, memcmp(base + nameStart, name, valueStart - nameStart) != 0 { return nil }
+        if let value = value.baseAddress, memcmp(base + valueStart, value, end - valueStart) != 0 { return nil }
         return end
     }
 
@@ -217,7 +222,7 @@ final class RequestHeadReader {
 extension UnsafeRawBufferPointer {
     func isText(_ text: StaticString) -> Bool {
         guard count == text.utf8CodeUnitCount, let baseAddress else { return false }
-        return compareMemory(baseAddress, text.utf8Start, count) == 0
+        return memcmp(baseAddress, text.utf8Start, count) == 0
     }
 }
 
