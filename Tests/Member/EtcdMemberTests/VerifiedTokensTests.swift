@@ -33,6 +33,18 @@ struct VerifiedTokensTests {
         #expect(client.messages.count == 1 && host.watches?.counts.watchers == 1)
     }
 
+    @Test("long tokens count for the memory of calls that wait for their verification")
+    func longTokens() throws {
+        let host = try HostedMember(tokenKind: .signed)
+        host.areJobsPaused = true
+        let clients = (0..<400).map { _ in RecordingClient() }
+        for (number, client) in clients.enumerated() {
+            let metadata = CallMetadata(token: "\(number)" + String(repeating: "x", count: 60_000))
+            host.services?.call(.range, RangeRequest(key: "k").encoded(), metadata, client)
+        }
+        #expect(clients.first?.isOpen == true && clients.last?.error == .requestTooManyRequests)
+    }
+
     @Test("a full cache forgets the tokens that were not used for longest, and invalid tokens displace no valid ones")
     func full() {
         var tokens = VerifiedTokens()

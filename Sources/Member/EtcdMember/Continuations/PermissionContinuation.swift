@@ -33,10 +33,10 @@ indirect enum TokenContinuation {
     var isOpen: Bool { if case .request(_, _, let writer) = self { writer.isOpen } else { true } }
     var caller: CallerName { if case .request(_, _, let writer) = self { writer.caller } else { .unknown } }
 
-    /// The memory that the request needs while it waits, in bytes.
+    /// The memory that the request and its token need while they wait, in bytes.
     var memoryBytes: Int {
         switch self {
-        case .request(let request, _, _): request.memoryBytes
+        case .request(let request, let metadata, _): request.memoryBytes + (metadata.token?.utf8.count ?? 0)
         case .user(let token, _): token.utf8.count
         case .promotion(let promotion): promotion.metadata.token?.utf8.count ?? 0
         }

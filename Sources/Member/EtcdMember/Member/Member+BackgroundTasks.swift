@@ -139,7 +139,7 @@ extension Member {
     mutating func runPeriodicTasks(_ supportingCheckpoints: Set<MemberID>) {
         let now = state.now
         state.replica.apply.state.tokens.expire(now: now)
-        state.verifiedTokens.forgetRejected()
+        if state.isAuthEnabled { state.verifiedTokens.forgetRejected() }
         forgetResidentPages(now)
         if !tasks.hasPublished { publishAgain(now) }
         services.updateQuota()
