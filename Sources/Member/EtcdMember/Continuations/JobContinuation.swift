@@ -53,40 +53,55 @@ enum HashContinuation {
 extension MemberServices {
     /// Each job has one kind of result, see `Job.run`.
     func resume(_ continuation: JobContinuation, _ result: JobResult) {
-        switch (continuation, result) {
-        case (.requestCheck(let metadata, let writer), .checkedRequest(let request)): checked(request, metadata, writer)
-        case (.entry, .entry(let result)): member.replica.apply.state.jobFinished(result)
-        case (.response(let call, let revision), .response(let outcome)): shared.proposer.completed(call, revision: revision, outcome)
-        case (.range(let read, let size, let expectedBytes), .range(let outcome)):
-            kv.jobFinished(read, size, expectedBytes: expectedBytes, outcome)
-        case (.txn(let call, let head, let stamp, let size), .txn(let txn, let outcome)):
-            kv.partFinished(of: txn, head, stamp, size, for: call, outcome)
-        case (.streamPiece(var stream, let memory), .rangeStream(let streamer, let piece)):
-            stream.streamer = streamer
-            kv.send(piece, of: stream, memory)
-        case (.history(let watchers, let queue), .history(let parts)): watches.scanFinished(queue, for: watchers, parts)
-        case (.leases(let writer), .leases(let message)): writer.succeed(message)
-        case (.leaseTime(let recipient), .leaseTime(let fields)): leases.respond(to: recipient, fields: fields)
-        case (.verifiedToken(let token), .verifiedToken(let subject, let expiry)): authorizer.verified(token, subject, expiry: expiry)
-        case (.password(.newPassword(let call)), .passwordHash(let outcome)): auth.hashed(call, outcome)
-        case (.password(.login(let login, let revision, let hash)), .passwordChecked(let tokenPrefix)):
-            auth.passwordChecked(of: login, at: revision, isKnownUser: hash != nil, tokenPrefix: tokenPrefix)
-        case (.signedToken(let writer), .token(let outcome)): auth.respond(withToken: outcome, writer)
-        case (.hashKV(let next), .hashKV(let outcome)): resume(next, outcome)
-        case (.compactionHash(let compaction), .hashKV(let outcome)): hasher.hashed(compaction, outcome)
-        case (.backendHash(let revision, let writer), .backendHash(let outcome)):
-            maintenance.respond(withBackendHash: outcome, revision: revision, writer)
-        case (.snapshotPiece(let begun, let writer), .snapshotPiece(let stream, let messages)):
-            maintenance.send(messages, of: stream, begun: begun, writer)
-        case (.prefixUsage(let depth, let begun), .prefixUsage(let outcome)): usage.computed(depth, begun: begun, outcome)
-        case (.databaseCheck(let token, let pause), .databaseChecked(let outcome)):
-            maintenance.databaseCheck.partChecked(outcome, hostToken: token, pause: pause)
-        case (.snapshotCheck(let snapshot, let replacements), .databaseChecked(let outcome)):
-            maintenance.databaseCheck.partChecked(of: snapshot, replacements: replacements, outcome)
-        case (.keyIndex(let token), .keyIndexSaved(let problem)): member.respond(toHost: token, .finished(problem: problem))
-        case (.freePages(let token), .freePages(let outcome)): freePagesFound(outcome, hostToken: token)
-        default: preconditionFailure("a job's continuation does not fit its result")
+        switch continuation {
+        case .requestCheck(let metadata, let writer):
+            if case .checkedRequest(let request) = result { return checked(request, metadata, writer) }
+        case .entry: if case .entry(let prepared) = result { return member.replica.apply.state.jobFinished(prepared) }
+        case .response(let call, let revision):
+            if case .response(let outcome) = result { return shared.proposer.completed(call, revision: revision, outcome) }
+        case .range(let read, let size, let bytes):
+            if case .range(let outcome) = result { return kv.jobFinished(read, size, expectedBytes: bytes, outcome) }
+        case .txn(let call, let head, let stamp, let size):
+            if case .txn(let txn, let outcome) = result { return kv.partFinished(of: txn, head, stamp, size, for: call, outcome) }
+        case .streamPiece(let stream, let memory):
+            if case .rangeStream(let streamer, let piece) = result {
+                return kv.send(piece, of: RangeStream(streamer: streamer, stamp: stream.stamp, writer: stream.writer), memory)
+            }
+        case .history(let watchers, let queue):
+            if case .history(let parts) = result { return watches.scanFinished(queue, for: watchers, parts) }
+        case .leases(let writer): if case .leases(let message) = result { return writer.succeed(message) }
+        case .leaseTime(let recipient): if case .leaseTime(let fields) = result { return leases.respond(to: recipient, fields: fields) }
+        case .verifiedToken(let token):
+            if case .verifiedToken(let subject, let expiry) = result { return authorizer.verified(token, subject, expiry: expiry) }
+        case .password(.newPassword(let call)): if case .passwordHash(let outcome) = result { return auth.hashed(call, outcome) }
+        case .password(.login(let login, let revision, let hash)):
+            if case .passwordChecked(let prefix) = result {
+                return auth.passwordChecked(of: login, at: revision, isKnownUser: hash != nil, tokenPrefix: prefix)
+            }
+        case .signedToken(let writer): if case .token(let outcome) = result { return auth.respond(withToken: outcome, writer) }
+        case .hashKV(let next): if case .hashKV(let outcome) = result { return resume(next, outcome) }
+        case .compactionHash(let compaction): if case .hashKV(let outcome) = result { return hasher.hashed(compaction, outcome) }
+        case .backendHash(let revision, let writer):
+            if case .backendHash(let outcome) = result { return maintenance.respond(withBackendHash: outcome, revision: revision, writer) }
+        case .snapshotPiece(let begun, let writer):
+            if case .snapshotPiece(let stream, let messages) = result {
+                return maintenance.send(messages, of: stream, begun: begun, writer)
+            }
+        case .prefixUsage(let depth, let begun):
+            if case .prefixUsage(let outcome) = result { return usage.computed(depth, begun: begun, outcome) }
+        case .databaseCheck(let token, let pause):
+            if case .databaseChecked(let outcome) = result {
+                return maintenance.databaseCheck.partChecked(outcome, hostToken: token, pause: pause)
+            }
+        case .snapshotCheck(let snapshot, let replacements):
+            if case .databaseChecked(let outcome) = result {
+                return maintenance.databaseCheck.partChecked(of: snapshot, replacements: replacements, outcome)
+            }
+        case .keyIndex(let token):
+            if case .keyIndexSaved(let problem) = result { return member.respond(toHost: token, .finished(problem: problem)) }
+        case .freePages(let token): if case .freePages(let outcome) = result { return freePagesFound(outcome, hostToken: token) }
         }
+        preconditionFailure("a job's continuation does not fit its result")
     }
 
     func resume(_ continuation: FlushContinuation, _ reader: ReadTransaction) {

@@ -8,7 +8,7 @@ import EtcdTracing
 
 /// A streamed range whose permission was checked.
 struct RangeStream {
-    var streamer: RangeStreamer
+    let streamer: RangeStreamer
     let stamp: PermissionStamp
     let writer: any ResponseWriter
 }
