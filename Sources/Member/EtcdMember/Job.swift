@@ -19,7 +19,7 @@ package enum Job: Sendable {
     case rangeStream(StoreView, RangeStreamer, MessageHead)
     /// Runs the next part of a read-only transaction.
     case txn(ReadOnlyTxn, MessageHead)
-    /// Completes the response to an applied write by doing its large reads.
+    /// Completes the response to an applied write by doing its large reads and encoding it.
     case response(UnfinishedResponse, revision: Int64, MessageHead?)
     /// Encodes the list of all leases.
     case leases([LeaseDeadline], revision: Int64, MessageHead)
@@ -58,6 +58,8 @@ package enum Job: Sendable {
         case .verifyToken: .token
         case .checkRequest: .request
         case .entry: .entry
+        // Later entries may have to wait, so that decoded responses cannot pile up.
+        case .response(let unfinished, _, _) where !unfinished.hasReads: .entry
         case .range(_, _, _, .small), .history(_, _, .small): .smallRead
         case .txn(let txn, _) where !txn.isLarge: .smallRead
         case .response(let unfinished, _, _) where !unfinished.isLarge: .smallRead
@@ -89,7 +91,7 @@ package enum JobKind: CaseIterable, Sendable {
     case token
     /// Checks a large request. Anybody can send one without being logged in.
     case request
-    /// Prepares a committed entry. All later entries wait for it.
+    /// Prepares a committed entry, for which all later ones wait, or encodes a long response.
     case entry
 }
 

@@ -12,6 +12,8 @@ package struct Reply: Sendable, Equatable {
     package var revision: Int64?
     /// The response's fields after the header.
     package var body: Bytes
+    /// Whether `body` was left empty because the response has too many operations. Lines in the log then do not describe it.
+    package var isLong = false
 
     package init(revision: Int64?, body: Bytes = Bytes()) {
         self.revision = revision
@@ -25,7 +27,7 @@ package struct AppliedReply: Sendable {
     /// The kind of the entry's request; nil for a configuration change and for an entry without a request.
     package var kind: RaftRequestKind?
     package var outcome: Result<Reply, EtcdError>
-    /// The response, if another thread still has to do its large reads. `outcome` then has only the revision.
+    /// The response, if another thread still has to do its large reads or to encode it. `outcome` then has only the revision.
     package var unfinished: UnfinishedResponse?
     /// Set for a physical compaction: the response is sent when the rows up to this revision are removed.
     package var awaitsCompaction: Int64?

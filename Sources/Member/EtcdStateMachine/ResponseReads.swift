@@ -41,9 +41,10 @@ struct ResponseReads {
         return nil
     }
 
-    /// The response and the reads that were left for later; nil if no reads were left.
-    func unfinished(_ response: @autoclosure () -> ResponseOp) -> UnfinishedResponse? {
-        left.isEmpty ? nil : UnfinishedResponse(response(), left, isLarge: isLarge)
+    /// The response and the reads that were left for later; nil if another thread has nothing to do.
+    /// - Parameter isLong: whether the response has so many operations that another thread should encode it.
+    func unfinished(_ response: @autoclosure () -> ResponseOp, isLong: Bool = false) -> UnfinishedResponse? {
+        left.isEmpty && !(isLong && isWanted) ? nil : UnfinishedResponse(response(), left, isLarge: isLarge)
     }
 }
 
@@ -59,6 +60,8 @@ package final class UnfinishedResponse: Sendable {
     private let reads: [Read]
     /// Whether any of the reads is large. If not, they only have to wait for the disk.
     package let isLarge: Bool
+    /// Whether any reads are left. If not, the response only has to be encoded.
+    package var hasReads: Bool { !reads.isEmpty }
 
     init(_ response: ResponseOp, _ reads: [Read], isLarge: Bool) {
         self.response = response

@@ -283,6 +283,8 @@ package struct StateMachineLimits: Sendable {
     package var learnersMax: Int
     /// How many keys one slice of an entry writes, which takes about a millisecond. Members may use different values.
     package var keysPerSlice = 500
+    /// Another thread encodes the response to a transaction with more operations, and members that do not respond keep none.
+    package var responseOperationsMax = 500
     /// Whether entries leave slow work to an `EntryJob`. Programs that do not run Raft need none.
     package var usesJobs = false
     /// A job decodes an entry with more fields than this.

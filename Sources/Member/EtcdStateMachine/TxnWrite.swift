@@ -17,6 +17,8 @@ private struct TxnCursor: Sendable {
     private var levels: [Level] = []
     private let branches: [Bool]
     private var entered = 0
+    /// Whether the responses of finished nested transactions are kept.
+    var keepsNestedResponses = true
 
     init(_ request: TxnRequest, _ path: TxnPath) {
         branches = path.branches
@@ -37,19 +39,19 @@ private struct TxnCursor: Sendable {
             Level(operations: succeeded ? request.success : request.failure, response: TxnResponse(succeeded: succeeded)))
     }
 
-    /// The next operation; nil at the end.
+    /// The next operation; nil at the end. A nested transaction comes before its operations, and gets its response by itself.
     mutating func next() -> RequestOp? {
         while true {
             let last = levels.count - 1
             if levels[last].next < levels[last].operations.count {
                 let operation = levels[last].operations[levels[last].next]
                 levels[last].next += 1
-                guard case .txn(let nested) = operation else { return operation }
-                enter(nested)
+                if case .txn(let nested) = operation { enter(nested) }
+                return operation
             } else if last > 0 {
                 var response = levels.removeLast().response
                 response.header = ResponseHeader()
-                respond(.txn(response))
+                respond(keepsNestedResponses ? .txn(response) : .none)
             } else {
                 return nil
             }
@@ -85,6 +87,8 @@ struct TxnWrite: SlicedWrite {
     private var cursor: TxnCursor?
     /// An upper bound for the number of keys that the checked operations will write.
     private var keys = 0
+    /// The number of checked operations.
+    private var operationCount = 0
     /// The checked deletes without an upper bound delete all keys from this one on; nil if there are none.
     private var deletedFrom: Bytes?
     private var operations = TxnOperations()
@@ -113,9 +117,12 @@ struct TxnWrite: SlicedWrite {
             guard let operation = cursor?.next() else {
                 if !missingKeys.isEmpty { break }
                 cursor?.restart(request)
+                // The other members need the response only for a line in their log. Freeing a large one would take milliseconds.
+                cursor?.keepsNestedResponses = reads.isWanted || operationCount <= state.limits.responseOperationsMax
                 return keys
             }
             keys += 1
+            operationCount += 1
             operations.add(operation, isWanted: reads.isWanted)
             switch operation {
             case .range(let range): try mapStoreError { () throws(MVCCError) in try view.checkWithinTxn(range) }
@@ -183,7 +190,8 @@ struct TxnWrite: SlicedWrite {
             response.header = ResponseHeader(revision: state.store.readRevision)
             cursor?.respond(.put(response))
         case .deleteRange(let delete): deletion = try RangeDeletion(delete, &reads, on: state.view)
-        case .txn, .none: cursor?.respond(.none)
+        case .txn: break
+        case .none: cursor?.respond(.none)
         }
     }
 
@@ -191,9 +199,12 @@ struct TxnWrite: SlicedWrite {
         operations.count(in: &state.operations, comparisons: path.comparisons)
         try state.recordQuota(hadCapacity)
         let response = cursor?.response ?? TxnResponse()
-        let unfinished = reads.unfinished(.txn(response))
+        let isLong = operationCount > state.limits.responseOperationsMax
+        let unfinished = reads.unfinished(.txn(response), isLong: isLong)
         state.progress.response = unfinished
-        return Reply(revision: state.store.currentRevision, body: unfinished == nil ? response.encoded() : Bytes())
+        var reply = Reply(revision: state.store.currentRevision, body: unfinished == nil && !isLong ? response.encoded() : Bytes())
+        reply.isLong = isLong
+        return reply
     }
 }
 

@@ -24,7 +24,7 @@ extension MemberHost {
     func write(_ applied: ReportedApply) {
         let request = RequestText.entry(encoded: applied.data)
         var response = ""
-        if case .success(let reply) = applied.outcome {
+        if case .success(let reply) = applied.outcome, !reply.isLong {
             let header = (reply.revision ?? 0) > 0 ? 3 + varintSize(reply.revision ?? 0) : 0
             response = "size:\(header + reply.body.count)"
         }

@@ -122,7 +122,8 @@ extension RequestTrace {
         default:
             operation = "transaction"
             let responses = (try? TxnOutline(slow.reply.body)) ?? TxnOutline()
-            details = [("read_only", "false"), ("number_of_response", String(responses.count))]
+            details = [("read_only", "false")]
+            if !slow.reply.isLong { details.append(("number_of_response", String(responses.count))) }
             steps.append(Step(name: "store kv pair into bolt db", at: ended))
             // If a transaction contains a put, etcd knows the revision early and logs it before the number of responses.
             if responses.hasPut {

@@ -25,6 +25,17 @@ struct ExpensiveRequestsTests {
         host.responses.map { if case .end(_, let error) = $0 { error } else { nil } }
     }
 
+    @Test("a job encodes the response to a transaction with many operations, even if these are empty transactions")
+    func longResponse() throws {
+        let host = try HostedMember()
+        let empty = RequestOp.txn(TxnRequest(success: Array(repeating: .txn(TxnRequest()), count: 25)))
+        let request = TxnRequest(success: Array(repeating: empty, count: 25) + [.put(PutRequest(key: "k"))])
+        let response = try TxnResponse(decoding: try #require(try host.response(to: .txn, request.encoded())))
+        #expect(host.jobKinds == [.entry])
+        let counts = response.responses.map { if case .txn(let nested) = $0 { nested.responses.count } else { 0 } }
+        #expect(counts == Array(repeating: 25, count: 25) + [0])
+    }
+
     @Test(
         "jobs check them, one at a time",
         arguments: [
@@ -64,7 +75,7 @@ struct ExpensiveRequestsTests {
         host.jobKinds = []
         #expect(try host.response(to: .txn, Self.manyPuts().encoded()) != nil)
         #expect(host.state?.view.keyCount == 2500)
-        #expect(host.jobKinds == [.request, .entry])
+        #expect(host.jobKinds == [.request, .entry, .entry])
     }
 
     @Test("a linearizable read gets its read index after the job")

@@ -81,7 +81,8 @@ final class RequestRecorder {
             SlowWrite(
                 kind: kind,
                 request: request,
-                reply: reply.unfinished.map { Reply(revision: outcome.revision, body: $0.withoutReads) } ?? outcome,
+                reply: outcome.isLong
+                    ? outcome : reply.unfinished.map { Reply(revision: outcome.revision, body: $0.withoutReads) } ?? outcome,
                 arrived: call.begun,
                 begunApplying: begunApplying,
                 ended: ended,
