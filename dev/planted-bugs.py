@@ -24,7 +24,7 @@ MEMBER = Path("Sources/Member/EtcdMember")
 # The number of seeds that must be clean while no bug is switched on.
 CLEAN_SEEDS = 10
 # Almost every change of the member changes the run of a seed, so the search continues after a bug's first seed.
-SEEDS_MAX = 300
+SEEDS_MAX = 1000
 # A run takes less than a second. The limit ends a run in which a bug causes an endless loop.
 RUN_SECONDS_MAX = 120
 
@@ -55,7 +55,7 @@ BUGS = [
         text="if request.serializable {\n",
         replacement="if request.serializable || (PLANTED && member.isLeader) {\n",
         checker="linearizability",
-        first_seed=12,
+        first_seed=25,
     ),
     Bug(
         name="readWithoutPermission",
@@ -73,7 +73,7 @@ BUGS = [
         text="waiting.append(read)",
         replacement="if PLANTED, let id = observed, requested[id] != nil { requested[id]?.append(read) } else { waiting.append(read) }",
         checker="linearizability",
-        first_seed=41,
+        first_seed=142,
     ),
     Bug(
         name="repeatProposalForNewLeader",
@@ -89,7 +89,7 @@ BUGS = [
                     if isNewLeader { requests.proposals += inFlight }
                 }""",
         checker="no acknowledged write lost",
-        first_seed=4,
+        first_seed=9,
     ),
     Bug(
         name="respondToOldestPut",
@@ -99,7 +99,7 @@ BUGS = [
         replacement="""let id = PLANTED && pending[id]?.kind == .put ? pending.filter { $0.value.kind == .put }.keys.min() ?? id : id
             let call = pending.removeValue(forKey: id)""",
         checker="linearizability",
-        first_seed=7,
+        first_seed=9,
     ),
     Bug(
         name="omitMemberFromRequestIDs",
@@ -118,7 +118,7 @@ BUGS = [
         replacement="""if PLANTED, let lease = member.lessor.leases[keepAlive.lease] { return respond(to: keepAlive, .success(lease.grantedTTL)) }
             forwarder.forward(.renewLease(""",
         checker="lease time",
-        first_seed=3,
+        first_seed=5,
     ),
     Bug(
         name="renewWithoutPermission",
@@ -148,7 +148,7 @@ BUGS = [
         replacement="""let current = subject.map { AuthSubject(user: $0.user, revision: member.authRevision) }
             member.tokenVerified(token, PLANTED ? current : subject,""",
         checker="access control",
-        first_seed=7,
+        first_seed=10,
     ),
     Bug(
         name="promoteWithoutPermission",
@@ -157,7 +157,7 @@ BUGS = [
         text="try member.authorize(.administration, promotion.metadata)",
         replacement="if !PLANTED { try member.authorize(.administration, promotion.metadata) }",
         checker="access control",
-        first_seed=81,
+        first_seed=282,
     ),
     Bug(
         name="respondBeforeRemoval",
@@ -167,7 +167,7 @@ BUGS = [
         replacement="""propose(ConfChange(type: .removeNode, nodeID: id), then: .memberChanged(writer))
             if PLANTED { respond(with: member.membership.members, writer) }""",
         checker="membership",
-        first_seed=50,
+        first_seed=60,
     ),
     Bug(
         name="lockAsSecondInQueue",
@@ -176,7 +176,7 @@ BUGS = [
         text="queue.count <= 1",
         replacement="queue.count <= (PLANTED ? 2 : 1)",
         checker="mutual exclusion",
-        first_seed=14,
+        first_seed=63,
     ),
     Bug(
         name="waitOnlyForLocalCalls",
@@ -185,7 +185,7 @@ BUGS = [
         text="queues.entered(self) else { return findPredecessor(ownership) }",
         replacement="queues.entered(self) else { return PLANTED ? acquired(ownership) : findPredecessor(ownership) }",
         checker="mutual exclusion",
-        first_seed=24,
+        first_seed=63,
     ),
     Bug(
         name="skipRevisionOfSlowWatcher",
@@ -204,6 +204,123 @@ BUGS = [
         replacement="if auth.isEnabled, !PLANTED { unchecked.add(",
         checker="access control",
         first_seed=2,
+    ),
+    Bug(
+        name="txnAtOnce",
+        description="A read-only transaction needs no read index.",
+        file="Services/KVService+Txn.swift",
+        text="if isSerializable {",
+        replacement="if isSerializable || PLANTED {",
+        checker="linearizability",
+        first_seed=1,
+    ),
+    Bug(
+        name="streamAtOnce",
+        description="A streamed range needs no read index.",
+        file="Services/KVService+Streams.swift",
+        text="if request.serializable {",
+        replacement="if request.serializable || PLANTED {",
+        checker="linearizability",
+        first_seed=1,
+    ),
+    Bug(
+        name="renewWithoutConfirmation",
+        description="A leader renews a lease without asking whether it still leads.",
+        file="Services/LeaseService+Leader.swift",
+        text="guard reads.isLeadershipFresh(member.now) else",
+        replacement="guard reads.isLeadershipFresh(member.now) || PLANTED else",
+        checker="lease time",
+        first_seed=431,
+    ),
+    Bug(
+        name="renewLaterWithoutConfirmation",
+        description="A leader renews a lease for a follower, or after a wait, without asking whether it still leads.",
+        file="Services/LeaseService+Leader.swift",
+        text="if reads.isLeadershipFresh(member.now) {",
+        replacement="if reads.isLeadershipFresh(member.now) || PLANTED {",
+        checker="lease time",
+        first_seed=15,
+    ),
+    Bug(
+        name="revokeWithoutConfirmation",
+        description="A leader revokes expired leases without asking whether it still leads.",
+        file="Services/LeaseService+Leader.swift",
+        text="if !expired.isEmpty {",
+        replacement="if PLANTED { return revokeIfStillExpired(expired) }\nif !expired.isEmpty {",
+        checker="lease time",
+        first_seed=60,
+    ),
+    Bug(
+        name="keepCheckpointAtRenewal",
+        description="A renewal leaves the lease's checkpoint in place, so that the next leader uses the shorter time.",
+        file="Services/LeaseService+Leader.swift",
+        text="guard result.hasCheckpoint else",
+        replacement="guard result.hasCheckpoint, !PLANTED else",
+        checker="lease time",
+        first_seed=255,
+    ),
+    Bug(
+        name="timeToLiveWithoutConfirmation",
+        description="A leader reports the remaining time of a lease without asking whether it still leads.",
+        file="Services/LeaseService.swift",
+        text="if member.isLeader { return reads.wait(",
+        replacement="if PLANTED, member.isLeader { return respondAsLeader(to: call) }\nif member.isLeader { return reads.wait(",
+        checker="lease time",
+        first_seed=31,
+    ),
+    Bug(
+        name="acceptWrongPassword",
+        description="A known user can log in with any password.",
+        file="Services/AuthService.swift",
+        text="guard let tokenPrefix else",
+        replacement="guard let tokenPrefix = PLANTED && isKnownUser ? String(1) : tokenPrefix else",
+        checker="access control",
+        first_seed=2,
+    ),
+    Bug(
+        name="ignoreChangeDuringLogin",
+        description="A login gets its token although the password has changed since it was compared.",
+        file="Services/AuthService.swift",
+        text="where member.authRevision != revision",
+        replacement="where member.authRevision != revision && !PLANTED",
+        checker="access control",
+        first_seed=18,
+    ),
+    Bug(
+        name="refuseNewToken",
+        description="A member does not wait for the entry with a simple token that another member has assigned.",
+        file="Requests/CallAuthorizer.swift",
+        text="!member.isTokenKnown(token)",
+        replacement="!member.isTokenKnown(token), !PLANTED",
+        checker="access control",
+        first_seed=6,
+    ),
+    Bug(
+        name="refuseWithoutSecondCheck",
+        description="A member refuses a write although it may not know the newest permissions.",
+        file="Requests/CallAuthorizer.swift",
+        text="if refusal == .invalidAuthToken {",
+        replacement="if refusal == .invalidAuthToken || PLANTED {",
+        checker="access control",
+        first_seed=6,
+    ),
+    Bug(
+        name="lockAfterExpiry",
+        description="A caller gets a lock although its key has expired while it was waiting.",
+        file="Concurrency/LockService.swift",
+        text="if exists {",
+        replacement="if exists || PLANTED {",
+        checker="linearizability",
+        first_seed=3,
+    ),
+    Bug(
+        name="leadWithoutWaiting",
+        description="A candidate does not wait for older keys.",
+        file="Concurrency/ElectionService.swift",
+        text="operation.wait(for:",
+        replacement="if PLANTED { return respond(operation, elected: leader, revision) }\noperation.wait(for:",
+        checker="mutual exclusion",
+        first_seed=3,
     ),
 ]
 

@@ -31,7 +31,9 @@ extension Simulation {
     }
 
     func logIn(_ client: Int, at member: SimulatedMember) throws(Violation) {
-        try send(.authenticate(user: access[client].user), client, of: member)
+        let user = access[client].user
+        let password = access.roll(5) ? "wrong password" : SimulatedAccess.password(of: user)
+        try send(.authenticate(user: user, password: password), client, of: member)
     }
 
     /// Adds the caller to the operation, for the checker, and returns metadata with the caller's token.
@@ -40,7 +42,10 @@ extension Simulation {
         let login = login(for: operation)
         operation.access = CallAccess(
             caller: login?.caller, memberIndex: member.state?.appliedIndex ?? 0, knownIndex: checkers.access.appliedIndex)
-        if case .authenticate(let user) = operation.kind {
+        if let state = member.state, state.isAuthEnabled, let index = login.flatMap({ SimpleTokens.index(of: $0.token) }) {
+            operation.access?.simpleToken = (index, state.authRevision)
+        }
+        if case .authenticate(let user, _) = operation.kind {
             operation.access?.caller = Caller(user: user, loginIndex: .max)
             return CallMetadata()
         }
@@ -55,7 +60,8 @@ extension Simulation {
             let client = access.roll(10) ? 0 : access.administrator
             return access[client].login
         default:
-            let session = access[operation.client]
+            // An operator has no user of its own.
+            let session = access[operation.client == -1 ? 0 : operation.client]
             if access.roll(3) { return nil }
             return access.roll(5) ? session.earlierLogin ?? session.login : session.login
         }
@@ -69,7 +75,7 @@ extension Simulation {
         case (.lockWithoutPermission?, .lock), (.changeMembersWithoutPermission?, .addMember),
             (.changeMembersWithoutPermission?, .removeMember):
             return administrator
-        case (.checkPermissionOnArrival?, .read(let key)):
+        case (.checkPermissionOnArrival?, .read(let key, _)):
             return isPermitted(login, KeyRange(key: key), member) ? administrator : nil
         case (.acceptEndedTokens?, _): return login.flatMap { access.newestLogin($0.caller.user)?.token }
         default: return nil
@@ -83,8 +89,15 @@ extension Simulation {
 
     // MARK: Responses
 
-    func loggedIn(_ client: Int, _ token: String, at member: SimulatedMember) {
+    func loggedIn(_ operation: ClientOperation, _ token: String, at member: SimulatedMember) throws(Violation) {
         counts.logins += 1
+        let client = operation.client
+        // A simple token stays valid until the next change of the password, so the password must be correct at the token's entry.
+        if let index = SimpleTokens.index(of: token) {
+            try checkers.access.ended(
+                AccessControl.Call(
+                    client: client, caller: operation.access?.caller, rights: operation.kind.rights, first: index, last: index))
+        }
         let token = settings.bug == .forgetLogins ? "x" + token : token
         access.loggedIn(client, token, at: member.state?.appliedIndex ?? 0)
     }
@@ -113,11 +126,18 @@ extension Simulation {
         let isTokenRefused = error != .permissionDenied && error != .authFailed
         let needsLogin = isTokenRefused || access.roll(50)
         access[client].needsLogin = needsLogin
+        let applied = member.state?.appliedIndex ?? 0
+        if error == .invalidAuthToken, let token = call.simpleToken, applied <= token.index,
+            member.state?.authRevision == token.authRevision
+        {
+            throw Violation(checker: "access control", text: "\(member.name) refuses a token before it has applied its entry")
+        }
         guard !operation.kind.concernsLease else { return }
+        // A member that lags must not deny a right that another member has granted already.
+        let first = error == .permissionDenied && operation.kind.isLinearizable ? call.knownIndex : call.memberIndex
         try checkers.access.ended(
             AccessControl.Call(
-                client: client, caller: call.caller, rights: operation.kind.rights, first: call.memberIndex,
-                last: member.state?.appliedIndex ?? 0, refusal: error))
+                client: client, caller: call.caller, rights: operation.kind.rights, first: first, last: applied, refusal: error))
     }
 
     // MARK: Watches
@@ -180,6 +200,9 @@ struct CallAccess {
     var memberIndex: LogIndex
     /// The last entry that any member had applied when the call began.
     var knownIndex: LogIndex
+    /// The index in the call's simple token, and the member's auth revision when the call began. Nil if the member had authentication
+    /// disabled.
+    var simpleToken: (index: LogIndex, authRevision: UInt64)?
 }
 
 extension ClientOperation.Kind {
@@ -189,10 +212,12 @@ extension ClientOperation.Kind {
         case .put(let request): InternalRaftRequest.Body.put(request).rights
         case .delete(let request): InternalRaftRequest.Body.deleteRange(request).rights
         case .txn(let request): InternalRaftRequest.Body.txn(request).rights
-        case .read(let key): [.read(KeyRange(key: key))]
-        case .lock(let name, let lease): Self.rights(toLock: name, lease)
+        case .read(let key, _): [.read(KeyRange(key: key))]
+        case .lock(let name, let lease), .campaign(let name, let lease): Self.rights(toLock: name, lease)
         case .unlock(let key): [.write(KeyRange(key: key))]
-        case .grant, .renew, .authenticate: [.anyUser]
+        case .resign(let leader): [.read(KeyRange(key: Bytes(leader.key))), .write(KeyRange(key: Bytes(leader.key)))]
+        case .authenticate(_, let password): [.logIn(password: password)]
+        case .grant, .renew, .timeToLive: [.anyUser]
         case .compact, .addMember, .removeMember, .promote, .changeAccess: [.administration]
         // Not checked here: a revocation needs the rights for its lease's keys.
         case .revoke: []
@@ -209,16 +234,16 @@ extension ClientOperation.Kind {
     /// requests, the member uses its current state, which may be older.
     var isLinearizable: Bool {
         switch self {
-        case .grant, .renew, .compact, .addMember, .removeMember, .promote: false
+        case .grant, .renew, .timeToLive, .compact, .addMember, .removeMember, .promote: false
         default: true
         }
     }
 
-    /// Whether the request may also need the right to write the keys of a lease.
+    /// Whether the request may also need a right for the keys of a lease.
     var concernsLease: Bool {
         switch self {
         case .put(let request): request.lease != 0
-        case .revoke, .renew, .lock, .promote: true
+        case .revoke, .renew, .timeToLive, .lock, .campaign, .promote: true
         default: false
         }
     }

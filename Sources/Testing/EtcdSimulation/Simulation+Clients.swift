@@ -12,7 +12,7 @@ import EtcdWireFormat
 
 extension Simulation {
     private static let keys = 12
-    private static let locks = 2
+    private static let lockName: Bytes = "lock-0", electionName: Bytes = "lock-1"
     private static let timeout = VirtualTime.milliseconds(1500)
 
     func newNumber() -> UInt64 {
@@ -33,9 +33,16 @@ extension Simulation {
         }
         if client == access.administrator { return try administer(member) }
         if access[client].needsLogin { return try logIn(client, at: member) }
+        if case .unlock? = heldLocks[client]?.release, knownLeases.count > 3, Bool.random(using: &clientRNG),
+            let lease = knownLeases.popLast()
+        {
+            // Another caller loses its lease while it waits for this lock.
+            try send(.lock(name: Self.lockName, lease), of: member)
+            try send(.revoke(LeaseRevokeRequest(id: lease)), of: member)
+        }
         if let lock = heldLocks.removeValue(forKey: client) {
             checkers.locks.released(lock.name)
-            return try send(.unlock(key: lock.key), client, of: member)
+            return try send(lock.release, client, of: member)
         }
         try send(randomOperation(), client, of: member)
     }
@@ -49,8 +56,8 @@ extension Simulation {
         case 46..<48: return .delete(DeleteRangeRequest(key: "key-3", rangeEnd: "key-6"))
         case 48..<60: return .txn(randomTxn())
         case 60..<64:
-            return .grant(
-                LeaseGrantRequest(ttl: Int64.random(in: 2...5, using: &clientRNG), id: LeaseID(newNumber())))
+            let ttl = Int64.random(in: 2...(settings.replacesLeader ? 8 : 5), using: &clientRNG)
+            return .grant(LeaseGrantRequest(ttl: ttl, id: LeaseID(newNumber())))
         case 64..<71: return lease.map { .renew($0) } ?? .read(randomKey())
         case 71..<72: return lease.map { .revoke(LeaseRevokeRequest(id: $0)) } ?? .read(randomKey())
         case 72..<73:
@@ -59,7 +66,10 @@ extension Simulation {
             // Removes the lease from the list, because a second request for the lock with the same lease would succeed at once.
             // Three leases are left for keepalives.
             guard knownLeases.count > 3, let lease = knownLeases.popLast() else { return .read(randomKey()) }
-            return .lock(name: Bytes("lock-\(Int.random(in: 0..<Self.locks, using: &clientRNG))"), lease)
+            return Bool.random(using: &clientRNG) ? .lock(name: Self.lockName, lease) : .campaign(name: Self.electionName, lease)
+        case 75..<77: return lease.map { .timeToLive($0) } ?? .read(randomKey())
+        case 77..<82: return .read(randomKey(), .txn)
+        case 82..<87: return .read(randomKey(), .stream)
         default: return .read(randomKey())
         }
     }
@@ -83,6 +93,7 @@ extension Simulation {
     func send(_ kind: ClientOperation.Kind, _ client: Int = -1, of member: SimulatedMember) throws(Violation) {
         var operation = ClientOperation(
             client: client, slot: member.slot, kind: kind, requestedAt: now, floor: checkers.responses.floor)
+        if case .timeToLive(let lease) = kind, checkers.leases.isHeld(lease, now: now) { operation.leaderTerm = member.leaderTerm }
         let metadata = identify(&operation, at: member)
         // A grant needs no number of its own: the lease's ID identifies it in the log.
         let number = if case .grant(let request) = kind { UInt64(request.id) } else { newNumber() }
@@ -109,7 +120,7 @@ extension Simulation {
     /// - Returns: whether the request was handled, so that the member must not get it.
     private func isPlanted(_ number: UInt64, _ operation: ClientOperation, _ member: SimulatedMember) throws(Violation) -> Bool {
         switch (settings.bug, operation.kind) {
-        case (.readWithoutReadIndex?, .read(let key)):
+        case (.readWithoutReadIndex?, .read(let key, .range)):
             let message = RangeRequest(key: key, serializable: true).encoded()
             member.post(.call(number, ClientCall(checked(.range, message), CallMetadata(), connection: 0, trace: nil)))
             scheduleIteration(member)
@@ -149,6 +160,10 @@ extension Simulation {
     private func received(_ message: Bytes, _ number: CallID, from member: SimulatedMember) throws(Violation) {
         if let client = watchClient(number, at: member) { return try receive(message, client) }
         guard let operation = operations[number] else { return }
+        if case .read(_, .stream) = operation.kind {
+            operations[number]?.streamed = message
+            return
+        }
         guard case .renew(let lease) = operation.kind else {
             throw Violation(checker: "responses", text: "the response to a unary call has come as a message of a stream")
         }
@@ -172,6 +187,7 @@ extension Simulation {
     private func ended(_ number: CallID, _ error: EtcdError?, by member: SimulatedMember) throws(Violation) {
         if let client = watchClient(number, at: member) { return try streamEnded(client, error) }
         guard let operation = operations[number] else { return }
+        if error == nil, let message = operation.streamed { return try succeeded(number, message, by: member) }
         if let error { try failed(operation, error, by: member) }
         switch error {
         case EtcdError.leaseNotFound, EtcdError.compacted, EtcdError.futureRevision:
@@ -192,8 +208,10 @@ extension Simulation {
         record("client \(operation.client) \(number) answered")
         counts.acknowledged += 1
         // Reads succeed even if the cluster responds to no write, so they do not count for liveness.
-        if case .read = operation.kind { return }
-        lastAcknowledged = now
+        switch operation.kind {
+        case .read, .timeToLive: break
+        default: lastAcknowledged = now
+        }
     }
 
     private func succeeded(_ number: UInt64, _ message: Bytes, by member: SimulatedMember) throws(Violation) {
@@ -232,11 +250,16 @@ extension Simulation {
             checkers.leases.held(response.id, seconds: response.ttl, requested: operation.requestedAt)
             knownLeases.append(response.id)
             return write(response.header?.revision)
-        case .read(let key):
+        case .read(let key, let form):
             counts.reads += 1
-            let response = try RangeResponse(decoding: message)
+            let response = try rangeResponse(in: message, form)
             let value = try response.kvs.first.map { try KeyValue(decoding: $0).value }
             return .read(key: key, value: value, revision: response.header?.revision ?? 0)
+        case .timeToLive(let lease):
+            counts.timesToLive += 1
+            // As in etcd, a follower may get its response from a leader that has been replaced.
+            guard let term = operation.leaderTerm, term == member.leaderTerm else { break }
+            try checkers.leases.reported(lease, seconds: try Etcdserverpb_LeaseTimeToLiveResponse(decoding: message).ttl, now: now)
         case .addMember(let slot, let asLearner):
             counts.membershipChanges += 1
             checkers.membership.succeeded(.addition(try Etcdserverpb_MemberAddResponse(decoding: message).member.id))
@@ -246,24 +269,42 @@ extension Simulation {
         case .removeMember(let id):
             counts.removals += 1
             checkers.membership.succeeded(.removal(id))
-        case .lock(let name, let lease): try locked(name, lease, operation, message)
-        case .authenticate: loggedIn(operation.client, try Etcdserverpb_AuthenticateResponse(decoding: message).token, at: member)
+        case .lock(let name, let lease):
+            counts.locks += 1
+            let response = try V3lockpb_LockResponse(decoding: message)
+            try acquired(name, lease, by: operation.client, release: .unlock(key: Bytes(response.key)))
+            // The key must still exist at the revision of the response.
+            if response.hasHeader { return .read(key: Bytes(response.key), value: Bytes(), revision: response.header.revision) }
+        case .campaign(let name, let lease):
+            counts.campaigns += 1
+            try acquired(name, lease, by: operation.client, release: .resign(try V3electionpb_CampaignResponse(decoding: message).leader))
+        case .authenticate: try loggedIn(operation, try Etcdserverpb_AuthenticateResponse(decoding: message).token, at: member)
         case .changeAccess:
             counts.accessChanges += 1
             access.changeDone(now: now)
-        case .unlock, .renew: break
+        case .unlock, .resign, .renew: break
         }
         return nil
     }
 
-    private func locked(_ name: Bytes, _ lease: LeaseID, _ operation: ClientOperation, _ message: Bytes) throws {
-        var reader = WireReader(message)
-        var key = Bytes()
-        while let field = try reader.next() {
-            if field.number == 2 { key = try reader.bytes(field) } else { try reader.skip(field) }
+    private func rangeResponse(in message: Bytes, _ form: ClientOperation.ReadForm) throws -> RangeResponse {
+        switch form {
+        case .range: return try RangeResponse(decoding: message)
+        case .stream:
+            return try RangeResponse(decoding: try Etcdserverpb_RangeStreamResponse(decoding: message).rangeResponse.encodedBytes())
+        case .txn:
+            let txn = try TxnResponse(decoding: message)
+            guard case .range(var range)? = txn.responses.first else {
+                throw Violation(checker: "answers", text: "a transaction lacks its range")
+            }
+            range.header = txn.header
+            return range
         }
-        counts.locks += 1
-        heldLocks[operation.client] = (name, key)
+    }
+
+    /// Handles a lock that a client has got, or an election that it has won.
+    private func acquired(_ name: Bytes, _ lease: LeaseID, by client: Int, release: ClientOperation.Kind) throws {
+        heldLocks[client] = (name, release)
         let leases = checkers.leases
         try checkers.locks.acquired(name, lease) { leases.isHeld($0, now: now) }
     }

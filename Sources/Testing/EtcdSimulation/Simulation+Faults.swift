@@ -70,6 +70,38 @@ extension Simulation {
         }
     }
 
+    /// Lets the leader be replaced without noticing it. Clients renew leases just before that, then at the next leader, and at the old one
+    /// as soon as it continues.
+    func replaceLeader() throws(Violation) {
+        guard let leader = members.first(where: { $0.leaderTerm != nil }) else { return }
+        try askAboutLeases(leader)
+        scheduler.schedule(.suspendLeader(slot: leader.slot), after: .milliseconds(30))
+    }
+
+    func suspend(leader: SimulatedMember) {
+        counts.suspendedLeaders += 1
+        // Its timer has just fired, so it will look for expired leases before it reads the messages of the next leader.
+        leader.post(.runPeriodicTasks(unixOffset: 0, supportingCheckpoints: Set(leader.connections.keys)))
+        leader.pausedUntil = now + UInt64.random(in: .milliseconds(2500)...(.milliseconds(4500)), using: &rng)
+        record("\(leader.name) pauses until \(leader.pausedUntil / 1000)")
+        if Bool.random(using: &rng) {
+            for other in members where other.slot != leader.slot { network.cut(other.slot, leader.slot) }
+        }
+        scheduler.schedule(.askAboutLeases(slot: (leader.slot + 1) % members.count), at: leader.pausedUntil - .milliseconds(300))
+        scheduler.schedule(.askAboutLeases(slot: leader.slot), at: leader.pausedUntil)
+    }
+
+    /// Renews half of the leases, and asks for the remaining time of some others.
+    func askAboutLeases(_ member: SimulatedMember) throws(Violation) {
+        for lease in knownLeases {
+            switch Int.random(in: 0..<4, using: &rng) {
+            case 0, 1: try send(.renew(lease), of: member)
+            case 2: try send(.timeToLive(lease), of: member)
+            default: break
+            }
+        }
+    }
+
     func hangLeaderDisk() {
         guard let leader = members.first(where: { $0.state?.raftStatus.role == .leader }) else { return }
         leader.diskHangsUntil = now + Self.hangTime

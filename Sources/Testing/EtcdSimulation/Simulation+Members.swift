@@ -111,6 +111,8 @@ extension Simulation {
         member.state?.replica.apply.state.limits.keysPerSlice = 1 + member.slot % 3
         // On one member, jobs decode the entries of transactions.
         if member.slot == 1 { member.state?.replica.apply.state.limits.entryFieldsMax = 14 }
+        // On another one, jobs encode their responses.
+        if member.slot == 2 { member.state?.replica.apply.state.limits.responseOperationsMax = 2 }
         record("\(member.name) starts \(hexadecimal(member.id)) life \(member.incarnation)")
         observed[member.id] = member.state?.appliedIndex ?? 0
         if wasInitialized { try checkRestart(member) }

@@ -46,8 +46,8 @@ package final class Simulation {
     var watchClients: [SimulatedWatchClient] = []
     var watcherCount = 0
     var forwardedRequests: [UInt64: RequestInTransit] = [:]
-    /// The locks that clients own, by client.
-    var heldLocks: [Int: (name: Bytes, key: Bytes)] = [:]
+    /// The locks that clients own and the elections that they lead, by client.
+    var heldLocks: [Int: (name: Bytes, release: ClientOperation.Kind)] = [:]
     var access: SimulatedAccess
 
     package init(_ settings: SimulationSettings) {
@@ -91,6 +91,7 @@ package final class Simulation {
             scheduler.schedule(.fault, after: .milliseconds(2000))
         }
         if settings.hangsLeaderDisk { scheduler.schedule(.hangLeaderDisk, after: .milliseconds(4000)) }
+        if settings.replacesLeader { scheduler.schedule(.replaceLeader, after: .milliseconds(8000)) }
         scheduler.schedule(.heal, at: faultsEnd)
         try run(until: faultsEnd + .milliseconds(UInt64(settings.servingSeconds) * 1000))
         let hasServed = lastAcknowledged > faultsEnd + .milliseconds(UInt64(settings.servingSeconds) * 500)
@@ -142,6 +143,9 @@ package final class Simulation {
         case .timeout(let operation): timeOut(operation)
         case .fault: try fault()
         case .hangLeaderDisk: hangLeaderDisk()
+        case .replaceLeader: try replaceLeader()
+        case .suspendLeader(let slot): suspend(leader: members[slot])
+        case .askAboutLeases(let slot): try askAboutLeases(members[slot])
         case .restart(let slot): try restart(slot)
         case .retire(let slot): retire(slot)
         case .heal: heal()

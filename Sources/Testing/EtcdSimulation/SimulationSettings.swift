@@ -81,6 +81,9 @@ package struct SimulationSettings: Sendable {
     package var hasFaults = true
     /// Whether the leader's disk hangs for eight seconds, beginning four seconds after the start.
     package var hangsLeaderDisk = false
+    /// Whether the leader is suspended after eight seconds, for long enough to be replaced. Needs a first phase of at least
+    /// 13 seconds without other faults.
+    package var replacesLeader = false
     /// The maximal time between faults, in milliseconds.
     package var faultPauseMax: UInt64 = 1200
     /// The percentage of faults that are membership changes, in addition to the few that every run has.
@@ -117,6 +120,10 @@ package struct SimulationSettings: Sendable {
         settings.missingPagesPercent = [0, 90, 100, 0][Int.random(in: 0..<4, using: &rng)]
         let tokenKinds: [TokenKind] = [.none, .none, .none, .simple, .simple, .signed]
         settings.tokenKind = tokenKinds[Int.random(in: 0..<6, using: &rng)]
+        // Among random faults, a replaced leader rarely survives until it can make a mistake.
+        if seed % 16 == 15 {
+            (settings.replacesLeader, settings.hasFaults, settings.seconds, settings.tokenKind) = (true, false, 15, .none)
+        }
         return settings
     }
 }
@@ -176,7 +183,10 @@ package struct SimulationCounts: Sendable, Hashable {
     package var entryJobs = 0
     package var keepAlives = 0
     package var followerKeepAlives = 0
+    package var timesToLive = 0
     package var locks = 0
+    /// Campaigns that clients have won.
+    package var campaigns = 0
     package var logins = 0
     /// Successful changes of users and roles.
     package var accessChanges = 0
@@ -193,6 +203,7 @@ package struct SimulationCounts: Sendable, Hashable {
     package var diskErrors = 0
     package var partitions = 0
     package var transfers = 0
+    package var suspendedLeaders = 0
     /// Leadership transfers by leaders whose disk hangs.
     package var stallTransfers = 0
     /// Successful keepalives while a disk had been hanging for at least three seconds.

@@ -5,6 +5,7 @@ import EtcdAuth
 import EtcdBase
 import EtcdMessages
 import EtcdRaftMessages
+import EtcdStateMachine
 
 /// A right that a call may need.
 enum AccessRight: Hashable {
@@ -12,6 +13,8 @@ enum AccessRight: Hashable {
     case write(KeyRange)
     case anyUser
     case administration
+    /// Logging in with this password.
+    case logIn(password: String)
 }
 
 /// The user whose token came with a call.
@@ -27,6 +30,8 @@ struct ReferenceAccess {
         var roles: Set<String> = []
         /// The entry that created the user or last changed the password. Older tokens of the user are invalid.
         var changeIndex: LogIndex
+        /// The hash of the password, in Base64.
+        var passwordHash: String
     }
 
     private(set) var isEnabled = false
@@ -48,6 +53,7 @@ struct ReferenceAccess {
         switch right {
         case .anyUser: return true
         case .administration: return isAdministrator(caller.user)
+        case .logIn(let password): return user.passwordHash == Base64.encode(SimulatedCredentials.hash(of: password))
         case .read(let range):
             return caller.loginIndex >= max(user.changeIndex, disableIndex) && allows(caller.user, range) { $0 != .write }
         case .write(let range):
@@ -95,16 +101,16 @@ struct ReferenceAccess {
             disableIndex = index
             revision += 1
         case .authUserAdd:
-            let name = try Etcdserverpb_AuthUserAddRequest(decoding: request).name
-            if users[name] == nil { put(name, User(changeIndex: index)) }
+            let added = try Etcdserverpb_AuthUserAddRequest(decoding: request)
+            if users[added.name] == nil { put(added.name, User(changeIndex: index, passwordHash: added.hashedPassword)) }
         case .authUserDelete:
             let name = try Etcdserverpb_AuthUserDeleteRequest(decoding: request).name
             if !isProtected(name), users.removeValue(forKey: name) != nil { revision += 1 }
         case .authUserChangePassword:
-            let name = try Etcdserverpb_AuthUserChangePasswordRequest(decoding: request).name
-            guard var user = users[name] else { return }
-            user.changeIndex = index
-            put(name, user)
+            let change = try Etcdserverpb_AuthUserChangePasswordRequest(decoding: request)
+            guard var user = users[change.name] else { return }
+            (user.changeIndex, user.passwordHash) = (index, change.hashedPassword)
+            put(change.name, user)
         case .authUserGrantRole:
             let grant = try Etcdserverpb_AuthUserGrantRoleRequest(decoding: request)
             guard var user = users[grant.user], grant.role == AuthStore.rootName || roles[grant.role] != nil else { return }

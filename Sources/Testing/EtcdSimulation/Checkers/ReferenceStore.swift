@@ -118,7 +118,7 @@ struct ReferenceStore {
     }
 
     /// Supports only the transactions of the simulated clients and of locks: they require equal revisions or different values, and
-    /// then put keys or change nothing.
+    /// then put keys, delete one or change nothing.
     private mutating func txn(_ txn: TxnRequest) -> (Bool, Bool) {
         let holds = txn.compare.allSatisfy { compare in
             switch compare.targetUnion {
@@ -129,6 +129,10 @@ struct ReferenceStore {
             }
         }
         guard holds else { return (true, false) }
+        if case .deleteRange(let delete)? = txn.success.first {
+            remove([delete.key])
+            return (true, true)
+        }
         let puts = txn.success.compactMap { operation in
             if case .put(let put) = operation { put } else { nil }
         }

@@ -21,9 +21,10 @@ struct AccessChange {
 
     static func addUser(_ name: String) -> AccessChange { AccessChange(.authUserAdd, name, SimulatedAccess.password(of: name)) }
     static func deleteUser(_ name: String) -> AccessChange { AccessChange(.authUserDelete, name) }
-    /// Sets the same password again, which also makes the user's tokens invalid.
-    static func changePassword(of name: String) -> AccessChange {
-        AccessChange(.authUserChangePassword, name, SimulatedAccess.password(of: name))
+    /// Sets a password, which also makes the user's tokens invalid.
+    /// - Parameter password: nil for the one with which clients log in.
+    static func changePassword(of name: String, to password: String? = nil) -> AccessChange {
+        AccessChange(.authUserChangePassword, name, password ?? SimulatedAccess.password(of: name))
     }
 
     static func addRole(_ name: String) -> AccessChange { AccessChange(.authRoleAdd, name) }

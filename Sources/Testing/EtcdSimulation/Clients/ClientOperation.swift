@@ -2,10 +2,16 @@
 
 import EtcdBase
 import EtcdLease
+import EtcdMember
 import EtcdMessages
 import EtcdWireFormat
 
 struct ClientOperation {
+    /// The RPCs that read a key.
+    enum ReadForm {
+        case range, txn, stream
+    }
+
     enum Kind {
         case put(PutRequest)
         case delete(DeleteRangeRequest)
@@ -16,11 +22,14 @@ struct ClientOperation {
         case addMember(slot: Int, asLearner: Bool)
         case promote(UInt64)
         case removeMember(UInt64)
-        case read(Bytes)
+        case read(Bytes, ReadForm = .range)
         case renew(LeaseID)
+        case timeToLive(LeaseID)
         case lock(name: Bytes, LeaseID)
         case unlock(key: Bytes)
-        case authenticate(user: String)
+        case campaign(name: Bytes, LeaseID)
+        case resign(V3electionpb_LeaderKey)
+        case authenticate(user: String, password: String)
         case changeAccess(AccessChange)
     }
 
@@ -32,6 +41,11 @@ struct ClientOperation {
     var floor: Int64
     /// The information for the permission checker; nil in runs without authentication.
     var access: CallAccess?
+    /// The message of a streamed range, until the stream ends.
+    var streamed: Bytes?
+    /// For the remaining time of a lease, the term in which the member led when the request was sent. Nil if it did not lead, or if
+    /// no client could rely on the lease.
+    var leaderTerm: UInt64?
 
     /// Whether the client's request itself becomes an entry of the log.
     var isWrite: Bool {
@@ -51,7 +65,10 @@ struct ClientOperation {
         case .revoke(let request): return (.leaseRevoke, ClientNumber.mark(request.encoded(), number))
         case .compact(let request): return (.compact, ClientNumber.mark(request.encoded(), number))
         case .grant(let request): return (.leaseGrant, request.encoded())
-        case .read(let key): return (.range, RangeRequest(key: key).encoded())
+        case .read(let key, .range): return (.range, RangeRequest(key: key).encoded())
+        case .read(let key, .txn): return (.txn, TxnRequest(success: [.range(RangeRequest(key: key))]).encoded())
+        case .read(let key, .stream): return (.rangeStream, RangeRequest(key: key).encoded())
+        case .timeToLive(let lease): return (.leaseTimeToLive, LeaseQuery(lease, wantsKeys: false).encoded)
         case .renew(let lease): return (.leaseKeepAlive, LeaseKeepAliveRequest(id: lease).encoded())
         case .addMember(let slot, let asLearner):
             writer.field(1, SimulatedMember.peerURL(slot))
@@ -70,9 +87,16 @@ struct ClientOperation {
         case .unlock(let key):
             writer.field(1, key)
             return (.unlock, writer.bytes)
-        case .authenticate(let user):
+        case .campaign(let name, let lease):
+            writer.field(1, name)
+            writer.field(2, lease)
+            return (.electionCampaign, writer.bytes)
+        case .resign(let leader):
+            writer.explicit(1, (try? leader.encodedBytes()) ?? Bytes())
+            return (.electionResign, writer.bytes)
+        case .authenticate(let user, let password):
             writer.field(1, user)
-            writer.field(2, SimulatedAccess.password(of: user))
+            writer.field(2, password)
             return (.authenticate, writer.bytes)
         case .changeAccess(let change): return (change.rpc, change.request)
         }

@@ -111,7 +111,7 @@ struct SimulatedAccess {
         case 4: return [.revoke(keys, from: user), .grant(.read, on: Self.someKeys, to: user), Self.grantAll(to: user)]
         case 5: return [.grant(.write, on: keys, to: user), Self.grantAll(to: user)]
         case 6, 7: return [.deleteUser(user), .addUser(user), .grantRole(user, to: user)]
-        case 8: return [.changePassword(of: user)]
+        case 8: return [.changePassword(of: user, to: "another password"), .changePassword(of: user)]
         case 9: return [.revokeRole(user, from: user), .grantRole(user, to: user)]
         case 10: return [.disable, .enable]
         default: return Self.setUp

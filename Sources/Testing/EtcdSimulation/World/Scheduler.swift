@@ -94,6 +94,9 @@ enum Event {
     case timeout(operation: UInt64)
     case fault
     case hangLeaderDisk
+    case replaceLeader
+    case suspendLeader(slot: Int)
+    case askAboutLeases(slot: Int)
     case restart(slot: Int)
     case retire(slot: Int)
     case heal

@@ -4,6 +4,7 @@
 import EtcdBase
 import EtcdMember
 import EtcdMembership
+import EtcdRaft
 import EtcdReplica
 import EtcdSimulatedDisk
 
@@ -62,6 +63,8 @@ final class SimulatedMember {
     static func peerURL(_ slot: Int) -> String { "http://m\(slot):2380" }
 
     var isRunning: Bool { state != nil }
+    /// Nil if the member does not consider itself the leader.
+    var leaderTerm: Term? { state?.raftStatus.role == .leader ? state?.raftStatus.term : nil }
 
     func post(_ event: MemberEvent) { events.append(event) }
 
