@@ -62,7 +62,8 @@ struct SimulationTests {
     @Test("clusters keep every promise while databases reach their quota, and the alarms end by themselves")
     func quota() {
         var (raised, ended) = (0, 0)
-        for seed in UInt64(300)..<310 {
+        // Few runs raise an alarm, so more seeds follow until one has also ended.
+        for seed in UInt64(300)..<360 where seed < 310 || ended == 0 {
             var settings = settings(seed)
             // How large the databases get depends on the seed.
             settings.quotaBytes = 50_000 + 10_000 * (seed % 10)
