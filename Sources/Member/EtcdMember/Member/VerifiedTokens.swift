@@ -6,8 +6,8 @@ import EtcdAuth
 struct VerifiedTokens {
     private typealias Claims = (subject: AuthSubject, expiry: Double?)
 
-    /// The most tokens in each of the two tables of valid ones. A call needs its token for as long as it waits, so a valid token stays until this
-    /// many others were used after it.
+    /// The most tokens in each of the two tables of valid ones. A call needs its token for as long as it waits, so a valid token stays
+    /// until this many others were used after it.
     static let countMax = 16_384
     /// The most memory for invalid tokens, in bytes. Anybody can send them, and each may be as long as the head of a request.
     private static let rejectedBytesMax = 4 << 20
