@@ -382,6 +382,7 @@ extension Simulation {
             record("\(member.name) has installed the snapshot at \(index)")
         case .removed:
             record("\(member.name) is removed")
+            lastRemoval = now
             // Keeps the member running for another second, as the server does, so that the others learn that its removal is
             // committed. In 30 % of all cases it stops at once.
             scheduler.schedule(.retire(slot: member.slot), after: .milliseconds(network.roll(0.3) ? 0 : 1000))

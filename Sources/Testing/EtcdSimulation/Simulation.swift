@@ -41,6 +41,8 @@ package final class Simulation {
     var areClientsPaused = false
     /// When a request that goes through the log last got its response.
     var lastAcknowledged: VirtualTime = 0
+    /// When a member last learned that it is removed.
+    var lastRemoval: VirtualTime = 0
     var unwritten: [Int: [LogRequest]] = [:]
     var iterations = 0
     var watchClients: [SimulatedWatchClient] = []
@@ -93,8 +95,11 @@ package final class Simulation {
         if settings.hangsLeaderDisk { scheduler.schedule(.hangLeaderDisk, after: .milliseconds(4000)) }
         if settings.replacesLeader { scheduler.schedule(.replaceLeader, after: .milliseconds(8000)) }
         scheduler.schedule(.heal, at: faultsEnd)
-        try run(until: faultsEnd + .milliseconds(UInt64(settings.servingSeconds) * 1000))
-        let hasServed = lastAcknowledged > faultsEnd + .milliseconds(UInt64(settings.servingSeconds) * 500)
+        let serving = VirtualTime.milliseconds(UInt64(settings.servingSeconds) * 1000)
+        try run(until: faultsEnd + serving)
+        var hasServed: Bool { lastAcknowledged > faultsEnd + serving / 2 }
+        // A removal that was requested during the faults may take effect after them. If it removes the leader, another election follows.
+        if !hasServed, lastRemoval > faultsEnd { try run(until: now + serving) }
         if !hasServed { throw Violation(checker: "liveness", text: "the healed cluster acknowledges no write: \(summary)") }
         areClientsPaused = true
         try run(until: now + .milliseconds(UInt64(settings.catchUpSeconds) * 1000))
