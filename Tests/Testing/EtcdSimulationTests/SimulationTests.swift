@@ -15,6 +15,16 @@ private func settings(_ seed: UInt64, seconds: Int = 4, members: Int = 3) -> Sim
     return settings
 }
 
+/// Runs a cluster whose only fault is that the leader's disk hangs.
+private func runWithHangingDisk(_ seed: UInt64, members: Int) -> SimulationResult {
+    var settings = settings(seed, seconds: 13, members: members)
+    // Many clients, because most of them will wait for the member whose disk hangs.
+    settings.clients = 40
+    settings.hasFaults = false
+    settings.hangsLeaderDisk = true
+    return Simulation(settings).run()
+}
+
 @Suite("Simulated clusters")
 struct SimulationTests {
     @Test("the same seed gives the same trace, and another seed a different one", arguments: [TokenKind.none, .simple, .signed])
@@ -108,12 +118,7 @@ struct SimulationTests {
 
     @Test("a leader whose disk hangs transfers leadership once, and the next leader renews leases", arguments: UInt64(1)...5)
     func hangingDisk(seed: UInt64) {
-        var settings = settings(seed, seconds: 13)
-        // Many clients, because most of them will wait for the member whose disk hangs.
-        settings.clients = 40
-        settings.hasFaults = false
-        settings.hangsLeaderDisk = true
-        let result = Simulation(settings).run()
+        let result = runWithHangingDisk(seed, members: 3)
         #expect(result.violation == nil, "seed \(seed): \(String(describing: result.violation))")
         #expect(result.counts.stallTransfers == 1, "seed \(seed)")
         #expect(result.counts.keepAlivesDuringHang > 5, "seed \(seed): \(result.counts.keepAlivesDuringHang)")
@@ -133,11 +138,7 @@ struct SimulationTests {
         var keepAlives = 0
         // In some runs, all leases expire while the clients wait for their writes.
         for seed in UInt64(1)...8 where keepAlives == 0 {
-            var settings = settings(seed, seconds: 13, members: 1)
-            settings.clients = 40
-            settings.hasFaults = false
-            settings.hangsLeaderDisk = true
-            let result = Simulation(settings).run()
+            let result = runWithHangingDisk(seed, members: 1)
             #expect(result.violation == nil, "seed \(seed): \(String(describing: result.violation))")
             #expect(result.counts.stallTransfers == 0, "seed \(seed)")
             keepAlives += result.counts.keepAlivesDuringHang
