@@ -172,7 +172,7 @@ extension Simulation {
         }
         counts.keepAlives += 1
         if isHangOld { counts.keepAlivesDuringHang += 1 }
-        if member.state?.raftStatus.role != .leader { counts.followerKeepAlives += 1 }
+        if !member.isLeader { counts.followerKeepAlives += 1 }
         record("lease \(lease) lives for \(seconds) s")
         try permitted(operation, by: member)
         if seconds > 0 {

@@ -73,7 +73,7 @@ extension Simulation {
     /// Lets the leader be replaced without noticing it. Clients renew leases just before that, then at the next leader, and at the old one
     /// as soon as it continues.
     func replaceLeader() throws(Violation) {
-        guard let leader = members.first(where: { $0.leaderTerm != nil }) else { return }
+        guard let leader = members.first(where: \.isLeader) else { return }
         try askAboutLeases(leader)
         scheduler.schedule(.suspendLeader(slot: leader.slot), after: .milliseconds(30))
     }
@@ -103,7 +103,7 @@ extension Simulation {
     }
 
     func hangLeaderDisk() {
-        guard let leader = members.first(where: { $0.state?.raftStatus.role == .leader }) else { return }
+        guard let leader = members.first(where: \.isLeader) else { return }
         leader.diskHangsUntil = now + Self.hangTime
         record("\(leader.name) disk hangs")
     }
@@ -147,7 +147,7 @@ extension Simulation {
     /// tries again.
     private func transferLeadership(_ running: [SimulatedMember]) {
         isTransferDue = true
-        guard let leader = running.first(where: { $0.state?.raftStatus.role == .leader }),
+        guard let leader = running.first(where: \.isLeader),
             let target = running.filter({ $0.slot != leader.slot }).randomElement(using: &rng)
         else { return }
         isTransferDue = false
@@ -157,10 +157,10 @@ extension Simulation {
         scheduleIteration(leader)
     }
 
-    /// Adds, promotes or removes a member as a careful operator would: usually with all members up, and never leaving fewer
-    /// than three.
+    /// Adds, promotes or removes a member as a careful operator would: usually with all members up, and only removing one of
+    /// more than three.
     private func changeMembers(_ running: [SimulatedMember]) throws(Violation) {
-        guard let leader = running.first(where: { $0.state?.raftStatus.role == .leader }), let membership = leader.state?.membership,
+        guard let leader = running.first(where: \.isLeader), let membership = leader.state?.membership,
             let requested = running.randomElement(using: &rng)
         else { return }
         startForgotten(membership)
@@ -170,7 +170,8 @@ extension Simulation {
             record("promoting \(hexadecimal(learner.id))")
             try send(.promote(learner.id), of: requested)
         } else if current.count > 3, Bool.random(using: &rng) {
-            guard let victim = running.randomElement(using: &rng) else { return }
+            guard let victim = running.randomElement(using: &rng), mayRemove(victim, from: membership) else { return }
+            victim.isRemovalRequested = true
             record("removing \(victim.name)")
             try send(.removeMember(victim.id), of: requested)
         } else if members.count < Self.slotsMax, current.count < settings.members + 2 {
@@ -182,6 +183,13 @@ extension Simulation {
             record("adding \(members[slot].name)\(asLearner ? " as learner" : "")")
             try send(.addMember(slot: slot, asLearner: asLearner), of: requested)
         }
+    }
+
+    /// Whether two voters remain, even if all earlier requests for removals still take effect. With only one, Raft may get stuck: a leader
+    /// can commit its own removal and stop before the last voter learns of that, so that this voter waits for the leader's vote forever.
+    private func mayRemove(_ victim: SimulatedMember, from membership: Membership) -> Bool {
+        let leaving = Set(members.filter { $0.isRemovalRequested || $0 === victim }.map(\.id))
+        return membership.members.count(where: { !$0.isLearner && !leaving.contains($0.id) }) >= 2
     }
 
     /// Starts members that were added although the client never got the response. An operator would find them in the member

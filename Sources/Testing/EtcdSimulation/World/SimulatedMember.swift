@@ -41,6 +41,8 @@ final class SimulatedMember {
     var isCommitBusy = false
     /// The whole process is suspended until this time.
     var pausedUntil: VirtualTime = 0
+    /// Whether an operator has asked to remove the member. The request may take effect much later, or never.
+    var isRemovalRequested = false
     var isRemoved = false
     var isRestartScheduled = false
     /// The running cluster that the member joins; nil for a member of the initial cluster.
@@ -63,8 +65,10 @@ final class SimulatedMember {
     static func peerURL(_ slot: Int) -> String { "http://m\(slot):2380" }
 
     var isRunning: Bool { state != nil }
+    /// Whether the member considers itself the leader. It may have been replaced.
+    var isLeader: Bool { state?.raftStatus.role == .leader }
     /// Nil if the member does not consider itself the leader.
-    var leaderTerm: Term? { state?.raftStatus.role == .leader ? state?.raftStatus.term : nil }
+    var leaderTerm: Term? { isLeader ? state?.raftStatus.term : nil }
 
     func post(_ event: MemberEvent) { events.append(event) }
 
