@@ -52,7 +52,8 @@ struct LogWindow {
     }
 
     /// To be called for each new proposal.
-    /// - Parameter caller: evaluated only if at least `bytesMin` are in the log. Unknown for the member's own proposals, which do not count.
+    /// - Parameter caller: evaluated only if at least `bytesMin` are in the log. Unknown for the member's own proposals, which do not
+    ///   count.
     mutating func arrived(from caller: @autoclosure () -> CallerName, now: Instant) {
         advance(to: now)
         guard bytes >= Self.bytesMin else { return }

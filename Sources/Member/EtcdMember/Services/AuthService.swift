@@ -28,12 +28,14 @@ struct AuthQuery {
 
 /// An `Authenticate` call.
 struct Login {
+    /// How often the password is compared at most. A login starts again if users or roles have changed during the comparison.
+    static let attemptsMax = 32
+
     let name: String
     let password: String
     let metadata: CallMetadata
     let writer: any ResponseWriter
-    /// How often the login may start again because users or roles changed while the password was compared.
-    var attemptsLeft = 32
+    var attemptsLeft = attemptsMax
 }
 
 /// A call that sets a password. The entry gets only its hash, because the log must never contain a password.

@@ -54,7 +54,8 @@ struct BackupPlanner {
         snapshotDue = max(snapshotEarliest, now + max(.zero, snapshotInterval - age))
     }
 
-    /// - Parameter isComplete: whether the backup has everything. If not, a full snapshot has to wait, because it would lack the same changes.
+    /// - Parameter isComplete: whether the backup has everything. If not, a full snapshot has to wait, because it would lack the same
+    ///   changes.
     mutating func logCopied(now: Instant, isComplete: Bool = true) {
         logDue = now + Self.logInterval
         if !isComplete { snapshotDue = max(snapshotDue, logDue) }
