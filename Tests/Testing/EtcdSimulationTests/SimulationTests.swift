@@ -72,17 +72,17 @@ struct SimulationTests {
     @Test("clusters keep every promise while databases reach their quota, and the alarms end by themselves")
     func quota() {
         var (raised, ended) = (0, 0)
-        // Few runs raise an alarm, so more seeds follow until one has also ended.
-        for seed in UInt64(300)..<360 where seed < 310 || ended == 0 {
-            var settings = settings(seed)
-            // How large the databases get depends on the seed.
-            settings.quotaBytes = 50_000 + 10_000 * (seed % 10)
+        for seed in UInt64(300)..<310 {
+            var settings = settings(seed, seconds: 8)
+            settings.clients = 6
+            // With 30 KB an alarm never ends, and with 75 KB none begins.
+            settings.quotaBytes = 40_000 + 5_000 * (seed % 4)
             let result = Simulation(settings).run()
             #expect(result.violation == nil, "seed \(seed): \(String(describing: result.violation))")
             raised += result.counts.alarmsRaised
             ended += result.counts.alarmsEnded
         }
-        #expect(raised > 0 && ended > 0)
+        #expect(raised >= 10 && ended >= 10, "\(raised) alarms began, and \(ended) ended")
     }
 
     /// Seeds are tried until each kind has happened, because a change of the member's timing changes what a seed does.
