@@ -35,30 +35,46 @@ extension KeyOperation {
     /// Reads only the keys, because decoding nested transactions may take long.
     /// - Parameter branch: the number of the branch's field.
     private static func forEach(inBranch branch: Int, of txn: Bytes, _ body: (KeyOperation, Bytes) -> Void) throws(WireError) {
-        // By the numbers of the fields of a `RequestOp`, beginning with 1.
-        let kinds: [KeyOperation] = [.read, .put, .delete]
         var reader = WireReader(txn)
         while let field = try reader.next() {
             guard field.number == branch, field.type == .lengthDelimited else {
                 try reader.skip(field)
                 continue
             }
-            var operation = WireReader(try reader.bytes(field))
-            guard let kind = try operation.next(), kind.number <= kinds.count, kind.type == .lengthDelimited else { continue }
-            if let key = key(of: try operation.bytes(kind)) { body(kinds[kind.number - 1], key) }
+            if let (operation, key) = try operation(in: reader.bytes(field)) { body(operation, key) }
         }
     }
 
-    /// The key is the first field of all these requests, so the rest is usually not read.
+    /// The operation and the key of an encoded `RequestOp`; nil for a transaction. As in protobuf, the last kind of operation counts, and
+    /// fields of the same kind are merged. A client could otherwise hide what it does.
+    private static func operation(in requestOp: Bytes) throws(WireError) -> (KeyOperation, Bytes)? {
+        // By the numbers of the fields, beginning with 1.
+        let kinds: [KeyOperation?] = [.read, .put, .delete, nil]
+        var (kind, lastKey): (KeyOperation?, Bytes?)
+        var reader = WireReader(requestOp)
+        while let field = try reader.next() {
+            guard field.number <= kinds.count, field.type == .lengthDelimited else {
+                try reader.skip(field)
+                continue
+            }
+            if kind != kinds[field.number - 1] { (kind, lastKey) = (kinds[field.number - 1], nil) }
+            let request = try reader.bytes(field)
+            if kind != nil { lastKey = key(of: request) ?? lastKey }
+        }
+        guard let kind, let lastKey else { return nil }
+        return (kind, lastKey)
+    }
+
+    /// The key is field 1 of all these requests. If it is repeated, the last one counts, as in protobuf.
     private static func key(of request: Bytes) -> Bytes? {
+        var key: Bytes?
         var reader = WireReader(request)
         do throws(WireError) {
             while let field = try reader.next() {
-                if field.number == 1 { return try reader.bytes(field) }
-                try reader.skip(field)
+                if field.number == 1, field.type == .lengthDelimited { key = try reader.bytes(field) } else { try reader.skip(field) }
             }
         } catch {}
-        return nil
+        return key
     }
 
     /// Whether all compares of the transaction were true.
