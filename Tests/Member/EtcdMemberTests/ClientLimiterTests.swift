@@ -1,3 +1,4 @@
+import EtcdAuth
 import EtcdBase
 import EtcdLease
 import EtcdMessages
@@ -102,6 +103,50 @@ struct ClientLimiterTests {
         let calls = (0..<2).map { _ in host.call(.rangeStream, RangeRequest(key: "k").encoded(), connection: 1) }
         for call in calls { try host.run([.clients(loop: 0, [call.event])]) }
         #expect(refused(host) == [calls[1].id])
+    }
+
+    @Test("calls for leases count, although they go first", arguments: [RPC.leaseGrant, .leaseRevoke, .leaseTimeToLive, .leaseLeases])
+    func leaseCalls(rpc: RPC) throws {
+        let host = try HostedMember()
+        try host.run([.limitsChanged(limits { $0.requestsPerSecond = 1 }), .clients(loop: 0, [.connected(1, caller)])])
+        let calls = [rpc, rpc, rpc, .healthCheck, .compact].map { host.call($0, Bytes(), connection: 1) }
+        try host.run([.clients(loop: 0, calls.map(\.event))])
+        #expect(refused(host) == [calls[2].id])
+    }
+
+    @Test("events from before a watch began count like the response to a range, and later ones do not")
+    func replayedEvents() throws {
+        let host = try HostedMember()
+        let put = PutRequest(key: "k", value: Bytes([UInt8](repeating: 0, count: 100_000))).encoded()
+        try host.run([.limitsChanged(limits { $0.bytesPerSecond = 1000 }), .clients(loop: 0, [.connected(1, caller)])])
+        func isRefused(from revision: Int64) throws -> Bool {
+            let request = WatchRequest.create(WatchCreateRequest(key: "k", startRevision: revision)).encoded()
+            let (watch, event) = host.call(.watch, request, connection: 1)
+            try host.run([.clients(loop: 0, [event])])
+            return try host.responses.contains { response in
+                if case .message(watch, let message) = response { try WatchResponse(decoding: message).canceled } else { false }
+            }
+        }
+        #expect(try !isRefused(from: 0))
+        _ = try host.response(to: .put, put)
+        #expect(try [2, 2, 0].map(isRefused) == [false, true, false])
+    }
+
+    @Test("the limit of a user counts the connections of this user, and not all from its address")
+    func connectionsOfUser() throws {
+        let host = try HostedMember()
+        let (user, root) = try host.enableAuthentication(granting: Permission(kind: .read, range: KeyRange(key: "k")))
+        try host.run([.limitsChanged(limits { $0.connections = 2 })])
+        func isRefused(_ metadata: CallMetadata, on connection: ConnectionID) throws -> Bool {
+            let id = host.call(.status, Bytes()).id
+            let call = ClientCall(CheckedRequest(.status, Bytes()), metadata, connection: connection, trace: nil)
+            try host.run([.clients(loop: 0, [.connected(connection, caller), .call(id, call)])])
+            return refused(host).contains(id)
+        }
+        #expect(try (1...3).map { try isRefused(root, on: $0) } == [false, false, true])
+        #expect(try (4...6).map { try isRefused(user, on: $0) } == [false, false, true])
+        try host.run([.clients(loop: 0, [.connectionClosed(4)])])
+        #expect(try !isRefused(user, on: 6))
     }
 
     @Test("a member refuses calls and watches beyond the limits, and keeps the streams open")

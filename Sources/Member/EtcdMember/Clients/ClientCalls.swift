@@ -195,9 +195,10 @@ package final class ClientCalls {
     /// - Returns: nil if the call may begin, and otherwise the time after which the client may try again. Calls are never refused here
     ///   if clients would give up more than one request, such as all their watches.
     private func pause(_ call: ClientCall, _ connection: ClientConnection) -> Duration? {
-        if !call.rpc.isLimited || call.rpc.isUrgent { return nil }
+        if !call.rpc.isLimited { return nil }
         let caller = caller(call.metadata, connection)
-        if connection.position > limiter.connectionsMax(of: caller) { return .seconds(1) }
+        let connectionsMax = limiter.connectionsMax(of: caller)
+        if connectionsMax < .max, connection.position(among: caller) > connectionsMax { return .seconds(1) }
         return limiter.pause(caller, requestBytes: call.request.message.count, services.now)
     }
 
@@ -251,8 +252,13 @@ package final class ClientCalls {
 
 extension RPC {
     /// Whether the rates of `--client-limits` apply to the call. A streamed range differs from another one only in the form of its
-    /// response.
-    fileprivate var isLimited: Bool { isUnary || self == .rangeStream }
+    /// response. A refused health check would make clients leave the member, and a compaction frees memory.
+    fileprivate var isLimited: Bool {
+        switch self {
+        case .healthCheck, .healthList, .compact: false
+        default: isUnary || self == .rangeStream
+        }
+    }
 }
 
 extension MemberServices {

@@ -108,6 +108,8 @@ final class ClientConnection {
     /// The number of the caller's connections when this one began, including it.
     private let number: Int
     private let responses: CallerResponses
+    /// The same two values for the users of tokens on this connection. Only users with a limit for connections are counted.
+    private var users: [CallerName: (number: Int, responses: CallerResponses)] = [:]
     /// Whether the connection is not read at the moment, because its client has too many waiting requests.
     var isPaused = false
     private let backlog: ResponseBacklog
@@ -123,11 +125,23 @@ final class ClientConnection {
         self.responses = responses
     }
 
-    deinit { backlog.disconnected(responses) }
+    deinit {
+        backlog.disconnected(responses)
+        for user in users.values { backlog.disconnected(user.responses) }
+    }
 
     var caller: CallerName { responses.name }
-    /// How many of the caller's connections are older than this one, and have not all ended since it began.
-    var position: Int { min(number, responses.connections) }
+
+    /// The place of this connection among those of a caller, beginning with 1. For the user of a token, a connection counts from the
+    /// first time that this is asked.
+    func position(among name: CallerName) -> Int {
+        if name == caller { return min(number, responses.connections) }
+        if let user = users[name] { return min(user.number, user.responses.connections) }
+        let user = backlog.connected(name)
+        users[name] = (user.connections, user)
+        return user.connections
+    }
+
     /// The size of the caller's requests that are in memory, over all its connections.
     var requestBytes: Int {
         get { responses.requestBytes }

@@ -79,6 +79,9 @@ final class ClientLimiter {
         }
     }
 
+    /// Whether the caller has to wait because of the bytes that it has sent and received.
+    func hasTooManyBytes(_ name: CallerName, _ now: Instant) -> Bool { callers[name]?.bytes.pause(now) != nil }
+
     /// Counts a response, which may be larger than the limit. Further requests then wait for longer.
     func responded(_ name: CallerName, bytes: Int, _ now: Instant) {
         change(name, now) { caller in

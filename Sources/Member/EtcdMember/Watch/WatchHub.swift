@@ -182,12 +182,17 @@ package final class WatchHub {
         guard range.bytes <= Self.shortKeyBytes || keyBytes == 0 || keyBytes + range.bytes <= Self.keyBytesMax else {
             return refuse(EtcdError.requestTooManyRequests.message)
         }
-        if limiter.isOn, hasTooMany(stream.caller) { return refuse(EtcdError.limitExceeded.message) }
+        // A watch that begins in the past reads the store, so the limit for bytes applies as it does to a range.
+        let isReplaying = request.startRevision != 0 && request.startRevision <= current
+        if limiter.isOn, (isReplaying && limiter.hasTooManyBytes(stream.caller, member.now)) || hasTooMany(stream.caller) {
+            return refuse(EtcdError.limitExceeded.message)
+        }
         keyBytes += range.bytes
         let id = request.watchID == 0 ? stream.newID() : request.watchID
         let newest = current
         let next = request.startRevision == 0 ? newest + 1 : request.startRevision
         let watcher = Watcher(request, id: id, range: range, stream: stream, user: user, nextRevision: next)
+        watcher.isReplaying = isReplaying
         stream.add(watcher, at: newest)
         if watcher.wantsProgress, progressStreams.updateValue(stream, forKey: ObjectIdentifier(stream.writer)) == nil {
             stream.nextProgress = max(stream.nextProgress, member.now + stream.progressInterval)
@@ -454,6 +459,7 @@ package final class WatchHub {
 
     private func markSynced(_ watcher: Watcher) {
         watcher.state = .synced
+        watcher.isReplaying = false
         table.insert(watcher)
         watcher.stream[tableCountIn: detached.generation] += 1
         if watcher.stream.isProgressRequested { sendRequestedProgress(watcher.stream) }
@@ -596,6 +602,7 @@ package final class WatchHub {
             eventsSent += UInt64(part.ends.count)
             stream.recordPending(part.ends.count)
             watcher.isIdle = false
+            if limiter.isOn, watcher.isReplaying { limiter.responded(stream.caller, bytes: part.events.count, member.now) }
             watcher.send(member.header(part.next - 1), EncodedEvents(bytes: part.events, ends: part.ends), limit: fragmentBytes)
             // The lock service ends its watch as soon as it gets the expected event, so `send` may have ended the watcher.
             if watcher.state == .ended { return }

@@ -40,6 +40,8 @@ final class Watcher: WatchTableMember {
     var slot = 0
     /// Whether nothing was sent since the last progress notification was due.
     var isIdle = true
+    /// Whether the watch began in the past, and has not been synced since.
+    var isReplaying = false
 
     init(_ request: WatchCreateRequest, id: Int64, range: KeyRange, stream: WatchStream, user: String?, nextRevision: Int64) {
         self.id = id
