@@ -34,6 +34,7 @@ def test_each_change_has_a_line_without_secrets(tmp_path):
         ctl(member, "--user", "root:hidden", "put", "c", "hidden")
         assert call(OURS, member, "--user", "root:hidden?", "put", "c", "hidden").returncode != 0
         assert call(OURS, member, "put", "c", "hidden").returncode != 0
+        ctl(member, "--user", "root:hidden", "auth", "disable")
         member.stop()
     assert "hidden" not in path.read_text()
     assert os.stat(path).st_mode & 0o777 == 0o600
@@ -50,6 +51,7 @@ def test_each_change_has_a_line_without_secrets(tmp_path):
         ("KV/Put", "root", "OK", ("put", "c")),
         ("Auth/Authenticate", None, "InvalidArgument", "root"),
         ("KV/Put", None, "InvalidArgument", ("put", "c")),
+        ("Auth/AuthDisable", "root", "OK"),
     ]:
         assert expected in shown, (expected, shown)
     assert not any(line[0] == "KV/Range" for line in shown)
@@ -103,3 +105,22 @@ def test_history_with_rotated_logs(tmp_path):
         assert all(change["address"].startswith("127.0.0.1:") and change["time"] for change in shown)
         got = call(OURS, member, "history", "k", "--access-log", str(tmp_path / "none"))
         assert got.returncode == 6 and "no such file" in got.stderr
+
+
+def test_history_of_leases_and_unlocks(tmp_path):
+    path = tmp_path / "access.log"
+    with harness.Member(tmp_path / "data", extra=["--access-log", str(path)]) as member:
+        assert member.post("/v3/lease/grant", {"ID": 7, "TTL": 600})[0] == 200
+        ctl(member, "put", "k", "1", "--lease", "7")
+        ctl(member, "put", "k", "2", "--ignore-lease")
+        ctl(member, "lease", "revoke", "7")
+        member.put("k", "3")
+        # Unlock deletes any key.
+        assert member.post("/v3/lock/unlock", {"key": b64("k")})[0] == 200
+        wait_for(lambda: '"op":"unlock"' in path.read_text())
+        for compaction in (None, "5"):
+            if compaction:
+                ctl(member, "compaction", compaction)
+            shown = json.loads(ctl(member, "history", "k", "--access-log", str(path), "-w", "json"))
+            assert [change.get("method", "").rpartition("/")[2] for change in shown["changes"]] == ["Put", "Put", "LeaseRevoke", "Put", ""]
+            assert [line["method"] for line in shown["unconfirmed_calls"]] == ["v3lockpb.Lock/Unlock"]

@@ -112,7 +112,7 @@ package final class CallObservers {
 
     /// - Parameter token: the token of the call.
     func observe(_ event: CallEvent, token: String?) {
-        guard let token, isAuthEnabled(), !event.isUnauthenticated else { return deliver(event) }
+        guard let token, isAuthEnabled() || event.disablesAuth, !event.isUnauthenticated else { return deliver(event) }
         if let user = users[token] { return deliver(event.named(user)) }
         let countMax = event.hasSucceeded ? Self.waitingMax : Self.waitingFailuresMax
         guard waitingCount < countMax, waitingBytes + event.requestBytes <= Self.waitingBytesMax else { return deliver(event) }
@@ -170,6 +170,11 @@ package final class CallObservers {
 extension CallEvent {
     fileprivate var hasSucceeded: Bool {
         if case .finished(let call) = self { call.code == .ok } else { false }
+    }
+
+    /// Whether the call has turned authentication off. It needed a user, although later calls have none.
+    fileprivate var disablesAuth: Bool {
+        if case .finished(let call) = self { call.rpc == .authDisable } else { false }
     }
 
     /// The size of the event's request.

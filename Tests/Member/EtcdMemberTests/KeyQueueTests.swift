@@ -136,6 +136,8 @@ struct KeyQueueTests {
         leader.field(2, Bytes("l/7"))
         leader.field(3, Int64(2))
         request.explicit(1, leader.bytes)
+        // A repeated message is merged with the first one, as everywhere in protobuf.
+        request.explicit(1, Bytes())
         request.field(2, Bytes("b"))
         _ = try host.response(to: .electionProclaim, request.bytes)
         let state = try #require(host.state)

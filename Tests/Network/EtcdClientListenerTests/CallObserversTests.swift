@@ -24,10 +24,10 @@ private final class RecordingObserver: CallObserver {
 
 @Suite("Observers of calls")
 struct CallObserversTests {
-    private func call(_ address: String, code: GRPCStatusCode = .ok) -> CallEvent {
+    private func call(_ address: String, rpc: RPC = .put, code: GRPCStatusCode = .ok) -> CallEvent {
         .finished(
             FinishedCall(
-                rpc: .put, caller: CallerName(user: nil, address: address), remote: nil, request: nil, response: nil,
+                rpc: rpc, caller: CallerName(user: nil, address: address), remote: nil, request: nil, response: nil,
                 begun: Instant(nanoseconds: 1), ended: Instant(nanoseconds: 2), code: code))
     }
 
@@ -53,6 +53,9 @@ struct CallObserversTests {
         observers.isAuthEnabled = { false }
         observers.observe(call("f"), token: "t.1")
         #expect(observer.calls.last?.caller == CallerName(user: nil, address: "f"))
+        // But the call that has turned it off still had a user.
+        observers.observe(call("g", rpc: .authDisable), token: "t.1")
+        #expect(observer.calls.last?.caller == CallerName(user: "u", address: "g"))
         observers.remove(observer)
         #expect(!observers.observes(.put))
     }

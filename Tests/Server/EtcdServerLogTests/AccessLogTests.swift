@@ -86,6 +86,21 @@ struct AccessLogTests {
         #expect(many.keys.count > 100 && many.keys.count + many.omittedKeys == 100_000)
     }
 
+    @Test("reads cannot push a write out of a line")
+    func writesFirst() throws {
+        let reads = (0..<100).map { _ in AccessedKeys(.get, Bytes([UInt8](repeating: 97, count: 1000))) }
+        let line = try #require(AccessLogLine(Bytes(Self.text(Self.line { $0.keys = reads + [AccessedKeys(.put, "k")] }))))
+        #expect(line.keys == [AccessedKeys(.put, "k")] && line.omittedKeys == 100)
+    }
+
+    @Test("a range with truncated bounds contains the keys that begin like them")
+    func truncatedRanges() {
+        let long = [UInt8](repeating: 97, count: 2000)
+        let range = AccessedKeys(.delete, Bytes(long + [1]), end: Bytes(long + [3]))
+        #expect(range.contains(Bytes(long + [2])))
+        #expect(!range.contains("a") && !range.contains("b"))
+    }
+
     @Test("a truncated line and other lines are not read")
     func malformed() {
         let text = Self.text(Self.line { $0.keys = [AccessedKeys(.put, "a")] })

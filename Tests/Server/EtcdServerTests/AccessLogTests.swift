@@ -168,6 +168,44 @@ struct AccessLogTests {
         #expect(watch.keys == [AccessedKeys(.watch, "a", end: "b")] && watch.code.isEmpty)
     }
 
+    @Test("a line has the names that the member uses, also if fields are repeated or have the wrong type")
+    func unusualFields() {
+        // Field 1 as a number and as bytes.
+        let (number, bytes): ([UInt8], [UInt8]) = ([8, 5], field(1, ""))
+        #expect(line(.unlock, Bytes(number + field(1, "k"))).keys == [AccessedKeys(.unlock, "k")])
+        #expect(line(.leaseRevoke, Bytes(bytes + number)).lease == 5)
+        #expect(line(.authUserAdd, Bytes(number + field(1, "bob"))).user == "bob")
+        let allowed = line(.authRoleGrantPermission, Bytes(field(1, "r") + field(2, field(2, "secret")) + field(2, "")))
+        #expect(allowed.keys == [AccessedKeys(.grant, "secret")])
+        let resigned = line(.electionResign, Bytes(field(1, [16, 1] + field(2, "k")) + bytes))
+        #expect(resigned.keys == [AccessedKeys(.unlock, "k")])
+    }
+
+    @Test("a line says that a put keeps the key's lease, and that a proclamation has changed its key")
+    func keptLeases() {
+        let response = PutResponse(header: header).encoded()
+        let kept = #"{"op":"put","key":"k","ignore_lease":true}],"revision":9,"changed":true"#
+        #expect(text([call(.put, PutRequest(key: "k", ignoreLease: true).encoded(), response)]).contains(kept))
+        #expect(text([call(.electionProclaim, Bytes(field(1, field(2, "k"))), response)]).contains(kept))
+        #expect(line(.electionProclaim, Bytes(field(1, field(2, "k") + [32, 7])), response).keys == [AccessedKeys(.put, "k", lease: 7)])
+    }
+
+    @Test("a large write keeps its key if its client has not waited, as long as the queue has much room")
+    func cancelledWrites() {
+        let request = PutRequest(key: "k", value: Bytes([UInt8](repeating: 0, count: 1 << 20))).encoded()
+        let queue = AccessLogQueue {}
+        for _ in 0..<100 {
+            let cancelled = FinishedCall(
+                rpc: .put, caller: CallerName(user: nil, address: "a"), remote: nil, request: request, response: nil,
+                begun: Instant(nanoseconds: 1), ended: Instant(nanoseconds: 2), code: .canceled)
+            queue.add(LoggedCall(cancelled))
+        }
+        let batch = queue.take()
+        #expect(batch.dropped == 0)
+        #expect(batch.calls.first.map(line)?.keys == [AccessedKeys(.put, "k")])
+        #expect(batch.calls.last.map(line)?.omittedKeys == 1)
+    }
+
     @Test("no line contains a value, a password or a token", arguments: RPC.allCases)
     func secrets(rpc: RPC) {
         let secret = "s3cret"

@@ -87,7 +87,7 @@ struct HistoryTests {
             put(8, created: 8, version: 1),
         ])
         let own = AccessedKeys(.put, "k")
-        var revocation = call("lessor", 9, [], changed: false)
+        var revocation = call("lessor", 7, [], changed: false)
         revocation.method = "etcdserverpb.Lease/LeaseRevoke"
         revocation.lease = 7
         var long = call("bulk", 8, [AccessedKeys(.put, "a")])
@@ -162,6 +162,40 @@ struct HistoryTests {
         #expect(history.changes.map(\.revision) == [3, 6, 7, 20])
         #expect(history.changes.map(\.kind) == [.put, .delete, .put, .delete])
         #expect(history.changes.map(\.call?.caller) == ["a", "lessor", "b", "lessor"])
+    }
+
+    @Test("a key whose lease has expired is not blamed on the revocation of a later lease with the same ID")
+    func reusedLease() {
+        var history = KeyHistory(key: key, start: 1, latest: 9, lastChange: nil)
+        history.add([put(2, created: 2, version: 1, lease: 7), deletion(3)])
+        var revocation = call("eve", 5, [], changed: false)
+        (revocation.method, revocation.lease) = ("etcdserverpb.Lease/LeaseRevoke", 7)
+        history.add([revocation])
+        #expect(history.changes.map(\.call?.caller) == [nil, nil])
+    }
+
+    @Test("a put that keeps the lease does not hide the lease's revocation")
+    func keptLease() throws {
+        var history = KeyHistory(key: key, start: 20, latest: 30, lastChange: nil)
+        let kept =
+            #"{"time":"1","address":"a","method":"m","keys":[{"op":"put","key":"k","ignore_lease":true}],"revision":4,"changed":true}"#
+        var revocation = call("lessor", 6, [], changed: false)
+        (revocation.method, revocation.lease) = ("etcdserverpb.Lease/LeaseRevoke", 5)
+        history.add([call("a", 3, [AccessedKeys(.put, "k", lease: 5)]), try #require(AccessLogLine(Bytes(kept))), revocation])
+        #expect(history.changes.map(\.kind) == [.put, .put, .delete])
+    }
+
+    @Test("an unlock at the revision of a deletion without a call may have made it")
+    func unlocks() {
+        var history = KeyHistory(key: key, start: 1, latest: 9, lastChange: nil)
+        history.add([put(2, created: 2, version: 1), deletion(3)])
+        let lines = [("eve", 3), ("late", 4)].map { caller, revision in
+            var text: [UInt8] = []
+            call(caller, Int64(revision), [AccessedKeys(.unlock, "k")], changed: false).append(to: &text)
+            return Bytes(Array(text.dropLast()))
+        }
+        history.add(lines.compactMap(AccessLogSearch(key: "k").match))
+        #expect(history.unconfirmed.map(\.caller) == ["eve"])
     }
 
     @Test("the output is a table, or JSON with keys in base64")

@@ -91,16 +91,19 @@ final class ElectionService {
 
     /// Decodes a leader's request: field 1 is the leader's key, field 2 the value to be proclaimed.
     private static func leadership(_ bytes: Bytes) throws(WireError) -> (LeaderKey?, Bytes) {
-        var (leader, value): (LeaderKey?, Bytes) = (nil, Bytes())
+        // Protobuf merges a repeated message, which is the same as decoding all parts together.
+        var (leader, hasLeader, value) = (WireWriter(), false, Bytes())
         var reader = WireReader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): leader = try LeaderKey(try reader.bytes(field))
+            case (1, .lengthDelimited):
+                leader.append(try reader.bytes(field))
+                hasLeader = true
             case (2, .lengthDelimited): value = try reader.bytes(field).detached()
             default: try reader.skip(field)
             }
         }
-        return (leader, value)
+        return (hasLeader ? try LeaderKey(leader.bytes) : nil, value)
     }
 
     /// The transaction that puts the candidate's key into the queue.

@@ -37,8 +37,12 @@ extension AccessLogLine {
         case .unlock: add(.unlock, try request.bytes(1))
         case .electionLeader, .electionObserve: add(.get, try request.bytes(1))
         // These requests contain the leader's key in a message of its own.
-        case .electionProclaim: add(.put, try request.bytes(1).bytes(2))
-        case .electionResign: add(.unlock, try request.bytes(1).bytes(2))
+        case .electionProclaim:
+            let leader = try request.message(1)
+            let lease = Int64(bitPattern: try leader.number(4))
+            add(PutRequest(key: try leader.bytes(2), lease: lease, ignoreLease: lease == 0))
+            hasChanges = response != nil
+        case .electionResign: add(.unlock, try request.message(1).bytes(2))
         default: try addAuthentication(request, of: rpc)
         }
     }
@@ -53,7 +57,7 @@ extension AccessLogLine {
         case .authRoleAdd, .authRoleGet, .authRoleDelete: role = try request.bytes(1).description
         case .authRoleGrantPermission:
             role = try request.bytes(1).description
-            let permission = try request.bytes(2)
+            let permission = try request.message(2)
             add(.grant, try permission.bytes(2), end: try permission.bytes(3))
         case .authRoleRevokePermission:
             role = try request.bytes(1).description
@@ -84,7 +88,9 @@ extension AccessLogLine {
         }
     }
 
-    private mutating func add(_ request: PutRequest) { keys.append(AccessedKeys(.put, request.key, lease: request.lease)) }
+    private mutating func add(_ request: PutRequest) {
+        keys.append(AccessedKeys(.put, request.key, lease: request.lease, keepsLease: request.ignoreLease))
+    }
 
     private mutating func add(_ request: DeleteRangeRequest, _ response: DeleteRangeResponse?) {
         add(.delete, request.key, end: request.rangeEnd)
@@ -120,15 +126,28 @@ extension ResponseHeader {
     }
 }
 
+/// These functions read fields as protobuf does, so that a client cannot make the line differ from what the member has done: a field
+/// of the wrong type is skipped, the last value counts, and repeated messages are merged.
 extension Bytes {
-    /// The bytes, text or message in a field of an encoded message. Empty if there is no such field.
+    /// The bytes or text in a field of an encoded message. Empty if there is no such field.
     fileprivate func bytes(_ number: Int) throws(WireError) -> Bytes {
-        var reader = WireReader(self)
         var value = Bytes()
-        while let field = try reader.next() {
-            if field.number == number { value = try reader.bytes(field) } else { try reader.skip(field) }
-        }
+        try forEachValue(number) { value = $0 }
         return value
+    }
+
+    /// The message in a field of an encoded message. Empty if there is no such field.
+    fileprivate func message(_ number: Int) throws(WireError) -> Bytes {
+        var merged = WireWriter()
+        try forEachValue(number) { merged.append($0) }
+        return merged.bytes
+    }
+
+    private func forEachValue(_ number: Int, _ body: (Bytes) -> Void) throws(WireError) {
+        var reader = WireReader(self)
+        while let field = try reader.next() {
+            if field.number == number, field.type == .lengthDelimited { body(try reader.bytes(field)) } else { try reader.skip(field) }
+        }
     }
 
     /// The number in a field of an encoded message. 0 if there is no such field.
@@ -136,7 +155,7 @@ extension Bytes {
         var reader = WireReader(self)
         var value: UInt64 = 0
         while let field = try reader.next() {
-            if field.number == number { value = try reader.uint64(field) } else { try reader.skip(field) }
+            if field.number == number, field.type == .varint { value = try reader.uint64(field) } else { try reader.skip(field) }
         }
         return value
     }

@@ -3,6 +3,7 @@
 import EtcdBase
 import EtcdClientListener
 import EtcdMessages
+import EtcdServerLog
 import EtcdWireFormat
 import NIOCore
 import Synchronization
@@ -12,7 +13,8 @@ struct LoggedCall: Sendable {
     let rpc: RPC
     let caller: CallerName
     let remote: SocketAddress?
-    let request: Bytes?
+    /// Nil if the request was too large to be kept.
+    fileprivate(set) var request: Bytes?
     /// The response, or the beginning of a large one.
     let response: Bytes?
     let begun: Instant
@@ -35,11 +37,14 @@ extension LoggedCall {
     init(_ call: FinishedCall) {
         var response = call.response
         if let whole = response, whole.count > Self.responseBytesMax { response = try? Self.withoutPairs(whole, of: call.rpc) }
-        let isTooLarge = call.code != .ok && (call.request?.count ?? 0) > Self.refusedRequestBytesMax
         self.init(
-            rpc: call.rpc, caller: call.caller, remote: call.remote, request: isTooLarge ? nil : call.request, response: response,
+            rpc: call.rpc, caller: call.caller, remote: call.remote, request: call.request, response: response,
             begun: call.begun, ended: call.ended, code: call.code)
+        // After some errors the cluster may still make the change, so the keys matter.
+        if isLargeFailure, !AccessLogLine.unconfirmedCodes.contains(call.code.name) { request = nil }
     }
+
+    fileprivate var isLargeFailure: Bool { code != nil && code != .ok && (request?.count ?? 0) > Self.refusedRequestBytesMax }
 
     /// A large response without keys and values. Only the lines of transactions and deletions need more than the header.
     private static func withoutPairs(_ response: Bytes, of rpc: RPC) throws(WireError) -> Bytes {
@@ -89,6 +94,8 @@ final class AccessLogQueue: Sendable {
     /// The thread takes all calls some twenty times a second, so the limits matter only if the disk does not keep up.
     static let callsMax = 50_000
     static let bytesMax = 32 << 20
+    /// Large requests of failed calls are kept only while the queue is smaller, because anybody can cancel a call.
+    private static let failuresBytesMax = bytesMax / 4
 
     struct Batch {
         var calls: [LoggedCall] = []
@@ -113,6 +120,8 @@ final class AccessLogQueue: Sendable {
                 batch.dropped += 1
                 return false
             }
+            var call = call
+            if batch.bytes >= Self.failuresBytesMax, call.isLargeFailure { call.request = nil }
             batch.bytes += call.sizeBytes
             batch.calls.append(call)
             return batch.calls.count == 1

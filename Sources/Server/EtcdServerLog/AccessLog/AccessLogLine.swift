@@ -56,19 +56,23 @@ package struct AccessedKeys: Sendable, Equatable {
     package var end: LoggedKey?
     /// The lease whose end deletes the key, for a put; 0 for none.
     package var lease: Int64
+    /// Whether a put leaves the key's lease as it is.
+    package var keepsLease: Bool
 
     /// - Parameter end: the end of the range as in a request: empty for a single key, and a zero byte for all keys from `key` on.
-    package init(_ operation: Operation, _ key: Bytes, end: Bytes = Bytes(), lease: Int64 = 0) {
+    package init(_ operation: Operation, _ key: Bytes, end: Bytes = Bytes(), lease: Int64 = 0, keepsLease: Bool = false) {
         self.operation = operation
         self.key = LoggedKey(key)
         self.end = end.isEmpty ? nil : LoggedKey(end)
         self.lease = lease
+        self.keepsLease = keepsLease
     }
 
     /// Whether the operation concerns `other`. If the log contains only the beginnings of the keys, only these are compared.
     package func contains(_ other: Bytes) -> Bool {
         guard let end else { return key == LoggedKey(other) }
-        return other >= key.beginning && (end.beginning == [0] || other < end.beginning)
+        let isBeforeEnd = end.isTruncated ? LoggedKey(other).beginning <= end.beginning : other < end.beginning
+        return other >= key.beginning && (end.beginning == [0] || isBeforeEnd)
     }
 }
 
@@ -135,15 +139,27 @@ extension AccessLogLine {
         if keys.isEmpty, omittedKeys == 0 { return }
         buffer += ",\"keys\":[".utf8
         let begin = buffer.count
-        var written = 0
-        for accessed in keys where buffer.count - begin <= Self.keysBytesMax {
-            if written > 0 { buffer.append(UInt8(ascii: ",")) }
-            accessed.append(to: &buffer)
-            written += 1
+        var written = Self.append(keys, to: &buffer)
+        if written < keys.count, keys.contains(where: { $0.operation != .get }) {
+            // Changes matter more than reads.
+            buffer.removeSubrange(begin...)
+            written = Self.append(keys.filter { $0.operation != .get }, to: &buffer)
         }
         buffer.append(UInt8(ascii: "]"))
         let omitted = omittedKeys + keys.count - written
         if omitted > 0 { Self.append(",\"omitted_keys\":", Int64(omitted), to: &buffer) }
+    }
+
+    /// - Returns: how many of the keys were appended.
+    private static func append(_ keys: [AccessedKeys], to buffer: inout [UInt8]) -> Int {
+        let begin = buffer.count
+        var written = 0
+        for accessed in keys where buffer.count - begin <= keysBytesMax {
+            if written > 0 { buffer.append(UInt8(ascii: ",")) }
+            accessed.append(to: &buffer)
+            written += 1
+        }
+        return written
     }
 
     /// - Parameter name: the name with the characters around it.
@@ -179,6 +195,7 @@ extension AccessedKeys {
             if end.isTruncated { AccessLogLine.append(",\"end_size\":", Int64(end.size), to: &buffer) }
         }
         if lease != 0 { AccessLogLine.appendLease(lease, to: &buffer) }
+        if keepsLease { buffer += ",\"ignore_lease\":true".utf8 }
         buffer.append(UInt8(ascii: "}"))
     }
 }
@@ -223,6 +240,7 @@ extension AccessedKeys {
         self.key = begin
         end = key("end", size: "end_size")
         lease = value.lease
+        keepsLease = value["ignore_lease"]?.bool ?? false
     }
 }
 

@@ -21,7 +21,7 @@ package struct AccessLogSearch: Sendable {
     /// the line omits some keys. A lease that was revoked may have had any keys.
     package func match(_ line: Bytes) -> AccessLogLine? {
         guard needles.contains(where: { line.contains($0) }), let call = AccessLogLine(line) else { return nil }
-        if call.isLeaseRevocation { return call }
+        if call.isLeaseRevocation || call.unlocks(key) { return call }
         guard call.hasChanges || call.isUnconfirmed else { return nil }
         return call.revokesLease || call.omittedKeys > 0 || call.write(of: key) != nil ? call : nil
     }
@@ -88,8 +88,16 @@ extension AccessLogLine {
 
     fileprivate var revokesLease: Bool { lease != 0 && method.hasSuffix("/LeaseRevoke") }
 
-    /// Whether the call has ended without a response from the cluster, which may have changed the keys nevertheless.
-    package var isUnconfirmed: Bool { !hasChanges && ["Canceled", "DeadlineExceeded", "Unavailable"].contains(code) }
+    /// The codes of calls that have ended without a response from the cluster, which may have changed the keys nevertheless.
+    package static let unconfirmedCodes = ["Canceled", "DeadlineExceeded", "Unavailable"]
+
+    package var isUnconfirmed: Bool { !hasChanges && Self.unconfirmedCodes.contains(code) }
+
+    /// Whether the call may have deleted `key` as that of a lock or a leader. Any key can be deleted this way, and the response does not
+    /// say whether it existed.
+    package func unlocks(_ key: Bytes) -> Bool {
+        (code == "OK" || isUnconfirmed) && keys.contains { $0.operation == .unlock && $0.contains(key) }
+    }
 
     /// The operation that has changed `key`; nil if there is none in the line. A deletion of a range is returned even if the key did
     /// not exist.

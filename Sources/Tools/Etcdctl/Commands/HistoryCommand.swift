@@ -54,7 +54,7 @@ enum HistoryCommand {
         let (header, rows) = history.table(callers: !logs.isEmpty, values: values)
         Terminal.out(draw(header, rows))
         if history.unconfirmed.isEmpty { return }
-        Terminal.out("\nCalls without a response, which may have made the changes without a caller:\n")
+        Terminal.out("\nCalls that may have made the changes without a caller:\n")
         let unconfirmed = history.unconfirmedTable
         Terminal.out(draw(unconfirmed.header, unconfirmed.rows))
     }

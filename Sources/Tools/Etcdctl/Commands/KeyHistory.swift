@@ -36,7 +36,8 @@ struct KeyHistory: Sendable {
     let lastChange: Int64?
     /// In the order of revisions.
     private(set) var changes: [KeyChange] = []
-    /// Calls that may have made the changes without a call: their clients have not waited for the response.
+    /// Calls that may have made the changes without a call: their clients have not waited for the response, or the response
+    /// does not say whether a key was deleted.
     private(set) var unconfirmed: [AccessLogLine] = []
     /// How many progress reports have arrived since the last event.
     private var reports = 0
@@ -96,7 +97,7 @@ struct KeyHistory: Sendable {
             let change = changes[index]
             changes[index].call = byRevision[change.revision]?.first { $0.omittedKeys > 0 || $0.change(of: key) != nil }
             if changes[index].call == nil, change.kind == .delete, change.lease != 0 {
-                changes[index].call = revocations[change.lease]?.first { $0.revision >= change.revision }
+                changes[index].call = revocations[change.lease]?.first { $0.revision == change.revision }
             }
         }
         addUnconfirmed(calls)
@@ -106,13 +107,14 @@ struct KeyHistory: Sendable {
     private mutating func addUnconfirmed(_ calls: [AccessLogLine]) {
         let unexplained = changes.filter { $0.call == nil }
         if unexplained.isEmpty { return }
-        // A call occurs twice if the member has renamed its log meanwhile.
-        for call in calls.filter(\.isUnconfirmed).sorted(by: { $0.time < $1.time }) where call != unconfirmed.last {
+        let deletions = unexplained.filter { $0.kind == .delete }
+        let candidates = calls.filter { call in
+            guard call.isUnconfirmed else { return call.unlocks(Bytes(key)) && deletions.contains { $0.revision == call.revision } }
             // Only the line of a revocation has a lease of its own. A revocation deletes the keys of this lease.
-            if call.lease == 0 || unexplained.contains(where: { $0.kind == .delete && $0.lease == call.lease }) {
-                unconfirmed.append(call)
-            }
+            return call.lease == 0 || deletions.contains { $0.lease == call.lease }
         }
+        // A call occurs twice if the member has renamed its log meanwhile.
+        for call in candidates.sorted(by: { $0.time < $1.time }) where call != unconfirmed.last { unconfirmed.append(call) }
     }
 
     private func older(_ calls: [AccessLogLine], _ key: Bytes) -> [KeyChange] {
@@ -124,7 +126,8 @@ struct KeyHistory: Sendable {
             }
             guard let accessed = call.change(of: key) else { continue }
             if accessed.operation == .put {
-                older.append(KeyChange(revision: call.revision, kind: .put, lease: accessed.lease, call: call))
+                let lease = accessed.keepsLease ? older.last?.lease ?? 0 : accessed.lease
+                older.append(KeyChange(revision: call.revision, kind: .put, lease: lease, call: call))
             } else if accessed.end == nil || older.last?.kind == .put {
                 // The key may have been missing when the range was deleted. It existed if its last change was a put.
                 older.append(KeyChange(revision: call.revision, kind: .delete, call: call))
