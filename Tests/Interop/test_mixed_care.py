@@ -3,6 +3,7 @@
 import json
 import subprocess
 
+import grpc
 import pytest
 
 import harness
@@ -14,6 +15,7 @@ from test_auth import CHEAP, expect, key_pair, log_in, set_up
 from test_cluster import mix_name
 from test_cluster_care import SecureCluster, corrupt
 from test_data_directories import UNREACHED, clear, compacted, fill, member, state
+from test_grpc import field
 from test_lease_checkpoints import ask
 from test_mixed_releases import MIXES, quiet
 
@@ -209,3 +211,16 @@ def test_gos_etcdutl_works_on_our_files(tmp_path):
         assert state(again, low) == expected
         clear(again)
         again.put("on", "it goes")
+
+
+def test_the_deepest_transaction_of_a_go_member_is_applied(tmp_path):
+    """`--max-txn-ops` allows 128 levels, which is more than our members accept from their own clients."""
+    txn = field(2, field(2, field(1, b"deep") + field(2, b"v")))
+    for _ in range(127):
+        txn = field(2, field(4, txn))
+    with Cluster(tmp_path, ("go", "ours", "ours")) as cluster:
+        cluster.members[0].put("key", "v")
+        with grpc.insecure_channel(cluster.members[0].endpoint) as channel:
+            channel.unary_unary("/etcdserverpb.KV/Txn")(txn, timeout=10)
+        for one in cluster.members:
+            assert one.post("/v3/kv/range", {"key": b64("deep")})[1].get("count") == "1"

@@ -20,9 +20,9 @@ package struct LeaseQuery {
     package init(_ bytes: Bytes) throws(WireError) {
         var reader = WireReader(bytes)
         while let field = try reader.next() {
-            switch field.number {
-            case 1: id = try reader.int64(field)
-            case 2: wantsKeys = try reader.bool(field)
+            switch (field.number, field.type) {
+            case (1, .varint): id = try reader.int64(field)
+            case (2, .varint): wantsKeys = try reader.bool(field)
             default: try reader.skip(field)
             }
         }

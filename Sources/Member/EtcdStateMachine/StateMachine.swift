@@ -129,7 +129,11 @@ package struct StateMachine: ~Copyable {
             do throws(WireError) {
                 request = try InternalRaftRequest(decoding: entry.data)
             } catch {
-                applyLegacy(entry)
+                if error == .nestedTooDeeply {
+                    events.append(.malformedEntry(index: entry.index, reason: "nested too deeply"))
+                } else {
+                    applyLegacy(entry)
+                }
                 return true
             }
         }

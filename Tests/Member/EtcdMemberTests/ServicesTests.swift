@@ -1,5 +1,6 @@
 import EtcdAuth
 import EtcdBase
+import EtcdMVCC
 import EtcdMember
 import EtcdMessages
 import EtcdRaft
@@ -20,6 +21,24 @@ struct ServicesTests {
 
     /// All RPCs except reflection, which the client listener serves itself.
     private static let served = RPC.allCases.filter { $0 != .reflectionV1 && $0 != .reflectionV1Alpha }
+
+    @Test("the deepest transaction that a member accepts is applied, although its entry adds a level")
+    func deepestTransaction() throws {
+        let host = try HostedMember()
+        var txn = TxnRequest(compare: [Compare(key: "k", targetUnion: .version(0))])
+        for _ in 0..<49 { txn = TxnRequest(success: [.txn(txn)]) }
+        txn.success.append(.put(PutRequest(key: "k", value: "v")))
+        #expect(try host.response(to: .txn, txn.encoded()) != nil)
+        #expect(host.state?.view.latestRevision == 2)
+    }
+
+    @Test(
+        "unknown fields and those of the wrong type are skipped",
+        arguments: [RPC.memberList, .leaseTimeToLive, .hashKV, .healthCheck])
+    func unknownFields(rpc: RPC) throws {
+        // Field 1 as four bytes, and field 9 with bytes that are no text.
+        #expect(try HostedMember().response(to: rpc, Bytes([13, 0, 0, 0, 0, 74, 1, 0xFF])) != nil)
+    }
 
     @Test("every RPC has a service, and every unary call ends", arguments: served)
     func routing(rpc: RPC) throws {

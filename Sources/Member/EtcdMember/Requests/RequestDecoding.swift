@@ -13,6 +13,11 @@ extension EtcdError {
         message: "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data")
 }
 
+/// Decodes a rare request with its generated type.
+func decode<Request>(_ bytes: Bytes, as make: (Bytes) throws -> Request) throws(EtcdError) -> Request {
+    do { return try make(bytes) } catch { throw .malformedRequest }
+}
+
 @inline(__always)
 func decode<Request>(
     _ bytes: Bytes, ofStream: Bool = false, _ make: (Bytes) throws(WireError) -> Request

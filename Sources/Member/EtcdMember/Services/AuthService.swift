@@ -114,7 +114,7 @@ final class AuthService {
         guard case .replicated(let kind) = rpc.effect else { throw .unknownMethod }
         let request = try withoutUnknownFields(request, of: rpc)
         if kind == .authRoleAdd {
-            try checkLength(of: try mapMessageError { try Etcdserverpb_AuthRoleAddRequest(decoding: request) }.name)
+            try checkLength(of: try decode(request, as: Etcdserverpb_AuthRoleAddRequest.init(decoding:)).name)
         }
         proposer.propose(kind, request, metadata, for: .client(writer))
     }
@@ -150,8 +150,7 @@ final class AuthService {
         }
     }
 
-    /// Turns the errors of generated message types into `malformedRequest`. This service uses these types for requests that have no
-    /// handwritten codec.
+    /// Turns the errors of generated message types into `malformedRequest`.
     private func mapMessageError<R>(_ body: () throws -> R) throws(EtcdError) -> R {
         do { return try body() } catch { throw .malformedRequest }
     }
@@ -160,7 +159,7 @@ final class AuthService {
 
     func addUser(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let known = try withoutUnknownFields(request, of: .authUserAdd)
-        let request = try mapMessageError { try Etcdserverpb_AuthUserAddRequest(decoding: known) }
+        let request = try decode(known, as: Etcdserverpb_AuthUserAddRequest.init(decoding:))
         try checkLength(of: request.name)
         var user = request
         user.password = ""
@@ -169,7 +168,7 @@ final class AuthService {
 
     func changePassword(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let known = try withoutUnknownFields(request, of: .authUserChangePassword)
-        let request = try mapMessageError { try Etcdserverpb_AuthUserChangePasswordRequest(decoding: known) }
+        let request = try decode(known, as: Etcdserverpb_AuthUserChangePasswordRequest.init(decoding:))
         var change = request
         change.password = ""
         // As in etcd, an empty password is not hashed, and nobody can log in with it.
@@ -222,7 +221,7 @@ final class AuthService {
     // MARK: Logging in
 
     func authenticate(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let request = try mapMessageError { try Etcdserverpb_AuthenticateRequest(decoding: request) }
+        let request = try decode(request, as: Etcdserverpb_AuthenticateRequest.init(decoding:))
         reads.wait(then: .login(Login(name: request.name, password: request.password, metadata: metadata, writer: writer)), now: member.now)
     }
 

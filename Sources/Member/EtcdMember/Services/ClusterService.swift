@@ -45,7 +45,7 @@ final class ClusterService {
     }
 
     func memberList(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let isLinearizable = try decode(request, MemberRequest.init(_:)).isLinearizable
+        let isLinearizable = try decode(request, as: Etcdserverpb_MemberListRequest.init(decoding:)).linearizable
         try member.authorize(.anyUser, metadata)
         if isLinearizable { reads.wait(then: .memberList(writer), now: member.now) } else { respondWithMembers(writer) }
     }
@@ -59,8 +59,8 @@ final class ClusterService {
     // MARK: Changes
 
     func memberAdd(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let fields = try decode(request, MemberRequest.init(_:))
-        let (urls, isLearner) = (fields.peerURLs.map(\.trimmingWhiteSpace), fields.isLearner)
+        let fields = try decode(request, as: Etcdserverpb_MemberAddRequest.init(decoding:))
+        let (urls, isLearner) = (fields.peerUrls.map(\.trimmingWhiteSpace), fields.isLearner)
         if !Self.arePeerURLs(urls) { throw .memberBadURLs }
         try member.authorize(.administration, metadata)
         // As in etcd, the cluster token is not used for the IDs of members that are added later.
@@ -82,15 +82,15 @@ final class ClusterService {
     }
 
     func memberRemove(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let id = try decode(request, MemberRequest.init(_:)).id
+        let id = try decode(request, as: Etcdserverpb_MemberRemoveRequest.init(decoding:)).id
         try member.authorize(.administration, metadata)
         try checkRemoval(id)
         proposer.propose(ConfChange(type: .removeNode, nodeID: id), then: .memberChanged(writer))
     }
 
     func memberUpdate(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let fields = try decode(request, MemberRequest.init(_:))
-        let (id, urls) = (fields.id, fields.peerURLs.map(\.trimmingWhiteSpace))
+        let fields = try decode(request, as: Etcdserverpb_MemberUpdateRequest.init(decoding:))
+        let (id, urls) = (fields.id, fields.peerUrls.map(\.trimmingWhiteSpace))
         try member.authorize(.administration, metadata)
         // As in etcd, a request for an unknown member gets that error, whatever its URLs.
         if !Self.arePeerURLs(urls) { throw member.membership.member(id) == nil ? .memberNotFound : .memberBadURLs }
@@ -110,7 +110,7 @@ final class ClusterService {
     // MARK: Promotion (only the leader knows whether the learner is ready)
 
     func memberPromote(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        promote(try decode(request, MemberRequest.init(_:)).id, metadata, for: .client(writer))
+        promote(try decode(request, as: Etcdserverpb_MemberPromoteRequest.init(decoding:)).id, metadata, for: .client(writer))
     }
 
     func promote(_ learner: MemberID, _ metadata: CallMetadata, for recipient: Promotion.Recipient) {
@@ -296,31 +296,5 @@ final class ClusterService {
         for url in member.clientURLs { writer.explicit(4, url) }
         writer.field(5, member.isLearner)
         return writer.bytes
-    }
-}
-
-/// The fields of all requests of the cluster service.
-private struct MemberRequest {
-    var id: MemberID = 0
-    var peerURLs: [String] = []
-    var isLinearizable = false
-    var isLearner = false
-
-    /// MemberAdd and MemberUpdate have different field numbers for the URLs, so URLs are recognised by their wire type.
-    init(_ bytes: Bytes) throws(WireError) {
-        var reader = WireReader(bytes)
-        while let field = try reader.next() {
-            switch field.type {
-            case .varint:
-                let value = try reader.uint64(field)
-                if field.number == 2 { isLearner = value != 0 }
-                if field.number == 1 {
-                    id = value
-                    isLinearizable = value != 0
-                }
-            case .lengthDelimited: peerURLs.append(try reader.string(field))
-            default: try reader.skip(field)
-            }
-        }
     }
 }

@@ -14,19 +14,19 @@ final class HealthService {
     init(_ settings: ServiceSettings) { stopsOnDefragmentation = settings.stopsServingOnDefragmentation }
 
     func check(_ request: Bytes, _ writer: any ResponseWriter) throws(EtcdError) {
-        if try !decode(request, Self.service).isEmpty { throw EtcdError(code: .notFound, message: "unknown service") }
+        if try !Self.service(request).isEmpty { throw EtcdError(code: .notFound, message: "unknown service") }
         writer.succeed(servingStatus)
     }
 
     /// Sends the serving status, now and after each change. The stream stays open until the member stops.
     func watch(_ request: Bytes, _ writer: any ResponseWriter) throws(EtcdError) {
-        guard try decode(request, Self.service).isEmpty else { return writer.send([0x08, 0x03]) }
+        guard try Self.service(request).isEmpty else { return writer.send([0x08, 0x03]) }
         writer.send(servingStatus)
         if stopsOnDefragmentation { watchers.append(writer) }
     }
 
     func list(_ request: Bytes, _ writer: any ResponseWriter) throws(EtcdError) {
-        _ = try decode(request, Self.service)
+        _ = try Self.service(request)
         var entry = WireWriter()
         entry.explicit(2, servingStatus)
         var response = WireWriter()
@@ -48,12 +48,7 @@ final class HealthService {
     func forgetClosedStreams() { watchers.removeAll { !$0.isOpen } }
 
     /// The service that a request names. The empty name stands for the whole member.
-    private static func service(_ request: Bytes) throws(WireError) -> String {
-        var service = ""
-        var reader = WireReader(request)
-        while let field = try reader.next() {
-            if field.number == 1 { service = try reader.string(field) } else { try reader.skip(field) }
-        }
-        return service
+    private static func service(_ request: Bytes) throws(EtcdError) -> String {
+        try decode(request, as: Grpc_Health_V1_HealthCheckRequest.init(decoding:)).service
     }
 }

@@ -130,7 +130,7 @@ final class MaintenanceService {
 
     func hashKV(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        hashKeys(at: try decode(request, Self.hashRevision), writer)
+        hashKeys(at: try decode(request, as: Etcdserverpb_HashKVRequest.init(decoding:)).revision, writer)
     }
 
     /// Computes the hash when no other client's hash is being computed.
@@ -151,15 +151,6 @@ final class MaintenanceService {
             writer.succeed(member.message(revision, fields.bytes))
         case .failure(let error): writer.finish(EtcdError(error))
         }
-    }
-
-    private static func hashRevision(_ request: Bytes) throws(WireError) -> Int64 {
-        var revision: Int64 = 0
-        var reader = WireReader(request)
-        while let field = try reader.next() {
-            if field.number == 1 { revision = try reader.int64(field) } else { try reader.skip(field) }
-        }
-        return revision
     }
 
     func hash(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -221,13 +212,7 @@ final class MaintenanceService {
 
     func moveLeader(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        var target: MemberID = 0
-        try decode(request) { bytes throws(WireError) in
-            var reader = WireReader(bytes)
-            while let field = try reader.next() {
-                if field.number == 1 { target = try reader.uint64(field) } else { try reader.skip(field) }
-            }
-        }
+        let target = try decode(request, as: Etcdserverpb_MoveLeaderRequest.init(decoding:)).targetID
         if !member.isLeader { throw .notLeader }
         guard let transferee = member.membership.member(target), !transferee.isLearner else { throw .badLeaderTransferee }
         forwarder.transferLeadership(to: target)
@@ -242,28 +227,18 @@ final class MaintenanceService {
     }
 
     func downgrade(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        var action: Int = 0
-        var version = ""
-        try decode(request) { bytes throws(WireError) in
-            var reader = WireReader(bytes)
-            while let field = try reader.next() {
-                switch field.number {
-                case 1: action = try reader.enumeration(field)
-                case 2: version = try reader.string(field)
-                default: try reader.skip(field)
-                }
-            }
-        }
+        let request = try decode(request, as: Etcdserverpb_DowngradeRequest.init(decoding:))
         try member.authorize(.administration, metadata)
         guard let clusterVersion = member.membership.clusterVersion else { throw .clusterVersionUnavailable }
-        switch action {
-        case 0, 1:
-            guard let target = SemanticVersion(version, minorIsEnough: true) else { throw .wrongDowngradeVersionFormat }
+        switch request.action {
+        case .validate, .enable:
+            guard let target = SemanticVersion(request.version, minorIsEnough: true) else { throw .wrongDowngradeVersionFormat }
             if !VersionRules.isAllowedDowngrade(from: clusterVersion, to: target) { throw .invalidDowngradeTargetVersion }
             // Another member may have begun a downgrade that this member has not applied yet.
-            let call = DowngradeCall(clusterVersion: clusterVersion, target: action == 0 ? nil : target, metadata: metadata, writer: writer)
+            let call = DowngradeCall(
+                clusterVersion: clusterVersion, target: request.action == .validate ? nil : target, metadata: metadata, writer: writer)
             reads.wait(then: .downgrade(call), now: member.now)
-        case 2:
+        case .cancel:
             let cancel = DowngradeInfoSetRequest().encoded()
             proposer.propose(.downgradeInfoSet, cancel, metadata, for: .step(.downgrade(clusterVersion: clusterVersion, writer)))
         default:

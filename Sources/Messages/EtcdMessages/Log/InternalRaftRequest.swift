@@ -43,7 +43,7 @@ package struct InternalRaftRequest: WireMessage {
 
     package init() { self.init(header: nil) }
 
-    package init(decoding bytes: Bytes) throws(WireError) { self = try .parsed(bytes) }
+    package init(decoding bytes: Bytes) throws(WireError) { self = try .parsed(bytes, depthMax: entryDepthMax) }
     package func encoded() -> Bytes { serialized() }
     package var encodedSize: Int { measured() }
 

@@ -27,7 +27,8 @@ protocol WireMessage: Sendable, Equatable {
     init()
     /// Passes all fields to `sink`, in ascending order of their numbers.
     func write(to sink: inout some FieldSink)
-    /// Merges an encoded message into this one. `depth` is the number of messages that this one is nested in.
+    /// Merges an encoded message into this one. `depth` grows with each level of nesting, and must stay below
+    /// `nestingDepthMax`.
     mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError)
 }
 
@@ -35,6 +36,10 @@ protocol WireMessage: Sendable, Equatable {
 /// exhaust the stack. The number is protobuf's usual limit (C++, Java, Swift). Each transaction inside another one takes two
 /// levels.
 let nestingDepthMax = 100
+
+/// The same limit for entries of the log, which every member must apply. A member of Go etcd proposes as many levels of transactions as
+/// `--max-txn-ops` allows, 128 by default.
+let entryDepthMax = 300
 
 extension WireError {
     /// The error for messages that are nested deeper than `nestingDepthMax`.
@@ -57,9 +62,9 @@ extension WireMessage {
     }
 
     @inline(__always)
-    static func parsed(_ bytes: Bytes) throws(WireError) -> Self {
+    static func parsed(_ bytes: Bytes, depthMax: Int = nestingDepthMax) throws(WireError) -> Self {
         var message = Self()
-        try message.merge(bytes, depth: 0)
+        try message.merge(bytes, depth: nestingDepthMax - depthMax)
         return message
     }
 }
