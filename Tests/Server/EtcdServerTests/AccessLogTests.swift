@@ -45,13 +45,13 @@ private final class Counter: Sendable {
 
 @Suite("Access log")
 struct AccessLogTests {
-    private func call(_ rpc: RPC, _ request: Bytes, _ response: Bytes? = nil, _ code: GRPCStatusCode? = .ok) -> LoggedCall {
+    private func call(_ rpc: RPC, _ request: Bytes?, _ response: Bytes? = nil, _ code: GRPCStatusCode? = .ok) -> LoggedCall {
         LoggedCall(
             rpc: rpc, caller: CallerName(user: "ann", address: "10.0.0.7"), remote: nil, request: request, response: response,
             begun: Instant(nanoseconds: 5_000_000), ended: Instant(nanoseconds: 7_000_000), code: code)
     }
 
-    private func line(_ rpc: RPC, _ request: Bytes, _ response: Bytes? = nil, _ code: GRPCStatusCode? = .ok) -> AccessLogLine {
+    private func line(_ rpc: RPC, _ request: Bytes?, _ response: Bytes? = nil, _ code: GRPCStatusCode? = .ok) -> AccessLogLine {
         line(call(rpc, request, response, code))
     }
 
@@ -251,6 +251,7 @@ struct AccessLogTests {
         #expect(line.keys == [AccessedKeys(.get, "b"), AccessedKeys(.delete, "a")] && line.hasChanges && line.revision == 9)
         let refused = finished(large, nil, .permissionDenied)
         #expect(refused.sizeBytes == 0 && self.line(refused).omittedKeys == 1)
+        for rpc in [RPC.unlock, .electionProclaim, .leaseRevoke] { #expect(self.line(rpc, nil, nil, .canceled).omittedKeys == 1) }
     }
 
     @Test("a deletion whose response contains large values occupies little memory, and its line says that it has changed something")

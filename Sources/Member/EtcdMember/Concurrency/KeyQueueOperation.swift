@@ -287,7 +287,7 @@ final class KeyQueueOperation {
     }
 
     fileprivate func received(_ response: WatchResponse, then next: AfterEvents) {
-        if response.canceled { return fail(.lostWatcher) }
+        if response.canceled { return fail(response.cancelReason == EtcdError.limitExceeded.message ? .limitExceeded : .lostWatcher) }
         let events = response.events.compactMap { try? Event(decoding: $0) }
         switch next {
         case .predecessorDeleted(let ownership):
@@ -333,6 +333,7 @@ final class KeyQueueWatch: ResponseWriter {
     var isOpen: Bool { operation != nil }
     var queuedBytes: Int { client.queuedBytes }
     var hasEventMemory: Bool { client.hasEventMemory }
+    var caller: CallerName { client.caller }
     var eventCaller: CallerName { client.eventCaller }
 
     func send(_ message: Bytes) {

@@ -182,8 +182,9 @@ package final class WatchHub {
         guard range.bytes <= Self.shortKeyBytes || keyBytes == 0 || keyBytes + range.bytes <= Self.keyBytesMax else {
             return refuse(EtcdError.requestTooManyRequests.message)
         }
-        // A watch that begins in the past reads the store, so the limit for bytes applies as it does to a range.
-        let isReplaying = request.startRevision != 0 && request.startRevision <= current
+        // A watch that begins in the past reads the store, so the limit for bytes applies as it does to a range. But a call that
+        // waits for a lock must not lose its place in the queue.
+        let isReplaying = request.startRevision != 0 && request.startRevision <= current && !(stream.writer is KeyQueueWatch)
         if limiter.isOn, (isReplaying && limiter.hasTooManyBytes(stream.caller, member.now)) || hasTooMany(stream.caller) {
             return refuse(EtcdError.limitExceeded.message)
         }

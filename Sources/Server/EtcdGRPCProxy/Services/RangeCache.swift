@@ -1,6 +1,6 @@
-// Caches range responses for serializable reads of callers without a token, who all have the same permissions. A write through this
-// proxy removes the responses that it affects. After a write that does not go through this proxy, outdated responses stay in the
-// cache until they are evicted, as in etcd's proxy.
+// Caches range responses for serializable reads of callers without a token, who all have the same permissions. A put, delete or
+// transaction through this proxy removes the responses that it affects. After other changes, also those by leases, locks and elections,
+// outdated responses stay in the cache until they are evicted, as in etcd's proxy.
 //
 // A response is not cached if an overlapping write began during the read, because the response may be outdated.
 

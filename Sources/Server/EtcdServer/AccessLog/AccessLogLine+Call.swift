@@ -4,6 +4,7 @@
 import EtcdBase
 import EtcdClientListener
 import EtcdMessages
+import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdWireFormat
 
@@ -16,7 +17,7 @@ extension AccessLogLine {
         revision = call.response.flatMap { try? ResponseHeader(ofResponse: $0) }?.revision ?? 0
         guard let request = call.request else {
             // The request was too large to be kept.
-            if [.put, .deleteRange, .txn].contains(call.rpc) { omittedKeys = 1 }
+            if call.rpc.accessLogVerb == .write, call.rpc != .compact { omittedKeys = 1 }
             return
         }
         // A member refuses a malformed request. The line then has no keys.
