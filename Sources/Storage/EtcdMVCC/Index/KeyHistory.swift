@@ -30,7 +30,7 @@ struct KeyHistory: Sendable, Equatable {
     /// The number of puts in the current generation. 0 after a tombstone.
     private(set) var version: Int64
     /// The changes before `latest`, ascending.
-    private(set) var older: [RevisionMark]
+    private(set) var older: RevisionList
 
     /// Creates the history of a key that is put for the first time.
     init(put revision: Revision, hasLease: Bool = false) {
@@ -43,7 +43,7 @@ struct KeyHistory: Sendable, Equatable {
         self.hasLease = hasLease
         self.createRevision = createRevision
         self.version = version
-        older = []
+        older = RevisionList()
     }
 
     /// Creates a history from its parts. Returns nil if they violate the invariants.
@@ -52,7 +52,7 @@ struct KeyHistory: Sendable, Equatable {
             let next = position + 1 < older.count ? older[position + 1] : latest
             guard mark.revision < next.revision, !mark.isTombstone || !next.isTombstone else { return nil }
         }
-        self.older = older
+        self.older = RevisionList(older)
         self.latest = latest
         self.hasLease = hasLease
         self.createRevision = createRevision
@@ -65,7 +65,7 @@ struct KeyHistory: Sendable, Equatable {
         hasLease = false
         createRevision = 0
         version = 0
-        older = []
+        older = RevisionList()
     }
 
     var isLive: Bool { !latest.isTombstone }
@@ -155,8 +155,7 @@ struct KeyHistory: Sendable, Equatable {
         let count = min(all, limit)
         for index in 0..<count { dropped(mark(index)) }
         if count > older.count { return (false, true) }
-        // `removeSubrange` would keep the memory of the longer array.
-        if count > 0 { older = Array(older[count...]) }
+        if count > 0 { older.removeFirst(count) }
         return (true, count == all)
     }
 

@@ -231,9 +231,7 @@ extension KeyIndex {
                 continue
             }
             if slice.rows <= 0 { return leaf.keys[index] }
-            // Each slice copies the rest of the history, so those of a very long one are larger.
-            let limit = max(slice.rows, leaf.histories[index].older.count / 64)
-            let (isLeft, isDone) = leaf.histories[index].compact(at: main, limit: limit) { mark in
+            let (isLeft, isDone) = leaf.histories[index].compact(at: main, limit: slice.rows) { mark in
                 slice.rows -= 1
                 dropped(mark)
             }

@@ -106,10 +106,14 @@ private struct IndexSummary {
 
 extension WireWriter {
     /// Appends the number of rows, the rows, and `last` after them.
-    fileprivate mutating func append(_ rows: [RevisionMark], _ last: RevisionMark? = nil) {
+    fileprivate mutating func append(_ rows: some Collection<RevisionMark>, _ last: RevisionMark? = nil) {
         varint(UInt64(rows.count) + (last == nil ? 0 : 1))
-        for (position, row) in rows.enumerated() { append(row, after: position == 0 ? 0 : rows[position - 1].main) }
-        if let last { append(last, after: rows.last?.main ?? 0) }
+        var previous: Int64 = 0
+        for row in rows {
+            append(row, after: previous)
+            previous = row.main
+        }
+        if let last { append(last, after: previous) }
     }
 
     private mutating func append(_ row: RevisionMark, after previous: Int64) {
@@ -354,8 +358,7 @@ private struct DecodedIndex {
         }
         if compactRevision >= summary.currentRevision { return true }
         return try rows.last(Self.samplesMax, in: compactRevision + 1...summary.currentRevision) { row, key in
-            let history = index.history(of: key)
-            return history?.latest == row || history?.older.contains(row) == true
+            index.history(of: key)?.contains(row) == true
         }
     }
 }

@@ -1,0 +1,83 @@
+// The older revisions of one key. Views of the store share them with the index, so the first change after a view has to copy what it
+// changes. A long list therefore consists of chunks: one array with the revisions of a busy key would take milliseconds to copy.
+
+/// A list that grows at its end and shrinks at its beginning. It has the size of one reference, because each key of the index has one.
+struct RevisionList: Sendable, Equatable, RandomAccessCollection {
+    /// A full chunk has 16 KB.
+    static let chunkCount = 1024
+
+    private enum Storage {
+        /// At most `chunkCount` marks.
+        case short([RevisionMark])
+        /// At least two chunks. None is empty, and all but the first and the last one are full.
+        case long([[RevisionMark]])
+    }
+
+    private var storage: Storage
+
+    init() { storage = .short([]) }
+
+    init(_ marks: [RevisionMark]) {
+        guard marks.count > Self.chunkCount else {
+            storage = .short(marks)
+            return
+        }
+        storage = .long(stride(from: 0, to: marks.count, by: Self.chunkCount).map { Array(marks[$0...].prefix(Self.chunkCount)) })
+    }
+
+    var startIndex: Int { 0 }
+
+    var endIndex: Int {
+        switch storage {
+        case .short(let marks): marks.count
+        case .long(let chunks): chunks[0].count + (chunks.count - 2) * Self.chunkCount + chunks[chunks.count - 1].count
+        }
+    }
+
+    subscript(index: Int) -> RevisionMark {
+        switch storage {
+        case .short(let marks): return marks[index]
+        case .long(let chunks):
+            let rest = index - chunks[0].count
+            return rest < 0 ? chunks[0][index] : chunks[1 + rest / Self.chunkCount][rest % Self.chunkCount]
+        }
+    }
+
+    mutating func append(_ mark: RevisionMark) {
+        switch takeStorage() {
+        case .short(var marks) where marks.count < Self.chunkCount:
+            marks.append(mark)
+            storage = .short(marks)
+        case .short(let marks): storage = .long([marks, [mark]])
+        case .long(var chunks):
+            if chunks[chunks.count - 1].count == Self.chunkCount { chunks.append([]) }
+            chunks[chunks.count - 1].append(mark)
+            storage = .long(chunks)
+        }
+    }
+
+    /// Removes the first `count` marks, at most all, and frees their memory.
+    mutating func removeFirst(_ count: Int) {
+        switch takeStorage() {
+        case .short(let marks): storage = .short(Array(marks[count...]))
+        case .long(var chunks):
+            var (left, removed) = (count, 0)
+            while removed < chunks.count - 1, left >= chunks[removed].count {
+                left -= chunks[removed].count
+                removed += 1
+            }
+            chunks.removeFirst(removed)
+            chunks[0] = Array(chunks[0][left...])
+            storage = chunks.count == 1 ? .short(chunks[0]) : .long(chunks)
+        }
+    }
+
+    /// Moves the arrays out, so that they have a single owner and are changed in place.
+    private mutating func takeStorage() -> Storage {
+        var taken = Storage.short([])
+        swap(&taken, &storage)
+        return taken
+    }
+
+    static func == (left: Self, right: Self) -> Bool { left.elementsEqual(right) }
+}
