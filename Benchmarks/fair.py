@@ -83,6 +83,12 @@ def prefer(threads, priority):
             os.sched_setscheduler(thread, os.SCHED_RR, os.sched_param(priority))
 
 
+def foreground_threads(member):
+    """The threads whose priority the member has not lowered. With a real-time policy, the others would hold up requests."""
+    threads = map(int, os.listdir(f"/proc/{member.process.pid}/task"))
+    return [thread for thread in threads if os.getpriority(os.PRIO_PROCESS, thread) <= os.getpriority(os.PRIO_PROCESS, member.process.pid)]
+
+
 @contextlib.contextmanager
 def preferred_disk():
     """Does the same for the kernel's threads that write to disks. Otherwise these would wait for the members' threads."""
@@ -216,7 +222,7 @@ def measure(side, program, load, options):
         fill(polite, 1000, value_bytes=100)
         for member in running:
             # Threads that begin later get the policy of those that start them.
-            prefer(map(int, os.listdir(f"/proc/{member.process.pid}/task")), 1)
+            prefer(foreground_threads(member), 1)
         alone = p99(polite.client, options.seconds)
         with greedy_client(greedy, load, Path(path)):
             before, begun = handled(greedy), time.monotonic()
