@@ -28,10 +28,11 @@ extension AuthStore {
 
     /// Throws unless the subject has the permission `kind` for each of the keys. Looks the user up only once, because there may be
     /// many keys.
-    package func check(_ subject: AuthSubject?, _ kind: PermissionKind, onEach keys: some Collection<Bytes>) throws(AuthError) {
-        guard isEnabled, !keys.isEmpty else { return }
-        guard let permitted = try permitted(subject, kind) else { return }
-        for key in keys where !permitted.hold(KeyRange(key: key)) { throw .permissionDenied }
+    package func check(_ subject: AuthSubject?, _ kind: PermissionKind, onEach keys: some Sequence<Bytes>) throws(AuthError) {
+        var keys = keys.makeIterator()
+        guard isEnabled, let first = keys.next(), let permitted = try permitted(subject, kind) else { return }
+        if !permitted.hold(KeyRange(key: first)) { throw .permissionDenied }
+        while let key = keys.next() { if !permitted.hold(KeyRange(key: key)) { throw .permissionDenied } }
     }
 
     /// The keys for which the subject has the permission `kind`; nil if it has the permission for all keys.

@@ -4,11 +4,11 @@
 package import EtcdBase
 
 package struct KeySorter: Sendable {
-    private var unsorted: Set<Bytes>.Iterator?
+    private var unsorted: SegmentedSet<Bytes>.Iterator?
     /// Each run is in descending order, so that its lowest key is last. The runs are a binary heap, ordered by their lowest keys.
     private var runs: [[Bytes]] = []
 
-    package init(_ keys: Set<Bytes>) {
+    package init(_ keys: SegmentedSet<Bytes>) {
         unsorted = keys.makeIterator()
     }
 
@@ -18,7 +18,7 @@ package struct KeySorter: Sendable {
         var run: [Bytes] = []
         while run.count < count, let key = unsorted?.next() { run.append(key) }
         // Releases the iterator at its end. It shares the storage of the lease's set of keys, so the next change of that set would
-        // have to copy all keys.
+        // have to copy keys.
         if run.count < count { unsorted = nil }
         guard !run.isEmpty else { return unsorted == nil }
         run.sort(by: >)

@@ -12,7 +12,7 @@ package struct Lease: Sendable, Equatable {
     package var checkpointedTTL: Int64
     /// The keys attached to the lease. While an entry is applied in slices, they include its changes so far, unlike the result of
     /// `Lessor.keys(of:)`.
-    package var keys: Set<Bytes> = []
+    package var keys = SegmentedSet<Bytes>()
     /// Rises with each attached key. An earlier permission check of all keys is outdated if this number has changed since.
     package var attachCount: UInt64 = 0
     /// When the primary considers the lease expired; nil on other members.

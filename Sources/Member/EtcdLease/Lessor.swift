@@ -32,8 +32,8 @@ package struct Lessor: Sendable {
     package let minimumTTL: Int64
     /// How often a primary proposes a checkpoint of a lease's remaining time; nil for never.
     package private(set) var checkpointInterval: Duration?
-    package private(set) var leases: [LeaseID: Lease] = [:]
-    private var attachments: [Bytes: LeaseID] = [:]
+    package private(set) var leases = SegmentedDictionary<LeaseID, Lease>()
+    private var attachments = SegmentedDictionary<Bytes, LeaseID>()
     private var deadlines = DeadlineQueue()
     /// The times at which checkpoints of leases are due. A time that differs from its lease's `checkpointDue` is outdated.
     private var checkpoints = DeadlineQueue()
@@ -101,7 +101,7 @@ package struct Lessor: Sendable {
 
     /// The keys that are attached to a lease, unordered and without the changes of an unfinished entry.
     package func keys(of id: LeaseID) -> [Bytes] {
-        let keys = leases[id]?.keys ?? []
+        let keys = leases[id]?.keys ?? SegmentedSet()
         guard let unfinished else { return Array(keys) }
         let attached = unfinished.attached[id] ?? []
         return (attached.isEmpty ? Array(keys) : keys.filter { !attached.contains($0) }) + (unfinished.detached[id] ?? [])
@@ -109,7 +109,8 @@ package struct Lessor: Sendable {
 
     package func lease(of key: Bytes) -> LeaseID? { attachments[key] }
     /// All keys that are attached to leases, unordered.
-    package var attachedKeys: Dictionary<Bytes, LeaseID>.Keys { attachments.keys }
+    package var attachedKeys: some Sequence<Bytes> { attachments.keys }
+    package var attachedKeyCount: Int { attachments.count }
     /// Whether any key is attached to a lease.
     package var hasAttachments: Bool { !attachments.isEmpty }
     package func contains(_ id: LeaseID) -> Bool { leases[id] != nil }
@@ -124,13 +125,19 @@ package struct Lessor: Sendable {
         unconfirmedSince = now
         deadlines = DeadlineQueue()
         checkpoints = DeadlineQueue()
-        for id in leases.keys.sorted() {
-            guard var lease = leases[id] else { continue }
+        changeEachLease { lessor, lease in
             (lease.expiry, lease.checkpointDue, lease.isCheckpointUnderWay) = (nil, nil, false)
-            schedule(&lease, at: now + .seconds(lease.effectiveTTL) + extra)
-            scheduleCheckpoint(&lease, now: now)
-            leases[id] = lease
+            lessor.schedule(&lease, at: now + .seconds(lease.effectiveTTL) + extra)
+            lessor.scheduleCheckpoint(&lease, now: now)
         }
+    }
+
+    /// Changes the leases in place and in any order, which does not affect the order of the queues. `change` gets a lessor without leases.
+    private mutating func changeEachLease(_ change: (inout Lessor, inout Lease) -> Void) {
+        var all = SegmentedDictionary<LeaseID, Lease>()
+        swap(&all, &leases)
+        all.changeEachValue { change(&self, &$0) }
+        leases = all
     }
 
     package mutating func demote() {
@@ -138,11 +145,7 @@ package struct Lessor: Sendable {
         unconfirmedSince = nil
         deadlines = DeadlineQueue()
         checkpoints = DeadlineQueue()
-        for id in leases.keys {
-            leases[id]?.expiry = nil
-            leases[id]?.checkpointDue = nil
-            leases[id]?.isCheckpointUnderWay = false
-        }
+        leases.changeEachValue { ($0.expiry, $0.checkpointDue, $0.isCheckpointUnderWay) = (nil, nil, false) }
     }
 
     /// Renews a lease. If `hasCheckpoint` returns true for the lease, the caller must propose a checkpoint of 0, which stands for
@@ -150,12 +153,11 @@ package struct Lessor: Sendable {
     /// - Returns: the seconds that the lease has from now on.
     package mutating func renew(_ id: LeaseID, now: Instant) throws(LeaseError) -> Int64 {
         guard isPrimary else { throw .notPrimary }
-        guard let position = leases.index(forKey: id) else { throw .notFound }
-        let (oldExpiry, ttl) = (leases.values[position].expiry, leases.values[position].grantedTTL)
+        guard let (oldExpiry, ttl) = leases[id].map({ ($0.expiry, $0.grantedTTL) }) else { throw .notFound }
         // The lease has expired and its revocation is under way, so the client must not believe that it was renewed.
         if let oldExpiry, oldExpiry <= now { throw .notFound }
         let expiry = now.advanced(bySeconds: ttl)
-        leases.values[position].expiry = expiry
+        leases[id]?.expiry = expiry
         // The queue keeps the old deadline, so that a renewal is cheap. When the old deadline has passed, `expired` queues the
         // lease with the new one.
         if oldExpiry == nil { deadlines.insert(expiry, id) }
@@ -195,7 +197,7 @@ package struct Lessor: Sendable {
     private mutating func forgetRevoked() {
         guard deadlines.count > 2 * leases.count + Self.outdatedDeadlinesMin else { return }
         deadlines = DeadlineQueue()
-        for lease in leases.values { if let expiry = lease.expiry { deadlines.insert(expiry, lease.id) } }
+        for (_, lease) in leases { if let expiry = lease.expiry { deadlines.insert(expiry, lease.id) } }
     }
 
     /// The number of deadlines in the queue, for tests.
@@ -219,11 +221,9 @@ package struct Lessor: Sendable {
         guard isPrimary, hasChanged || isNewPrimary else { return }
         if hasChanged {
             checkpoints = DeadlineQueue()
-            for id in leases.keys.sorted() {
-                guard var lease = leases[id] else { continue }
+            changeEachLease { lessor, lease in
                 lease.checkpointDue = nil
-                scheduleCheckpoint(&lease, now: now)
-                leases[id] = lease
+                lessor.scheduleCheckpoint(&lease, now: now)
             }
         }
         if interval == nil { removeCheckpoints(now) }
@@ -231,7 +231,7 @@ package struct Lessor: Sendable {
 
     /// Makes `dueCheckpoints` return the full granted time of all leases that have a checkpoint.
     private mutating func removeCheckpoints(_ now: Instant) {
-        for id in leases.values.filter({ $0.hasCheckpoint && $0.checkpointDue == nil }).map(\.id).sorted() {
+        for id in leases.filter({ $0.value.hasCheckpoint && $0.value.checkpointDue == nil }).map(\.key) {
             leases[id]?.checkpointDue = now
             checkpoints.insert(now, id)
         }
@@ -312,7 +312,7 @@ package struct Lessor: Sendable {
     }
 
     /// All leases and their deadlines, unordered.
-    package var deadlinesOfAll: [LeaseDeadline] { leases.values.map { LeaseDeadline(id: $0.id, expiry: $0.expiry) } }
+    package var deadlinesOfAll: [LeaseDeadline] { leases.map { LeaseDeadline(id: $0.key, expiry: $0.value.expiry) } }
 }
 
 /// A lease with its deadline, which is nil on members that are not the primary.

@@ -171,7 +171,7 @@ struct LeaseScan: Sendable {
     /// The leases that are not completely checked yet.
     private var leases: [LeaseID]
     /// The unchecked keys of the last lease in `leases`; nil if the check of that lease has not begun.
-    private var keys: Set<Bytes>.Iterator?
+    private var keys: SegmentedSet<Bytes>.Iterator?
 
     init(_ leases: [LeaseID]) {
         self.leases = leases

@@ -95,7 +95,7 @@ extension Simulation {
         do throws(MVCCError) {
             let hash = try view.hashKV(0)
             var leases = WireWriter()
-            for lease in lessor.leases.values.sorted(by: { $0.id < $1.id }) {
+            for lease in lessor.leases.map(\.value).sorted(by: { $0.id < $1.id }) {
                 let keys = lessor.keys(of: lease.id).count
                 for number in [lease.id, lease.grantedTTL, Int64(keys)] { leases.explicit(1, UInt64(bitPattern: number)) }
             }

@@ -154,7 +154,7 @@ extension Simulation {
         let lessor = state.lessor
         let attached = attachments.filter { lessor.contains($0.lease) }
         guard state.replica.apply.state.store.hasSameKeys(as: store), attached.allSatisfy({ lessor.lease(of: $0.key) == $0.lease }),
-            attached.count == lessor.leases.values.reduce(0, { $0 + $1.keys.count })
+            attached.count == lessor.leases.reduce(0, { $0 + $1.value.keys.count })
         else { throw Violation(checker: "durability", text: "\(member.name) has started with a wrong key index") }
     }
 

@@ -96,7 +96,7 @@ struct LessorTests {
         lessor.attach("c", to: 1)
         lessor.detach("c")
         #expect(lessor.lease(of: "a") == 1)
-        #expect(try lessor.revoke(1).keys == ["a", "b"])
+        #expect(Set(try lessor.revoke(1).keys) == ["a", "b"])
         #expect(lessor.lease(of: "a") == nil)
         #expect(throws: LeaseError.notFound) { try lessor.revoke(1) }
     }
@@ -120,7 +120,9 @@ struct LessorTests {
     @Test("keys are sorted in runs of any length", arguments: [1, 2, 7, 100, 1000])
     func sorting(run: Int) {
         let keys = Set((0..<300).map { Bytes("\($0 * 7919 % 1000)") })
-        var sorter = KeySorter(keys)
+        var set = SegmentedSet<Bytes>()
+        for key in keys { set.insert(key) }
+        var sorter = KeySorter(set)
         while !sorter.sort(run) {}
         var sorted: [Bytes] = []
         while let key = sorter.next() { sorted.append(key) }

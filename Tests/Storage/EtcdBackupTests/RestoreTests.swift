@@ -123,7 +123,7 @@ private struct RecordedHistory {
         }
         state.leases = Set(machine.lessor.leases.keys)
         for (id, lease) in machine.lessor.leases {
-            #expect(lease.keys == Set(state.pairs.values.filter { $0.lease == id }.map(\.key)))
+            #expect(Set(lease.keys) == Set(state.pairs.values.filter { $0.lease == id }.map(\.key)))
         }
         return (replay.appliedIndex, state)
     }

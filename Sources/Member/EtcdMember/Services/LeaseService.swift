@@ -84,7 +84,7 @@ final class LeaseService {
         // There may be a million leases, and a client may send any number of these requests. The permission is checked for each
         // key, and may be missing only for the last one.
         let lessor = member.lessor
-        admission.turns.read(keys: lessor.leases.count + (member.isAuthEnabled ? lessor.attachedKeys.count : 0), bytes: 0)
+        admission.turns.read(keys: lessor.leases.count + (member.isAuthEnabled ? lessor.attachedKeyCount : 0), bytes: 0)
         try member.authorize(.allLeases, metadata)
         let (leases, revision) = (lessor.deadlinesOfAll, member.latestRevision)
         let head = member.responseHead
