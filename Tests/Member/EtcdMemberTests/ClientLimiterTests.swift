@@ -132,7 +132,7 @@ struct ClientLimiterTests {
         #expect(try [2, 2, 0].map(isRefused) == [false, true, false])
     }
 
-    @Test("a call that waits for a lock uses the watches of its own caller, and is not stopped by the limit for bytes")
+    @Test("limits never end a wait for a lock, but they refuse further observers of the same caller")
     func waitingLocks() throws {
         let host = try HostedMember()
         var rule = ClientLimits.Rule()
@@ -144,12 +144,14 @@ struct ClientLimiterTests {
         _ = try host.response(to: .lock, Bytes(name))
         try host.run([.limitsChanged(ClientLimits([rule]))])
         let large = Bytes(name + [26, 0x80, 0x10] + [UInt8](repeating: 0, count: 2048))
-        let calls = [(Bytes(name), 1), (large, 2), (Bytes(name), 1)].map { host.call(.lock, $0, connection: $1) }
+        let calls =
+            [(Bytes(name), 1), (large, 2), (Bytes(name), 1)].map { host.call(.lock, $0, connection: $1) }
+            + [1, 3].map { host.call(.electionObserve, Bytes(name), connection: $0) }
         for call in calls { try host.run([.clients(loop: 0, [call.event])]) }
         let errors = host.responses.compactMap { response in
             if case .end(let id, let error) = response { "\(id) \(error?.message ?? "")" } else { nil }
         }
-        #expect(errors == ["\(calls[2].id) etcdserver: too many requests"])
+        #expect(errors == ["\(calls[3].id) etcdserver: too many requests"])
     }
 
     @Test("the limit of a user counts the connections of this user, and not all from its address")

@@ -83,7 +83,9 @@ struct ResponseBacklogTests {
         full.hasEventMemory = false
         var streams = WaitingStreams()
         for client in [full, free] {
-            streams.wait(KeyQueueWatch(KeyQueueOperation(queues, name: "e", CallMetadata(), PlainErrorWriter(client)), .leaderChanged))
+            streams.wait(
+                KeyQueueWatch(
+                    KeyQueueOperation(queues, name: "e", CallMetadata(), PlainErrorWriter(client)), .leaderChanged, isLimited: false))
         }
         func next() -> String? { streams.next()?.eventCaller.address }
         #expect([next(), next()] == ["free", nil])

@@ -65,6 +65,7 @@ final class KeyQueueOperation {
     private var metadata: CallMetadata
     let writer: any ResponseWriter
     private(set) var watch: KeyQueueWatch?
+    private var hasListened = false
     /// The lease that was granted for this call only; nil if the caller has a lease of its own.
     private var ownLease: LeaseID?
     /// The caller's key in the queue, if it must not stay there when the call fails; nil if there is none.
@@ -281,7 +282,8 @@ final class KeyQueueOperation {
     func listen(_ range: KeyRange, from revision: Int64, then next: AfterEvents) {
         stopListening()
         guard writer.isOpen else { return }
-        let watch = KeyQueueWatch(self, next)
+        let watch = KeyQueueWatch(self, next, isLimited: !hasListened && queuedKey == nil)
+        hasListened = true
         self.watch = watch
         queues.watches.received(.create(WatchCreateRequest(key: range.key, rangeEnd: range.end, startRevision: revision)), metadata, watch)
     }
@@ -323,8 +325,12 @@ final class KeyQueueWatch: ResponseWriter {
     fileprivate var operation: KeyQueueOperation?
     private let client: any ResponseWriter
     private let next: KeyQueueOperation.AfterEvents
+    /// Whether the caller's limit for watches may refuse this one. That is only so for the first watch of an observer: a call that waits
+    /// in a queue must not lose its place, and later watches only replace earlier ones.
+    let isLimited: Bool
 
-    init(_ operation: KeyQueueOperation, _ next: KeyQueueOperation.AfterEvents) {
+    init(_ operation: KeyQueueOperation, _ next: KeyQueueOperation.AfterEvents, isLimited: Bool) {
+        self.isLimited = isLimited
         self.operation = operation
         self.next = next
         client = operation.writer

@@ -182,10 +182,12 @@ package final class WatchHub {
         guard range.bytes <= Self.shortKeyBytes || keyBytes == 0 || keyBytes + range.bytes <= Self.keyBytesMax else {
             return refuse(EtcdError.requestTooManyRequests.message)
         }
-        // A watch that begins in the past reads the store, so the limit for bytes applies as it does to a range. But a call that
-        // waits for a lock must not lose its place in the queue.
-        let isReplaying = request.startRevision != 0 && request.startRevision <= current && !(stream.writer is KeyQueueWatch)
-        if limiter.isOn, (isReplaying && limiter.hasTooManyBytes(stream.caller, member.now)) || hasTooMany(stream.caller) {
+        // A client's watch that begins in the past reads the store, so the limit for bytes applies as it does to a range.
+        let queueWatch = stream.writer as? KeyQueueWatch
+        let isReplaying = queueWatch == nil && request.startRevision != 0 && request.startRevision <= current
+        if limiter.isOn, queueWatch?.isLimited ?? true,
+            (isReplaying && limiter.hasTooManyBytes(stream.caller, member.now)) || hasTooMany(stream.caller)
+        {
             return refuse(EtcdError.limitExceeded.message)
         }
         keyBytes += range.bytes
