@@ -218,6 +218,8 @@ def test_the_deepest_transaction_of_a_go_member_is_applied(tmp_path):
     txn = field(2, field(2, field(1, b"deep") + field(2, b"v")))
     for _ in range(127):
         txn = field(2, field(4, txn))
+    # With thousands of further fields, a job decodes the entry. Go 3.5 keeps these unknown ones.
+    txn += field(99, b"") * 5000
     with Cluster(tmp_path, ("go", "ours", "ours")) as cluster:
         cluster.members[0].put("key", "v")
         with grpc.insecure_channel(cluster.members[0].endpoint) as channel:

@@ -41,7 +41,7 @@ package struct StateMachine: ~Copyable {
     var events: [StateEvent] = []
     var progress = EntryProgress()
     /// For each lease, the last successful check of a permission for all its keys.
-    var leaseChecks: [LeaseID: LeaseCheck] = [:]
+    var leaseChecks = SegmentedDictionary<LeaseID, LeaseCheck>()
 
     package init(
         backend: consuming Backend, store: consuming Store, lessor: Lessor, auth: AuthStore, membership: Membership, alarms: AlarmSet,
@@ -130,7 +130,7 @@ package struct StateMachine: ~Copyable {
                 request = try InternalRaftRequest(decoding: entry.data)
             } catch {
                 if error == .nestedTooDeeply {
-                    events.append(.malformedEntry(index: entry.index, reason: "nested too deeply"))
+                    events.append(.malformedEntry(index: entry.index, reason: "nested too deeply, or with a malformed group"))
                 } else {
                     applyLegacy(entry)
                 }

@@ -83,8 +83,10 @@ final class MemberThreads: Sendable {
             }
         }
         let kinds = JobKind.allCases.map { kind in
-            let threads = WorkerThreads<(UInt64, Job)>(name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry) {
-                token, job in
+            // An entry may have hundreds of nested messages, and a member that cannot decode it would never start again.
+            let threads = WorkerThreads<(UInt64, Job)>(
+                name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry, stackBytes: kind == .entry ? 8 << 20 : 1 << 20
+            ) { token, job in
                 let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
                 let result = job.run(authenticator)
                 inbox.post(.job(token, result, seconds: secondsSince(begun), processorNanoseconds: threadProcessorNanoseconds() - used))
