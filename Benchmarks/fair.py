@@ -85,8 +85,10 @@ def prefer(threads, priority):
 
 def foreground_threads(member):
     """The threads whose priority the member has not lowered. With a real-time policy, the others would hold up requests."""
-    threads = map(int, os.listdir(f"/proc/{member.process.pid}/task"))
-    return [thread for thread in threads if os.getpriority(os.PRIO_PROCESS, thread) <= os.getpriority(os.PRIO_PROCESS, member.process.pid)]
+    for thread in map(int, os.listdir(f"/proc/{member.process.pid}/task")):
+        with contextlib.suppress(ProcessLookupError):
+            if os.getpriority(os.PRIO_PROCESS, thread) <= os.getpriority(os.PRIO_PROCESS, member.process.pid):
+                yield thread
 
 
 @contextlib.contextmanager
