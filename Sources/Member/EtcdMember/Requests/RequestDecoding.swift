@@ -2,7 +2,6 @@
 
 import EtcdBase
 import EtcdMessages
-import EtcdWireFormat
 
 extension EtcdError {
     static let malformedRequest = EtcdError(
@@ -13,16 +12,12 @@ extension EtcdError {
         message: "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data")
 }
 
-/// Decodes a rare request with its generated type.
-func decode<Request>(_ bytes: Bytes, as make: (Bytes) throws -> Request) throws(EtcdError) -> Request {
-    do { return try make(bytes) } catch { throw .malformedRequest }
-}
-
+/// - Parameter make: a handwritten decoder, or that of a generated type.
 @inline(__always)
-func decode<Request>(
-    _ bytes: Bytes, ofStream: Bool = false, _ make: (Bytes) throws(WireError) -> Request
+func decode<Request, Failure>(
+    _ bytes: Bytes, ofStream: Bool = false, _ make: (Bytes) throws(Failure) -> Request
 ) throws(EtcdError) -> Request {
-    do throws(WireError) {
+    do throws(Failure) {
         return try make(bytes)
     } catch {
         throw ofStream ? .malformedStreamRequest : .malformedRequest

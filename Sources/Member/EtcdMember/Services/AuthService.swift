@@ -114,7 +114,7 @@ final class AuthService {
         guard case .replicated(let kind) = rpc.effect else { throw .unknownMethod }
         let request = try withoutUnknownFields(request, of: rpc)
         if kind == .authRoleAdd {
-            try checkLength(of: try decode(request, as: Etcdserverpb_AuthRoleAddRequest.init(decoding:)).name)
+            try checkLength(of: try decode(request, Etcdserverpb_AuthRoleAddRequest.init(decoding:)).name)
         }
         proposer.propose(kind, request, metadata, for: .client(writer))
     }
@@ -159,7 +159,7 @@ final class AuthService {
 
     func addUser(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let known = try withoutUnknownFields(request, of: .authUserAdd)
-        let request = try decode(known, as: Etcdserverpb_AuthUserAddRequest.init(decoding:))
+        let request = try decode(known, Etcdserverpb_AuthUserAddRequest.init(decoding:))
         try checkLength(of: request.name)
         var user = request
         user.password = ""
@@ -168,7 +168,7 @@ final class AuthService {
 
     func changePassword(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let known = try withoutUnknownFields(request, of: .authUserChangePassword)
-        let request = try decode(known, as: Etcdserverpb_AuthUserChangePasswordRequest.init(decoding:))
+        let request = try decode(known, Etcdserverpb_AuthUserChangePasswordRequest.init(decoding:))
         var change = request
         change.password = ""
         // As in etcd, an empty password is not hashed, and nobody can log in with it.
@@ -221,7 +221,7 @@ final class AuthService {
     // MARK: Logging in
 
     func authenticate(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let request = try decode(request, as: Etcdserverpb_AuthenticateRequest.init(decoding:))
+        let request = try decode(request, Etcdserverpb_AuthenticateRequest.init(decoding:))
         reads.wait(then: .login(Login(name: request.name, password: request.password, metadata: metadata, writer: writer)), now: member.now)
     }
 

@@ -45,7 +45,7 @@ final class ClusterService {
     }
 
     func memberList(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let isLinearizable = try decode(request, as: Etcdserverpb_MemberListRequest.init(decoding:)).linearizable
+        let isLinearizable = try decode(request, Etcdserverpb_MemberListRequest.init(decoding:)).linearizable
         try member.authorize(.anyUser, metadata)
         if isLinearizable { reads.wait(then: .memberList(writer), now: member.now) } else { respondWithMembers(writer) }
     }
@@ -59,7 +59,7 @@ final class ClusterService {
     // MARK: Changes
 
     func memberAdd(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let fields = try decode(request, as: Etcdserverpb_MemberAddRequest.init(decoding:))
+        let fields = try decode(request, Etcdserverpb_MemberAddRequest.init(decoding:))
         let (urls, isLearner) = (fields.peerUrls.map(\.trimmingWhiteSpace), fields.isLearner)
         if !Self.arePeerURLs(urls) { throw .memberBadURLs }
         try member.authorize(.administration, metadata)
@@ -82,14 +82,14 @@ final class ClusterService {
     }
 
     func memberRemove(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let id = try decode(request, as: Etcdserverpb_MemberRemoveRequest.init(decoding:)).id
+        let id = try decode(request, Etcdserverpb_MemberRemoveRequest.init(decoding:)).id
         try member.authorize(.administration, metadata)
         try checkRemoval(id)
         proposer.propose(ConfChange(type: .removeNode, nodeID: id), then: .memberChanged(writer))
     }
 
     func memberUpdate(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let fields = try decode(request, as: Etcdserverpb_MemberUpdateRequest.init(decoding:))
+        let fields = try decode(request, Etcdserverpb_MemberUpdateRequest.init(decoding:))
         let (id, urls) = (fields.id, fields.peerUrls.map(\.trimmingWhiteSpace))
         try member.authorize(.administration, metadata)
         // As in etcd, a request for an unknown member gets that error, whatever its URLs.
@@ -110,7 +110,7 @@ final class ClusterService {
     // MARK: Promotion (only the leader knows whether the learner is ready)
 
     func memberPromote(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        promote(try decode(request, as: Etcdserverpb_MemberPromoteRequest.init(decoding:)).id, metadata, for: .client(writer))
+        promote(try decode(request, Etcdserverpb_MemberPromoteRequest.init(decoding:)).id, metadata, for: .client(writer))
     }
 
     func promote(_ learner: MemberID, _ metadata: CallMetadata, for recipient: Promotion.Recipient) {

@@ -49,6 +49,6 @@ final class HealthService {
 
     /// The service that a request names. The empty name stands for the whole member.
     private static func service(_ request: Bytes) throws(EtcdError) -> String {
-        try decode(request, as: Grpc_Health_V1_HealthCheckRequest.init(decoding:)).service
+        try decode(request, Grpc_Health_V1_HealthCheckRequest.init(decoding:)).service
     }
 }

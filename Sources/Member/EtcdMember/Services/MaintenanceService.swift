@@ -130,7 +130,7 @@ final class MaintenanceService {
 
     func hashKV(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        hashKeys(at: try decode(request, as: Etcdserverpb_HashKVRequest.init(decoding:)).revision, writer)
+        hashKeys(at: try decode(request, Etcdserverpb_HashKVRequest.init(decoding:)).revision, writer)
     }
 
     /// Computes the hash when no other client's hash is being computed.
@@ -212,7 +212,7 @@ final class MaintenanceService {
 
     func moveLeader(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        let target = try decode(request, as: Etcdserverpb_MoveLeaderRequest.init(decoding:)).targetID
+        let target = try decode(request, Etcdserverpb_MoveLeaderRequest.init(decoding:)).targetID
         if !member.isLeader { throw .notLeader }
         guard let transferee = member.membership.member(target), !transferee.isLearner else { throw .badLeaderTransferee }
         forwarder.transferLeadership(to: target)
@@ -227,7 +227,7 @@ final class MaintenanceService {
     }
 
     func downgrade(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
-        let request = try decode(request, as: Etcdserverpb_DowngradeRequest.init(decoding:))
+        let request = try decode(request, Etcdserverpb_DowngradeRequest.init(decoding:))
         try member.authorize(.administration, metadata)
         guard let clusterVersion = member.membership.clusterVersion else { throw .clusterVersionUnavailable }
         switch request.action {
