@@ -83,9 +83,8 @@ final class MemberThreads: Sendable {
             }
         }
         let kinds = JobKind.allCases.map { kind in
-            // An entry may have hundreds of nested messages, and a member that cannot decode it would never start again.
             let threads = WorkerThreads<(UInt64, Job)>(
-                name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry, stackBytes: kind == .entry ? 8 << 20 : 1 << 20
+                name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry, stackBytes: kind.stackBytes
             ) { token, job in
                 let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
                 let result = job.run(authenticator)
@@ -143,6 +142,9 @@ extension WALWriter {
 }
 
 extension JobKind {
+    /// An entry may have hundreds of nested messages, and a member that cannot decode it would never start again.
+    fileprivate var stackBytes: Int { self == .entry ? 8 << 20 : 1 << 20 }
+
     fileprivate var threadName: String {
         switch self {
         case .read: "etcd-reads"
