@@ -8,6 +8,9 @@ extension WriteAheadLog {
     /// How many zeroes are written ahead at a time. Measured with batches of 15 KB: more zeroes would make some syncs much longer, and
     /// fewer would save less.
     static let zeroesAheadBytes = 256 << 10
+    /// After a large write, this many small ones get no zeroes ahead. If small and large writes alternate, the large ones would use up
+    /// the zeroes at once, and the small ones would wait for them.
+    static let smallWritesWithoutZeroes = 8
 
     /// The job that prepares the next segment; nil if one is prepared. `run` it on any thread, then `adopt` the result.
     package var nextPreparation: SegmentPreparation? {
@@ -53,15 +56,16 @@ extension WriteAheadLog {
             throw error
         }
         offset += UInt64(count)
-        if offset > writtenEnd { writeZeroesAhead(afterWriting: count) }
+        writesWithoutZeroes = count > Self.zeroesAheadBytes / 4 ? Self.smallWritesWithoutZeroes + 1 : max(0, writesWithoutZeroes - 1)
+        if offset > writtenEnd { writeZeroesAhead() }
     }
 
     /// Writes zeroes after the records, so that the next syncs take less time. A sync after the first write to a preallocated part of
     /// a file also has to write the file system's journal, which doubles its duration.
-    private mutating func writeZeroesAhead(afterWriting count: Int) {
+    private mutating func writeZeroesAhead() {
         writtenEnd = offset
         // Large writes would soon reach the next such part, and writing everything twice would take longer than the journal.
-        guard count <= Self.zeroesAheadBytes / 4, !options.unsafeNoSynchronization, offset < options.segmentSizeBytes else { return }
+        guard writesWithoutZeroes == 0, !options.unsafeNoSynchronization, offset < options.segmentSizeBytes else { return }
         writtenEnd = min(offset + UInt64(Self.zeroesAheadBytes), options.segmentSizeBytes)
         // An error does not matter, because this part reads as zeroes anyway.
         try? tail.file.writeZeroes(from: offset, to: writtenEnd)

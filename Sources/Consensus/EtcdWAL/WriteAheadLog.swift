@@ -54,6 +54,8 @@ package struct WriteAheadLog: ~Copyable {
     package internal(set) var offset: UInt64
     /// The end of the records and of the zeroes written after them. The rest of the tail segment is only preallocated.
     var writtenEnd: UInt64 = 0
+    /// How many writes get no zeroes ahead, beginning with the last one.
+    var writesWithoutZeroes = 0
 
     var segments: [OpenSegment]
     var encoder: FrameEncoder

@@ -84,7 +84,11 @@ import Testing
         let large = Bytes([UInt8](repeating: 1, count: WriteAheadLog.zeroesAheadBytes))
         try log.save([entry(2, large)], HardState())
         #expect(log.writtenEnd == log.offset)
-        try log.save([entry(3)], HardState())
+        for _ in 0..<WriteAheadLog.smallWritesWithoutZeroes {
+            try log.save([entry(log.lastIndex + 1)], HardState())
+            #expect(log.writtenEnd == log.offset)
+        }
+        try log.save([entry(log.lastIndex + 1)], HardState())
         #expect(log.writtenEnd == log.offset + ahead)
         try log.close()
     }
