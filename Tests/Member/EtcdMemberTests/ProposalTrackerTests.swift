@@ -55,8 +55,8 @@ struct ProposalTrackerTests {
         proposals.leaderElected(RaftBasicStatus(id: 2, lead: 2, role: .leader), now: .seconds(1))
         let (many, few) = (RecordingClient(address: "many"), RecordingClient(address: "few"))
         for id in 1...20 { propose(UInt64(id), many, bytes: 1 << 20) }
-        propose(21, few, bytes: 100)
-        propose(22, few, bytes: 100)
+        propose(21, few, bytes: 20_000)
+        propose(22, few, bytes: 20_000)
         propose(23, many, bytes: 200, kind: .leaseGrant)
         #expect(proposals.takeRequests().proposals.map(\.requestID) == Array(1...8))
         // The window has become small, because there are several callers now.
@@ -66,12 +66,72 @@ struct ProposalTrackerTests {
         }
         #expect(proposals.hasRequests)
         // The lease goes before the other writes of its client, and the next caller before these.
-        #expect(proposals.takeRequests().proposals.map(\.requestID) == [23, 21, 22, 9])
+        #expect(proposals.takeRequests().proposals.map(\.requestID) == [23, 21, 9])
         // Proposals that time out make room, too.
         #expect(expire(.seconds(107)).count == 15)
         #expect(!proposals.hasPending)
         propose(24, many, bytes: 100)
         #expect(proposals.takeRequests().proposals.map(\.requestID) == [24])
+    }
+
+    /// Begins a flood of small proposals with the IDs 1 to 1,000, beside which another caller has written once.
+    private func flood() {
+        proposals.leaderElected(RaftBasicStatus(id: 2, lead: 2, role: .leader), now: .seconds(1))
+        let many = RecordingClient(address: "many")
+        for id in 1...100 { propose(UInt64(id), many, bytes: 100) }
+        propose(5000, RecordingClient(address: "first"), bytes: 100)
+        for id in 101...1000 { propose(UInt64(id), many, bytes: 100) }
+    }
+
+    /// Takes the proposals for Raft, and applies them.
+    private func applyBatch(at seconds: Double = 100) -> [UInt64] {
+        let ids = proposals.takeRequests().proposals.map(\.requestID)
+        for id in ids { _ = proposals.applied(id, now: .seconds(seconds)) }
+        return ids
+    }
+
+    @Test("a small write of a sparse caller does not wait, and a flood then gets small batches for a short time")
+    func sparseCaller() {
+        flood()
+        _ = applyBatch()
+        #expect(proposals.takeRequests().proposals.count == 31 && !proposals.hasRequests)
+        propose(5001, RecordingClient(address: "few"), bytes: 100)
+        propose(5002, RecordingClient(address: "large"), bytes: SparseWriters.proposalBytesMax + 1)
+        #expect(proposals.takeRequests().proposals.map(\.requestID) == [5001])
+        _ = expire(.seconds(100.11))
+        #expect(proposals.takeRequests().proposals.count > 800)
+    }
+
+    @Test("a caller is no longer sparse when its writes overlap, also after they have ended together")
+    func busyCaller() {
+        flood()
+        _ = applyBatch()
+        _ = proposals.takeRequests()
+        let client = RecordingClient(address: "second")
+        for id in 2001...2020 { propose(UInt64(id), client, bytes: 100) }
+        #expect(applyBatch().count == SparseWriters.overlappingMax)
+        var writers = SparseWriters()
+        for id in 1...20 { _ = writers.record(UInt64(id), from: client.caller, now: .seconds(1)) { $0 < id } }
+        let later = [1.5, 2].map { writers.record(30, from: client.caller, now: .seconds($0)) { _ in false } }
+        #expect(later == [false, true])
+    }
+
+    @Test("very many sparse callers neither stop a busy one nor keep the batches small")
+    func manySparseCallers() {
+        flood()
+        _ = applyBatch()
+        for id in 2001...2100 { propose(UInt64(id), RecordingClient(address: "\(id)"), bytes: 100) }
+        let batch = applyBatch()
+        #expect(batch.count { $0 > 2000 } == 100 && batch.count { $0 <= 1000 } > 800)
+    }
+
+    @Test("sparse callers wait like all others while the database is behind")
+    func databaseBehind() {
+        flood()
+        _ = applyBatch()
+        proposals.isDatabaseBehind = true
+        propose(5001, RecordingClient(address: "few"), bytes: 100)
+        #expect(!proposals.hasRequests)
     }
 
     @Test("proposals that may be lost do not block others")

@@ -7,6 +7,9 @@ import EtcdBase
 /// A single caller gets a large window, so that the disk is always busy. While several callers write, the window is the duration of the
 /// fastest recent write times a fixed rate. So it stays large with slow disks and distant members, whose writes all take long. TCP's
 /// BBR finds its window in a similar way (Cardwell and others, 2016).
+///
+/// While a sparse caller writes (`SparseWriters`), the window is narrow: it has half the size, and each proposal also counts for the
+/// processor time that it needs. A write of the sparse caller then finds little before it in the log, and on the member's threads.
 struct LogWindow {
     /// The window of a single caller. A disk writes that much in a small part of a second.
     static let bytesMax = 8 << 20
@@ -14,6 +17,10 @@ struct LogWindow {
     static let bytesMin = 128 << 10
     /// The time in which an ordinary disk writes a byte: 200 MB a second.
     private static let nanosecondsPerByte: UInt64 = 5
+    /// In the narrow window, each proposal counts as this many further bytes. About thirty small ones fit into the smallest.
+    static let proposalBytes = 2 << 10
+    /// The window stays narrow for this long after a write of a sparse caller. So one that rarely writes hardly slows the others.
+    static let narrowTime = Duration.milliseconds(100)
     /// The window is shared for this many seconds after the caller has changed. Many clients write only every ten or fifteen seconds, to
     /// show that they are alive.
     private static let sharedSeconds: Int64 = 30
@@ -33,7 +40,9 @@ struct LogWindow {
     }
 
     private var bytes = 0
-    /// The last caller that has found at least `bytesMin` in the window.
+    private var count = 0
+    private var narrowEnd = Instant(nanoseconds: 0)
+    /// The last caller that has found the window busy.
     private var lastCaller: CallerName?
     private var sharing: Sharing?
     /// Unix time minus the clock's time, in nanoseconds.
@@ -43,20 +52,31 @@ struct LogWindow {
 
     var isEmpty: Bool { bytes == 0 }
 
+    /// Whether several callers have written recently while the window was busy.
+    var isShared: Bool { sharing != nil }
+
+    /// Whether the smallest narrow window would be full.
+    private var isBusy: Bool { narrowBytes >= Self.bytesMin }
+    /// What the proposals count while the window is narrow.
+    private var narrowBytes: Int { 2 * (bytes + count * Self.proposalBytes) }
+
     /// Whether another proposal may enter the log.
     var hasCapacity: Bool {
-        if bytes < Self.bytesMin { return true }
         guard bytes < Self.bytesMax else { return false }
         guard let sharing else { return true }
-        return bytes < (sharing.fastest ?? 0) / Self.nanosecondsPerByte
+        let counted = now < narrowEnd ? narrowBytes : bytes
+        return counted < Self.bytesMin || counted < (sharing.fastest ?? 0) / Self.nanosecondsPerByte
     }
 
+    /// To be called for each proposal of a sparse caller.
+    /// - Parameter isAdmitted: false if there are too many of them. A narrow window would then only slow down all callers.
+    mutating func sparseCallerWrote(isAdmitted: Bool) { narrowEnd = isAdmitted ? now + Self.narrowTime : now }
+
     /// To be called for each new proposal.
-    /// - Parameter caller: evaluated only if at least `bytesMin` are in the log. Unknown for the member's own proposals, which do not
-    ///   count.
+    /// - Parameter caller: evaluated only if the window is busy. Unknown for the member's own proposals, which do not count.
     mutating func arrived(from caller: @autoclosure () -> CallerName, now: Instant) {
         advance(to: now)
-        guard bytes >= Self.bytesMin else { return }
+        guard isBusy else { return }
         let caller = caller()
         if caller == lastCaller || caller == .unknown { return }
         defer { lastCaller = caller }
@@ -75,14 +95,17 @@ struct LogWindow {
     }
 
     /// Counts a proposal that Raft gets.
-    mutating func add(_ id: UInt64, bytes count: Int) {
-        bytes += count
+    mutating func add(_ id: UInt64, bytes size: Int) {
+        bytes += size
+        if size > 0 { count += 1 }
         if sharing?.measured == nil { sharing?.measured = (id, now) }
     }
 
     /// Stops counting a proposal that was applied or has timed out.
-    mutating func remove(_ id: UInt64, bytes count: Int, now: Instant) {
-        bytes -= count
+    /// - Parameter size: 0 if the proposal does not count.
+    mutating func remove(_ id: UInt64, bytes size: Int, now: Instant) {
+        bytes -= size
+        if size > 0 { count -= 1 }
         advance(to: now)
         guard let measured = sharing?.measured, measured.id == id else { return }
         let fastest = min(sharing?.fastest ?? .max, now.nanoseconds &- measured.begun.nanoseconds)
@@ -91,7 +114,7 @@ struct LogWindow {
     }
 
     /// Forgets all proposals, callers and measurements.
-    mutating func reset(now: Instant) { (bytes, lastCaller, sharing, self.now) = (0, nil, nil, now) }
+    mutating func reset(now: Instant) { (bytes, count, lastCaller, sharing, self.now) = (0, 0, nil, nil, now) }
 
     mutating func advance(to now: Instant) {
         self.now = now

@@ -12,7 +12,7 @@ import EtcdReplica
 /// in flight when a leader was lost are not proposed again, because they may have been committed.
 ///
 /// The log writes everything that it gets, in order. So if a client sends large writes faster than the disk takes them, they wait
-/// here, where the callers take turns.
+/// here, where the callers take turns. Small writes of callers that write little do not wait.
 final class ProposalTracker {
     /// Receives the outcome of a proposal.
     enum Recipient {
@@ -86,6 +86,7 @@ final class ProposalTracker {
     private var waiting = FairQueue<CallerName, UInt64>()
     /// The proposals that this member has passed to Raft and not applied yet.
     private var window = LogWindow()
+    private var sparseWriters = SparseWriters()
     /// Whether this member leads. The proposals of other members may get lost on their way to the leader.
     private var isLeader = false
     /// Whether so many changes wait for the database that further proposals have to wait, on every member.
@@ -123,6 +124,8 @@ final class ProposalTracker {
         window.arrived(from: recipient.caller, now: now)
         if !hasLeader {
             parked.append(.proposal(proposal))
+        } else if window.isShared, admitSparse(proposal, from: recipient.caller, now: now) {
+            requests.proposals.append(proposal)
         } else if hasLogCapacity, waiting.isEmpty {
             passToLog(proposal, &call)
         } else {
@@ -131,6 +134,19 @@ final class ProposalTracker {
         }
         pending[proposal.requestID] = call
     }
+
+    /// Records a new proposal for `sparseWriters`.
+    /// - Returns: whether it enters the log at once, because it is small and its caller writes little.
+    private func admitSparse(_ proposal: Proposal, from caller: CallerName, now: Instant) -> Bool {
+        let id = proposal.requestID
+        guard caller != .unknown, sparseWriters.record(id, from: caller, now: now, isPending: isPending) else { return false }
+        guard proposal.data.count <= SparseWriters.proposalBytesMax, !isDatabaseBehind, waiting.size(of: caller) == 0 else { return false }
+        let isAdmitted = sparseWriters.admit(id, isPending: isPending)
+        window.sparseCallerWrote(isAdmitted: isAdmitted)
+        return isAdmitted
+    }
+
+    private func isPending(_ id: UInt64) -> Bool { pending.index(forKey: id) != nil }
 
     private var hasLogCapacity: Bool { !isDatabaseBehind && window.hasCapacity }
 
@@ -215,6 +231,7 @@ final class ProposalTracker {
     /// - Parameter timeoutError: returns the error for a proposal that began at the given time, unless a leader was lost since.
     func expire(now: Instant, timeoutError: (Instant) -> EtcdError) -> [(Pending, EtcdError)] {
         window.advance(to: now)
+        sparseWriters.removeIdle(now: now, isPending: isPending)
         if !isLeader, !window.isEmpty { stopCountingLostProposals(now: now) }
         let late = pending.filter { $0.value.deadline <= now }.sorted { $0.key < $1.key }
         guard !late.isEmpty else { return [] }
@@ -268,6 +285,7 @@ final class ProposalTracker {
         // Proposals of an earlier term may never be applied.
         if !window.isEmpty { for id in pending.keys { pending[id]?.logBytes = 0 } }
         window.reset(now: now)
+        sparseWriters = SparseWriters()
         release(status)
     }
 
