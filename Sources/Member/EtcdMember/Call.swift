@@ -35,7 +35,7 @@ package protocol ResponseWriter: AnyObject {
     var hasReadMemory: Bool { get }
     /// Whether a watch may send the client further events. The callers share the memory for unread events.
     var hasEventMemory: Bool { get }
-    /// The caller whose share of that memory the events use. It is the connection's caller, also if the call has a token.
+    /// The caller whose share of that memory the events use. Unlike `caller`, it stays the same when a token expires.
     var eventCaller: CallerName { get }
     /// Counts the response to a large read while the read runs, or the unread bytes of a streamed range.
     /// - Parameter change: their approximate number, and later the same number with a minus sign.

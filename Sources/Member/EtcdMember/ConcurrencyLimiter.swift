@@ -125,10 +125,13 @@ struct ConcurrencyLimiter {
     }
 
     /// Removes and returns the next waiting call; nil if the limit is reached or no call may continue. The call has not entered yet.
-    mutating func next() -> (any ResponseWriter)? {
-        if isFull { return nil }
+    /// - Parameter callers: their calls stay in the queue.
+    mutating func next(except callers: Set<CallerName> = []) -> (any ResponseWriter)? {
+        if isFull || waiting.isEmpty { return nil }
         let needsReadMemory = needsReadMemory
-        return waiting.next { !$0.isBacklogFull && (!needsReadMemory || $0.hasReadMemory) }
+        return waiting.next {
+            !$0.isBacklogFull && (!needsReadMemory || $0.hasReadMemory) && (callers.isEmpty || !callers.contains($0.caller))
+        }
     }
 
     mutating func removeAll() { waiting = CallTurns() }

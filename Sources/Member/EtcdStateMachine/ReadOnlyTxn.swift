@@ -30,7 +30,8 @@ package struct ReadOnlyTxn: Sendable {
     private var succeeded: Bool?
     /// The encoded responses of the ranges that were read.
     private var responses: [Bytes] = []
-    private var responseBytes = 0
+    /// The size of `responses`.
+    package private(set) var responseBytes = 0
     private var pairCounts: [Int] = []
 
     package init(_ request: TxnRequest, on view: StoreView, isLarge: Bool = false) {

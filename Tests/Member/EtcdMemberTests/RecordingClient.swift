@@ -12,10 +12,14 @@ final class RecordingClient: ResponseWriter {
     var hasEventMemory = true
     let queuedBytes = 0
     let caller: CallerName
+    /// What has counted for large reads after each change.
+    private(set) var readBytes = [0]
 
     init(address: String = "") { caller = CallerName(user: nil, address: address) }
 
     func send(_ message: Bytes) { messages.append(message) }
+
+    func recordLargeRead(_ change: Int) { readBytes.append((readBytes.last ?? 0) + change) }
 
     func finish(_ error: EtcdError?) {
         isOpen = false

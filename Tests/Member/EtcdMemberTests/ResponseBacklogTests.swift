@@ -1,3 +1,4 @@
+import EtcdAuth
 import EtcdBase
 import EtcdMessages
 import Testing
@@ -26,6 +27,44 @@ struct ResponseBacklogTests {
         greedy[1].add(ResponseBytes(unread: -30 << 20))
         greedy[2].add(ResponseBytes(unread: -30 << 20))
         #expect(polite.hasReadMemory && !polite.isFull && greedy[3].hasReadMemory)
+    }
+
+    @Test("users on the same connection have their own shares")
+    func users() throws {
+        let host = try HostedMember(readMemoryBudget: 1 << 20)
+        for key in 0..<20 {
+            _ = try host.response(to: .put, PutRequest(key: Bytes("k\(key)"), value: Bytes(Array(repeating: 1, count: 200_000))).encoded())
+        }
+        let (user, root) = try host.enableAuthentication(granting: Permission(kind: .read, range: KeyRange(key: "k", end: "l")))
+        func isServed(_ id: CallID, _ metadata: CallMetadata) throws -> Bool {
+            let request = CheckedRequest(.range, RangeRequest(key: "k", rangeEnd: "l").encoded())
+            try host.run([.clients(loop: 0, [.call(id, ClientCall(request, metadata, connection: 1 << 40, trace: nil))])])
+            return host.responses.contains { if case .success(id, _) = $0 { true } else { false } }
+        }
+        #expect(try [isServed(101, user), isServed(102, user), isServed(103, root)] == [true, false, true])
+    }
+
+    @Test("a caller runs one large read-only transaction at a time, and these do not hold up ranges")
+    func transactions() throws {
+        let host = try HostedMember()
+        for key in 0..<20 {
+            _ = try host.response(to: .put, PutRequest(key: Bytes("k\(key)"), value: Bytes(Array(repeating: 1, count: 200_000))).encoded())
+        }
+        let range = RangeRequest(key: "k", rangeEnd: "l")
+        let txn = TxnRequest(success: Array(repeating: .range(range), count: 10)).encoded()
+        let many = (0..<8).map { _ in RecordingClient(address: "many") }
+        let (other, reader) = (RecordingClient(address: "other"), RecordingClient(address: "reader"))
+        (host.areJobsPaused, host.jobKinds) = (true, [])
+        for client in many + [other] { host.services?.call(.txn, txn, CallMetadata(), client) }
+        host.services?.call(.range, range.encoded(), CallMetadata(), reader)
+        try host.run([])
+        #expect(host.jobKinds == [.read, .read, .read])
+        for client in many.dropFirst(2) { client.leave(host) }
+        host.areJobsPaused = false
+        try host.run([])
+        #expect([many[0], many[1], other, reader].allSatisfy { $0.messages.count == 1 && $0.readBytes.last == 0 })
+        // The responses of the first part count while the second one runs.
+        #expect(many[0].readBytes.max() ?? 0 > 32 << 20)
     }
 
     @Test("a running large read counts before its response exists, but holds up no other requests")
@@ -65,13 +104,16 @@ struct ResponseBacklogTests {
     func waitingForBacklog() {
         let continuations = ContinuationQueue()
         let connection = ClientConnection(1, .unknown, ResponseBacklog(bytesMax: 100 << 20, continuations))
-        let (first, second, large) = (SilentClient(), SilentClient(), ResponseBytes(unread: 70 << 20))
+        let (first, second, large) = (RecordingClient(), RecordingClient(), ResponseBytes(unread: 70 << 20))
         connection.add(large)
+        first.isBacklogFull = connection.isFull
         for client in [first, second] { connection.wait(client) }
         #expect(continuations.isEmpty && connection.nextWaiting() == nil)
         connection.remove(large)
+        first.isBacklogFull = connection.isFull
         #expect(!continuations.isEmpty && connection.nextWaiting() === first)
         connection.add(large)
+        second.isBacklogFull = connection.isFull
         #expect(connection.nextWaiting() == nil)
     }
 
@@ -100,4 +142,15 @@ struct ResponseBacklogTests {
         for _ in 0..<20 { admission.largeReadEnded(pairs: 1000, bytes: 100_000) }
         #expect(admission.expectedBytes(pairs: 10) == 1000)
     }
+}
+
+/// The same functions for the connection's own caller.
+extension ClientConnection {
+    private var own: CallerResponses { responses(of: caller) }
+    fileprivate var isFull: Bool { isFull(for: own) }
+    fileprivate var hasReadMemory: Bool { hasReadMemory(for: own) }
+    fileprivate var hasEventMemory: Bool { hasEventMemory(for: own) }
+    fileprivate func add(_ change: ResponseBytes) { add(change, to: own) }
+    fileprivate func remove(_ added: ResponseBytes) { remove(added, from: own) }
+    fileprivate func recordEvents(_ change: Int) { recordEvents(change, of: own) }
 }

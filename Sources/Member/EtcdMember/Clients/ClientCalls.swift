@@ -34,7 +34,7 @@ package final class ClientCalls {
     private var waiting: [CallID: ClientCall] = [:]
     private var connections: [ConnectionID: ClientConnection] = [:]
     /// Finished calls whose clients have not read the large response yet.
-    private var unread: [CallID: (connection: ClientConnection, bytes: ResponseBytes)] = [:]
+    private var unread: [CallID: (connection: ClientConnection, caller: CallerResponses, bytes: ResponseBytes)] = [:]
     private var responses: [ClientResponse] = []
 
     init(_ services: MemberServices, _ backlog: ResponseBacklog, _ requestMemory: RequestMemory) {
@@ -120,7 +120,7 @@ package final class ClientCalls {
             call.close()
             return services.clientLeft(call)
         }
-        if let (connection, bytes) = unread.removeValue(forKey: id) { connection.remove(bytes) }
+        if let (connection, caller, bytes) = unread.removeValue(forKey: id) { connection.remove(bytes, from: caller) }
     }
 
     // MARK: Requests that wait for their caller's turn
@@ -245,8 +245,8 @@ package final class ClientCalls {
     }
 
     private func countUnread(_ bytes: ResponseBytes, of call: RemoteCall) {
-        call.connection.add(bytes)
-        unread[call.id] = (call.connection, bytes)
+        call.connection.add(bytes, to: call.responses)
+        unread[call.id] = (call.connection, call.responses, bytes)
     }
 }
 

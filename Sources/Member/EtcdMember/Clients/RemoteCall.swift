@@ -29,6 +29,8 @@ final class RemoteCall: ResponseWriter {
     private var handledRequests: Int
     private let requestMemory: RequestMemory
     private let requestBytes: Int
+    /// The share of the memory in which the responses count. It stays the same if the call's token expires.
+    private(set) lazy var responses = connection.responses(of: caller)
 
     init(_ calls: ClientCalls, _ id: CallID, _ call: ClientCall, _ connection: ClientConnection, _ requestMemory: RequestMemory) {
         self.calls = calls
@@ -97,7 +99,7 @@ final class RemoteCall: ResponseWriter {
         let change = (isOpen ? queuedBytes : 0) - countedBytes
         if change == 0 { return }
         countedBytes += change
-        connection.recordEvents(change)
+        connection.recordEvents(change, of: responses)
     }
 
     func succeed(_ message: Bytes) {
@@ -130,12 +132,13 @@ final class RemoteCall: ResponseWriter {
 
     var caller: CallerName { calls.caller(metadata, connection) }
     var connectionID: ObjectIdentifier { ObjectIdentifier(connection) }
-    var isBacklogFull: Bool { connection.isFull }
-    var hasReadMemory: Bool { connection.hasReadMemory }
+    var isBacklogFull: Bool { connection.isFull(for: responses) }
+    var hasReadMemory: Bool { connection.hasReadMemory(for: responses) }
     /// A call that waits for a lock gets no events itself.
-    var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || connection.hasEventMemory }
-    var eventCaller: CallerName { connection.caller }
-    func recordLargeRead(_ change: Int) { connection.add(ResponseBytes(expected: change)) }
-    func recordResponse(_ change: Int) { connection.add(ResponseBytes(unread: change)) }
+    var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || connection.hasEventMemory(for: responses) }
+    var eventCaller: CallerName { responses.name }
+    func recordLargeRead(_ change: Int) { record(ResponseBytes(expected: change)) }
+    func recordResponse(_ change: Int) { record(ResponseBytes(unread: change)) }
+    private func record(_ change: ResponseBytes) { if change.sum != 0 { connection.add(change, to: responses) } }
     func waitForBacklog() { connection.wait(self) }
 }

@@ -12,7 +12,7 @@ final class ResponseBacklog {
     /// When a connection has more unread bytes than this, its further requests wait.
     private static let connectionBytesMax = 64 << 20
     /// A connection with at most this many unread bytes only has to wait with large reads.
-    private static let smallBytes = 1 << 20
+    fileprivate static let smallBytes = 1 << 20
 
     /// The memory that the callers share. While they use more, only those with less than an equal share may continue. So clients that
     /// do not read their responses cannot block the others.
@@ -32,8 +32,7 @@ final class ResponseBacklog {
     }
 
     fileprivate func isFull(connectionBytes: Int, _ caller: CallerResponses) -> Bool {
-        guard connectionBytes > Self.smallBytes else { return false }
-        return connectionBytes > Self.connectionBytesMax || isOver(total.unread, caller.bytes.unread)
+        connectionBytes > Self.connectionBytesMax || isOver(total.unread, caller.bytes.unread)
     }
 
     fileprivate func hasReadMemory(_ caller: CallerResponses) -> Bool { !isOver(total.sum, caller.bytes.sum) }
@@ -90,16 +89,16 @@ struct ResponseBytes {
 }
 
 /// The requests and responses of all connections of a caller.
-private final class CallerResponses {
+final class CallerResponses {
     let name: CallerName
-    var connections = 0
+    fileprivate var connections = 0
     /// The size of the requests that are in memory.
-    var requestBytes = 0
-    var bytes = ResponseBytes()
+    fileprivate var requestBytes = 0
+    fileprivate var bytes = ResponseBytes()
     /// The size of the unread events.
-    var eventBytes = 0
+    fileprivate var eventBytes = 0
 
-    init(_ name: CallerName) { self.name = name }
+    fileprivate init(_ name: CallerName) { self.name = name }
 }
 
 /// One connection and its unread responses. Confined to the member's thread.
@@ -108,7 +107,7 @@ final class ClientConnection {
     /// The number of the caller's connections when this one began, including it.
     private let number: Int
     private let responses: CallerResponses
-    /// The same two values for the users of tokens on this connection. Only users with a limit for connections are counted.
+    /// The same two values for the users of tokens on this connection. A user is added when it needs either of them.
     private var users: [CallerName: (number: Int, responses: CallerResponses)] = [:]
     /// Whether the connection is not read at the moment, because its client has too many waiting requests.
     var isPaused = false
@@ -135,11 +134,19 @@ final class ClientConnection {
     /// The place of this connection among those of a caller, beginning with 1. For the user of a token, a connection counts from the
     /// first time that this is asked.
     func position(among name: CallerName) -> Int {
-        if name == caller { return min(number, responses.connections) }
-        if let user = users[name] { return min(user.number, user.responses.connections) }
+        let (number, responses) = entry(of: name)
+        return min(number, responses.connections)
+    }
+
+    /// The responses of a caller that uses this connection. Behind a proxy, each user has its own share of the memory.
+    func responses(of name: CallerName) -> CallerResponses { entry(of: name).responses }
+
+    private func entry(of name: CallerName) -> (number: Int, responses: CallerResponses) {
+        if name == caller { return (number, responses) }
+        if let user = users[name] { return user }
         let user = backlog.connected(name)
         users[name] = (user.connections, user)
-        return user.connections
+        return (user.connections, user)
     }
 
     /// The size of the caller's requests that are in memory, over all its connections.
@@ -147,29 +154,37 @@ final class ClientConnection {
         get { responses.requestBytes }
         set { responses.requestBytes = newValue }
     }
-    var isFull: Bool { backlog.isFull(connectionBytes: bytes, responses) }
-    /// Whether a large read may begin for this client.
-    var hasReadMemory: Bool { backlog.hasReadMemory(responses) }
 
-    /// Adds bytes that the client has to read, or will have to. Negative numbers remove them.
-    func add(_ change: ResponseBytes) {
+    /// Whether the caller's further requests on this connection have to wait.
+    /// - Parameter caller: evaluated only if the connection has many unread bytes.
+    func isFull(for caller: @autoclosure () -> CallerResponses) -> Bool {
+        bytes > ResponseBacklog.smallBytes && backlog.isFull(connectionBytes: bytes, caller())
+    }
+
+    /// Whether a large read may begin for the caller.
+    func hasReadMemory(for caller: CallerResponses) -> Bool { backlog.hasReadMemory(caller) }
+
+    /// Adds bytes that the caller has to read, or will have to. Negative numbers remove them.
+    func add(_ change: ResponseBytes, to caller: CallerResponses) {
         bytes += change.unread
-        backlog.add(change, to: responses)
+        backlog.add(change, to: caller)
         if change.unread < 0, !waiting.isEmpty { backlog.continuations.append(.backlogShrank(self)) }
     }
 
-    func remove(_ added: ResponseBytes) { add(ResponseBytes(unread: -added.unread, expected: -added.expected)) }
+    func remove(_ added: ResponseBytes, from caller: CallerResponses) {
+        add(ResponseBytes(unread: -added.unread, expected: -added.expected), to: caller)
+    }
 
-    /// Whether the client may get further events of its watches.
-    var hasEventMemory: Bool { backlog.hasEventMemory(responses) }
+    /// Whether the caller may get further events of its watches.
+    func hasEventMemory(for caller: CallerResponses) -> Bool { backlog.hasEventMemory(caller) }
 
-    /// Adds bytes of events that the client has to read. A negative `change` removes bytes that it has read.
-    func recordEvents(_ change: Int) { backlog.addEvents(change, to: responses) }
+    /// Adds bytes of events that the caller has to read. A negative `change` removes bytes that it has read.
+    func recordEvents(_ change: Int, of caller: CallerResponses) { backlog.addEvents(change, to: caller) }
 
     func wait(_ writer: any ResponseWriter) { waiting.append(writer) }
 
-    /// Removes and returns the first waiting call; nil if there is none, or if the client still has too much to read.
-    func nextWaiting() -> (any ResponseWriter)? { isFull ? nil : waiting.popFirst() }
+    /// Removes and returns the first waiting call; nil if there is none, or if its client still has too much to read.
+    func nextWaiting() -> (any ResponseWriter)? { waiting.next { !$0.isBacklogFull } }
 
     func forgetWaiting() { waiting = CallQueue() }
 }

@@ -14,7 +14,7 @@ indirect enum JobContinuation {
     case response(ProposalTracker.Pending, revision: Int64?)
     /// - Parameter expectedBytes: what the read counts in its client's memory while it runs.
     case range(RangeRead, ReadSize, expectedBytes: Int)
-    case txn(ReadOnlyCall, MessageHead, PermissionStamp, ReadSize)
+    case txn(ReadOnlyCall, MessageHead, PermissionStamp, TxnReservation)
     case streamPiece(RangeStream, StreamMemory)
     case history([Watcher], queue: ReadSize)
     case leases(any ResponseWriter)
@@ -61,8 +61,8 @@ extension MemberServices {
             if case .response(let outcome) = result { return shared.proposer.completed(call, revision: revision, outcome) }
         case .range(let read, let size, let bytes):
             if case .range(let outcome) = result { return kv.jobFinished(read, size, expectedBytes: bytes, outcome) }
-        case .txn(let call, let head, let stamp, let size):
-            if case .txn(let txn, let outcome) = result { return kv.partFinished(of: txn, head, stamp, size, for: call, outcome) }
+        case .txn(let call, let head, let stamp, let reservation):
+            if case .txn(let txn, let outcome) = result { return kv.partFinished(of: txn, head, stamp, reservation, for: call, outcome) }
         case .streamPiece(let stream, let memory):
             if case .rangeStream(let streamer, let piece) = result {
                 return kv.send(piece, of: RangeStream(streamer: streamer, stamp: stream.stamp, writer: stream.writer), memory)

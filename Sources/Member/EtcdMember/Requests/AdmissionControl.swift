@@ -33,7 +33,7 @@ final class AdmissionControl {
         case writable
         // A place within one of the limits.
         case read(ReadSize)
-        case streamPiece, largeWrite, hash, requestCheck
+        case largeTxn, streamPiece, largeWrite, hash, requestCheck
     }
 
     private struct ParkedCall {
@@ -56,6 +56,11 @@ final class AdmissionControl {
     let turns: RequestTurns
     /// Limits the large reads on other threads.
     var largeReads = ConcurrencyLimiter(needsReadMemory: true)
+    /// Limits the large read-only transactions. One may read the whole store a hundred times, so ranges must not wait for them.
+    private var largeTxns = ConcurrencyLimiter(underWayMax: 4, needsReadMemory: true)
+    /// The callers whose transaction is in `largeTxns`. Each may have only one, because a transaction cannot give its memory back
+    /// before its end.
+    private var txnCallers: Set<CallerName> = []
     /// Limits the pieces of streamed ranges that are read at the same time. A stream that has begun waits for no memory, and not behind
     /// reads that do.
     var streamPieces = ConcurrencyLimiter()
@@ -112,6 +117,7 @@ final class AdmissionControl {
         case .writable: break
         case .read(.small): smallReads.wait(writer)
         case .read(.large): largeReads.wait(writer)
+        case .largeTxn: largeTxns.wait(writer)
         case .streamPiece: streamPieces.wait(writer)
         case .largeWrite: largeWrites.wait(writer)
         case .hash: hashes.wait(writer)
@@ -126,7 +132,8 @@ final class AdmissionControl {
     /// Removes and returns the next call that a limit admits now; nil if there is none. The call has not entered the limit yet,
     /// and may have ended.
     func nextAdmitted() -> (any ResponseWriter)? {
-        smallReads.next() ?? streamPieces.next() ?? largeReads.next() ?? largeWrites.next() ?? hashes.next() ?? requestChecks.next()
+        smallReads.next() ?? streamPieces.next() ?? largeReads.next() ?? largeTxns.next(except: txnCallers) ?? largeWrites.next()
+            ?? hashes.next() ?? requestChecks.next()
     }
 
     /// Removes a parked call, and returns its continuation; nil if the call has ended.
@@ -158,6 +165,20 @@ final class AdmissionControl {
         size == .small ? smallReads.enter() : writer.hasReadMemory && largeReads.enter()
     }
 
+    /// Begins a large read-only transaction.
+    /// - Returns: the caller, for `txnEnded`; nil if the transaction has to wait.
+    func beginTxn(for writer: any ResponseWriter) -> CallerName? {
+        let caller = writer.caller
+        guard writer.hasReadMemory, !txnCallers.contains(caller), largeTxns.enter() else { return nil }
+        txnCallers.insert(caller)
+        return caller
+    }
+
+    func txnEnded(of caller: CallerName) {
+        txnCallers.remove(caller)
+        leave(\.largeTxns)
+    }
+
     /// The approximate size of a response with this many pairs.
     func expectedBytes(pairs: Int) -> Int { pairs * pairBytes }
 
@@ -183,7 +204,7 @@ final class AdmissionControl {
             drop(call.writer)
             continuations.append(.refusedCall(call.continuation, call.writer, .stopped))
         }
-        for limit in [\AdmissionControl.smallReads, \.streamPieces, \.largeReads, \.largeWrites, \.hashes, \.requestChecks] {
+        for limit in [\AdmissionControl.smallReads, \.streamPieces, \.largeReads, \.largeTxns, \.largeWrites, \.hashes, \.requestChecks] {
             self[keyPath: limit].removeAll()
         }
         // The streams themselves have already ended.

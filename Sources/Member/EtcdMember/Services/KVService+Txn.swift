@@ -18,6 +18,13 @@ struct ReadOnlyCall {
     var isLarge = false
 }
 
+/// What a read-only transaction counts in the limits while other threads run its parts.
+enum TxnReservation {
+    case small
+    /// - Parameter bytes: the size of the responses so far, which count in the caller's memory for reads.
+    case large(CallerName, bytes: Int)
+}
+
 extension KVService {
     func txn(_ txn: CheckedTxn, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         // The permission is checked for each operation.
@@ -76,30 +83,42 @@ extension KVService {
 
     /// Continues a transaction on another thread. If a small transaction reads too much, it continues as a large one.
     private func run(_ txn: ReadOnlyTxn, _ head: MessageHead, _ stamp: PermissionStamp, for call: ReadOnlyCall) {
-        let (writer, size) = (call.writer, txn.isLarge ? ReadSize.large : .small)
-        guard admission.beginRead(size, for: writer) else {
+        let writer = call.writer
+        guard let reservation = reserve(for: txn, writer) else {
             var call = call
-            call.isLarge = size == .large
-            return admission.park(writer, requestBytes: call.requestBytes, until: .read(size), then: .txn(call))
+            call.isLarge = txn.isLarge
+            return admission.park(writer, requestBytes: call.requestBytes, until: txn.isLarge ? .largeTxn : .read(.small), then: .txn(call))
         }
-        jobs.run(.txn(txn, head), for: writer.caller, then: .txn(call, head, stamp, size))
+        jobs.run(.txn(txn, head), for: writer.caller, then: .txn(call, head, stamp, reservation))
+    }
+
+    /// - Returns: nil if the transaction has to wait.
+    private func reserve(for txn: ReadOnlyTxn, _ writer: any ResponseWriter) -> TxnReservation? {
+        if txn.isLarge { return admission.beginTxn(for: writer).map { .large($0, bytes: 0) } }
+        return admission.beginRead(.small, for: writer) ? .small : nil
     }
 
     /// - Parameter outcome: nil if more parts follow.
     func partFinished(
-        of txn: ReadOnlyTxn, _ head: MessageHead, _ stamp: PermissionStamp, _ size: ReadSize, for call: ReadOnlyCall,
+        of txn: ReadOnlyTxn, _ head: MessageHead, _ stamp: PermissionStamp, _ reservation: TxnReservation, for call: ReadOnlyCall,
         _ outcome: Result<TxnResult?, EtcdError>
     ) {
         let writer = call.writer
         switch member.isOutdated(stamp) ? .failure(.authOldRevision) : outcome {
         case .success(let response?): finish(call.request, response, call.times, writer)
         case .success(nil) where !writer.isOpen: break
-        // The next part is a new job, so that reads of other clients can run before it. It keeps its place in the limit.
-        case .success(nil) where size == .large: return jobs.run(.txn(txn, head), for: writer.caller, then: .txn(call, head, stamp, size))
-        case .success(nil): run(txn, head, stamp, for: call)
+        case .success(nil):
+            if case .large(let caller, let bytes) = reservation {
+                writer.recordLargeRead(txn.responseBytes - bytes)
+                // The next part is a new job, so that reads of other clients can run before it.
+                return jobs.run(.txn(txn, head), for: caller, then: .txn(call, head, stamp, .large(caller, bytes: txn.responseBytes)))
+            }
+            run(txn, head, stamp, for: call)
         case .failure(let error): writer.finish(error)
         }
-        admission.readEnded(size)
+        guard case .large(let caller, let bytes) = reservation else { return admission.readEnded(.small) }
+        writer.recordLargeRead(-bytes)
+        admission.txnEnded(of: caller)
     }
 
     private func finish(_ request: TxnRequest, _ response: TxnResult, _ times: ReadTimes, _ writer: any ResponseWriter) {
