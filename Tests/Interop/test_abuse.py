@@ -449,6 +449,30 @@ def test_unread_pages_take_bounded_memory(member, path):
             time.sleep(1)
 
 
+@pytest.mark.parametrize("protocol", ["HTTP/1", "HTTP/2", "WebSocket"])
+def test_unread_responses_of_the_gateway_take_bounded_memory(tmp_path, protocol):
+    """Sixty responses would have 800 MB of JSON. The memory is free again when the clients have left."""
+    body = b'{"key":"AA==","range_end":"AA=="}'
+    with harness.Member(tmp_path / "data", extra=["--read-memory-budget", str(16 * MEGABYTE)]) as member:
+        for key in range(10):
+            member.put(f"{key}", "x" * MEGABYTE)
+        # Gives the member the size of the pairs, with which it estimates the following responses.
+        assert member.post("/v3/kv/range", {"key": "AA==", "range_end": "AA=="})[0] == 200
+        with others_are_served(member, megabytes=300), contextlib.ExitStack() as clients:
+            if protocol == "HTTP/2":
+                block = b"\x83\x86" + literal(b":path", b"/v3/kv/range") + literal(b":authority", b"a")
+                clients.enter_context(Connection(member.client, window=0)).send(b"".join(
+                    frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, END_STREAM, stream, body) for stream in range(1, 120, 2)))
+            for _ in range(60 if protocol == "HTTP/1" else 0):
+                rude = clients.enter_context(socket.create_connection(("127.0.0.1", member.client)))
+                rude.sendall(b"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n" % len(body) + body)
+            for _ in range(60 if protocol == "WebSocket" else 0):
+                clients.enter_context(WebSocket(member, "/v3/kv/range")).send(body)
+            time.sleep(4)
+        for _ in range(4):
+            assert member.post("/v3/kv/range", {"key": "AA==", "range_end": "AA=="})[0] == 200
+
+
 def test_unread_lease_renewals_take_bounded_memory(member):
     """One request to the JSON gateway contains 300,000 renewals, and its client reads no response."""
     body = b'{"ID":"7"}' * 300_000

@@ -1,5 +1,7 @@
 """Tests `--client-limits` with gRPC's own client and with Go's etcdctl, which must report a refused call and go on."""
 
+import contextlib
+import http.client
 import subprocess
 
 import grpc
@@ -45,6 +47,17 @@ def test_a_refused_call_says_when_to_try_again(member):
     error = refusal(member)
     assert error.code() == grpc.StatusCode.RESOURCE_EXHAUSTED and error.details() == "etcdserver: too many requests"
     assert 0 < int(dict(error.trailing_metadata())["grpc-retry-pushback-ms"]) <= 1000
+
+
+def test_the_gateway_says_when_to_try_again(member):
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", member.client, timeout=10)) as connection:
+        for _ in range(50):
+            connection.request("POST", "/v3/kv/range", '{"key":"YQ=="}')
+            response = connection.getresponse()
+            response.read()
+            if response.status != 200:
+                break
+    assert response.status == 429 and response.headers["Retry-After"] == "1"
 
 
 def test_go_clients_go_on(member):

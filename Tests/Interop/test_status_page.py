@@ -7,6 +7,8 @@ import ssl
 import urllib.error
 import urllib.request
 
+import pytest
+
 import harness
 from cluster import Cluster, retry
 from test_auth import CHEAP, expect, log_in
@@ -54,6 +56,20 @@ def test_the_busiest_clients_and_keys_are_shown(tmp_path):
             return "<bdi>127.0.0.1</bdi>" in text and "<bdi>/app/" in text
 
         harness.wait_for(is_shown)
+
+
+@pytest.mark.parametrize("serves_gateway", [True, False])
+def test_a_port_that_serves_no_keys_shows_no_names(tmp_path, serves_gateway):
+    port = harness.free_port()
+    flags = ["--listen-client-http-urls", f"http://127.0.0.1:{port}", f"--enable-grpc-gateway={str(serves_gateway).lower()}"]
+    member = harness.Member(tmp_path / "m", extra=FLAG + flags)
+    member.start(wait=False)
+    try:
+        harness.wait_for(lambda: "ready to serve client requests" in member.log())
+        status, _, text = page(member, port)
+        assert status == 200 and (f"127.0.0.1:{member.client}" in text) == serves_gateway
+    finally:
+        member.kill()
 
 
 def test_names_are_shown_only_to_callers_who_may_see_everything(tmp_path):

@@ -22,10 +22,6 @@ protocol CallResponder: AnyObject {
     func refuse(retryAfter: Duration)
 }
 
-extension CallResponder {
-    func refuse(retryAfter: Duration) { finish(.limitExceeded) }
-}
-
 /// Passes calls between the clients of one event loop and the member. Confined to this event loop.
 final class CallDispatcher {
     private let eventLoop: any EventLoop

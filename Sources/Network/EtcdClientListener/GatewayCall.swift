@@ -92,24 +92,22 @@ final class GatewayCall {
         }
         let fields: GatewayFields
         do throws(EtcdError) { fields = try GatewayFields(request) } catch { return fail(error, responder) }
-        let body = request.body
+        let (body, bodyBytes) = (request.body, request.body.count)
         let messageBytesMax = listener.settings.http2.messageBytesMax
         var request = request
         request.body = Bytes()
         let arrived = origin.eventLoop.now
         // Until the call begins, nothing else has to be done when the client leaves.
         responder.whenClosed {}
-        listener.conversions.convertRequest(bytes: body.count, of: CallerName(origin), isWanted: { responder.isOpen }) {
+        listener.conversions.convertRequest(bytes: bodyBytes, of: CallerName(origin), isWanted: { responder.isOpen }) {
             () throws(EtcdError) in
             try GatewayJSON.request(body: body, of: rpc).checked(messageBytesMax)
         } finish: { [request] outcome in
-            guard responder.isOpen else { return }
-            switch outcome {
-            case .success(let message):
-                begin(rpc, message, request, fields.after(origin.eventLoop.now - arrived), listener, responder, origin)
-            case .failure(let failure): fail(failure, responder)
-            case nil: break
+            if case .success(let message) = outcome, responder.isOpen {
+                return begin(rpc, message, request, fields.after(origin.eventLoop.now - arrived), listener, responder, origin)
             }
+            listener.usageCounter.countRequest(bytes: bodyBytes, token: fields.metadata.token, CallerName(origin))
+            if case .failure(let failure) = outcome, responder.isOpen { fail(failure, responder) }
         }
     }
 
@@ -234,7 +232,8 @@ final class GatewayCall {
     /// must not look like a slow member, and a client that leaves meanwhile does not cancel the call.
     func responseArrived(_ message: Bytes) {
         if let reports, usageCounter.countsPrefixes { usageCounter.count(rpc, reports.request, message, now: reports.reports.now) }
-        guard isOpen else { return }
+        // A connection that is closing takes no response any more, but the access log needs its revision.
+        guard !isDone else { return }
         timeout?.cancel()
         statistics.sent(rpc, message.count)
         usage()?.sent(message.count)
@@ -248,9 +247,16 @@ final class GatewayCall {
     func succeed(_ message: Bytes, _ json: JSONConversions.Outcome?) {
         response = json.map { (message, $0) }
         finish(nil)
-        // Reports a large response as read, although the client may not have read it yet. The member need not limit unread
-        // responses here, because each connection limits its own unsent bytes.
-        if message.count > ClientCalls.smallResponseBytes, let id { calls.responseRead(id) }
+        // The call must not stay in memory with its response while the client reads the connection's copy.
+        response = nil
+        if message.count > ClientCalls.smallResponseBytes, let id { responder.whenSent { [calls] in calls.responseRead(id) } }
+    }
+
+    /// Ends the call because the client has exceeded a limit. HTTP gives the time in whole seconds (RFC 9110, section 10.2.3).
+    func refuse(retryAfter: Duration) {
+        let seconds = max(1, (retryAfter.wholeNanoseconds - 1) / 1_000_000_000 + 1)
+        responder.commonFields.append(("Retry-After", String(seconds)))
+        finish(.limitExceeded)
     }
 
     /// Ends the call as soon as each request has its response. Called when the client has sent its last request. The response to a

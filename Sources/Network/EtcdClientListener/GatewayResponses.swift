@@ -46,6 +46,8 @@ final class GatewayResponses: CallResponder {
 
     func finish(_ error: EtcdError?) { pass(.end(error)) }
 
+    func refuse(retryAfter: Duration) { call.refuse(retryAfter: retryAfter) }
+
     private func pass(_ response: Response) {
         if isConverting { return waiting.append(response) }
         switch response {

@@ -265,6 +265,7 @@ final class HTTP1Responder: HTTPResponder {
     private(set) var isEnded = false
     var isIdle = false
     private var closeCallback: (() -> Void)?
+    private var sentCallback: (() -> Void)?
     /// Whether the work for the response ends if the client disconnects.
     var endsWithClient: Bool { closeCallback != nil }
 
@@ -358,12 +359,21 @@ final class HTTP1Responder: HTTPResponder {
 
     func whenClosed(_ body: @escaping () -> Void) { closeCallback = body }
 
+    func whenSent(_ body: @escaping () -> Void) {
+        guard let raw, channel.isActive else { return body() }
+        // The pieces of a large body are still being written.
+        guard isEnded else { return sentCallback = body }
+        // The connection completes its writes in order, and fails all of them when it closes.
+        raw.writeAndFlush(NIOAny(ByteBuffer())).assumeIsolated().whenComplete { _ in body() }
+    }
+
     /// Called when the connection has closed.
     func connectionClosed() {
         let callback = closeCallback
         closeCallback = nil
         unsent.removeCallbacks()
         callback?()
+        sentCallback.take()?()
     }
 
     func end() {
@@ -382,6 +392,7 @@ final class HTTP1Responder: HTTPResponder {
         isEnded = true
         closeCallback = nil
         unsent.removeCallbacks()
+        if let body = sentCallback.take() { whenSent(body) }
         whenEnded(writtenBytes)
     }
 }
@@ -401,6 +412,10 @@ final class StreamResponder: HTTPResponder {
     }
 
     func whenClosed(_ body: @escaping () -> Void) { closeCallback = body }
+
+    func whenSent(_ body: @escaping () -> Void) {
+        if stream.isClosed { body() } else { stream.whenClosed = body }
+    }
 
     func ended() {
         let callback = closeCallback

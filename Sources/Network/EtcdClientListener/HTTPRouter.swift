@@ -100,6 +100,8 @@ protocol HTTPResponder: ResponseBuffer {
     func respond(_ status: Int, _ fields: [(String, String)], _ body: Bytes)
     /// Runs `body` once if the client disconnects before the response is complete.
     func whenClosed(_ body: @escaping () -> Void)
+    /// Runs `body` once when the connection has taken the whole response, or the client has left. To be called after `respond`.
+    func whenSent(_ body: @escaping () -> Void)
     /// Keeps the rest of the request's body from the application until `resumeRequests`, as far as the connection can do that.
     func pauseRequests()
     func resumeRequests()
@@ -180,6 +182,13 @@ struct HTTPRouter {
         traffic != .metrics && clientListener.settings.servesGateway && Self.isGatewayPath(request.path)
     }
 
+    /// Whether the status page may have names of keys and clients. Without authentication, these are for those who can read the keys.
+    /// A port for HTTP alone serves no keys without the gateway, and may lack the certificates that the client port requires.
+    private var mayShowNames: Bool {
+        guard traffic == .http else { return traffic != .metrics }
+        return clientListener.settings.servesGateway || origin.certificateName != nil || clientListener.isAuthEnabled()
+    }
+
     private static func isGatewayPath(_ path: String) -> Bool {
         (path.hasPrefix("/v3/") || path.hasPrefix("/v3beta/")) && !path.contains("//")
     }
@@ -196,7 +205,7 @@ struct HTTPRouter {
         if request.path == StatusPages.path, let pages = clientListener.statusPages {
             // Pages of other sites must not read this one, so there are no fields for them.
             responder.commonFields = dateField
-            return pages.respond(request, origin, responder)
+            return pages.respond(request, origin, responder, showsNames: mayShowNames)
         }
         responder.commonFields = commonFields(request)
         if traffic != .metrics, request.method == "OPTIONS" { return responder.respond(200, [], Bytes()) }

@@ -16,7 +16,7 @@ package final class StatusPages {
         /// Clients that may read every key: administrators, or everybody while authentication is off.
         case administrator
         case user
-        /// A port of `--listen-metrics-urls`, which has no users and serves no names of keys.
+        /// Readers on a port that serves no keys, such as one of `--listen-metrics-urls`.
         case monitoring
     }
 
@@ -41,9 +41,10 @@ package final class StatusPages {
         self.pages = pages
     }
 
-    func respond(_ request: HTTPRequest, _ origin: HTTPOrigin, _ responder: any HTTPResponder) {
+    /// - Parameter showsNames: false if the reader gets the page for monitoring, whoever it is.
+    func respond(_ request: HTTPRequest, _ origin: HTTPOrigin, _ responder: any HTTPResponder, showsNames: Bool = true) {
         guard request.method == "GET" else { return responder.text(405, "Method Not Allowed\n", [("Allow", "GET")]) }
-        if origin.traffic == .metrics { return respond(.monitoring, responder) }
+        if !showsNames { return respond(.monitoring, responder) }
         // The caller's token or the name in its certificate, as for gRPC calls.
         let caller = CallMetadata(
             token: request["authorization"].map(CallMetadata.token(inField:)), certificateName: origin.certificateName)

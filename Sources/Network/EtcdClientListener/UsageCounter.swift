@@ -151,6 +151,14 @@ package final class UsageCounter {
         former.add(name(connection), weight: max(1, Self.weight(connection.usage))) { $0.add(connection.usage) }
     }
 
+    /// Counts a request that has not become a call, such as one with invalid JSON.
+    func countRequest(bytes: Int, token: String?, _ caller: @autoclosure () -> CallerName) {
+        guard countsClients else { return }
+        let connection = connect(token: token, caller())
+        connection.received(bytes)
+        close(connection)
+    }
+
     /// The same object, without the numbers of an earlier session.
     func current(_ connection: ConnectionUsage) -> ConnectionUsage {
         if connection.session != session { (connection.session, connection.usage) = (session, ClientUsage()) }

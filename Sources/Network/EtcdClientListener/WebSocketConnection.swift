@@ -179,6 +179,9 @@ final class WebSocketConnection: ChannelDuplexHandler, HTTPResponder, HTTP1Conne
     func whenWritable(bytesMax: Int, _ body: @escaping () -> Void) { unsent.whenWritable(bytesMax: bytesMax, body) }
     func whenClosed(_ body: @escaping () -> Void) { closeCallback = body }
 
+    /// The connection closes after its only response.
+    func whenSent(_ body: @escaping () -> Void) { channel.closeFuture.assumeIsolated().whenComplete { _ in body() } }
+
     /// Sends nothing, because WebSocket messages have no status. If the call fails, the status is in the text of the error.
     func start(status: Int, _ fields: [(String, String)]) {}
 

@@ -10,7 +10,7 @@ import Testing
 
 @testable import EtcdClientListener
 
-private final class RecordingObserver: CallObserver {
+final class RecordingObserver: CallObserver {
     var calls: [FinishedCall] = []
     var requests: [StreamRequest] = []
     private let rpcs: [RPC]

@@ -35,4 +35,30 @@ struct GatewayCallTests {
             #expect(stream.status == "HTTP/1.1 403 Forbidden" && stream.body == "{\"error\":\(error)}", "\(path)")
         }
     }
+
+    @Test("a write is described with its revision although its connection has begun to close")
+    func closingConnection() throws {
+        let connection = try TestConnection()
+        let (observer, responder) = (RecordingObserver(), RecordingResponder())
+        connection.listener.observers.add(observer)
+        let request = HTTPRequest(method: "POST", uri: "/v3/kv/put", host: "a", fields: [], body: #"{"key":"YQ=="}"#)
+        let origin = HTTPOrigin(eventLoop: connection.channel.eventLoop, connection: 7, traffic: .everything)
+        GatewayCall.start(request, connection.listener, responder, origin, valueBytesMax: 100)
+        connection.channel.embeddedEventLoop.run()
+        responder.isOpen = false
+        let response = PutResponse(header: ResponseHeader(clusterID: 1, memberID: 2, revision: 300, raftTerm: 4)).encoded()
+        for case .call(let id, _) in connection.events { connection.listener.receive([[.success(id, response)]]) }
+        #expect(observer.calls.map(\.revision) == [300])
+        _ = try? connection.channel.finish()
+    }
+
+    @Test("a request with invalid JSON counts for its client")
+    func invalidRequest() throws {
+        let connection = try TestConnection()
+        _ = connection.listener.usage(.clients)
+        _ = try connection.send("/v3/kv/put", "{invalid")
+        let report = connection.listener.usageCounter.clients(now: connection.listener.clock())
+        #expect(report.clients.values.map(\.receivedBytes) == [8])
+        _ = try? connection.channel.finish()
+    }
 }

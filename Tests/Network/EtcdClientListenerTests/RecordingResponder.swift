@@ -18,6 +18,7 @@ final class RecordingResponder: HTTPResponder {
     func end() {}
     func whenWritable(bytesMax: Int, _ body: @escaping () -> Void) {}
     func whenClosed(_ body: @escaping () -> Void) {}
+    func whenSent(_ body: @escaping () -> Void) { body() }
     func whenResponsesAreRead(_ body: @escaping () -> Void) { if isBacklogFull { readCallback = body } else { body() } }
 
     /// Imitates a client that reads its responses again.

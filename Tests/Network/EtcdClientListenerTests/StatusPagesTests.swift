@@ -37,7 +37,7 @@ struct StatusPagesTests {
         pages.respond(request(token: "a.1"), origin(), client)
         pages.respond(request(), origin(certificate: "root"), client)
         pages.respond(request(), origin(), client)
-        pages.respond(request(token: "a.1"), origin(.metrics, certificate: "root"), client)
+        pages.respond(request(token: "a.1"), origin(.metrics, certificate: "root"), client, showsNames: false)
         #expect(callers.map(\.token) == ["a.1", nil, nil] && callers.map(\.certificateName) == [nil, "root", nil])
         #expect(client.status == 200 && client.body == "administrator administrator user monitoring ")
     }

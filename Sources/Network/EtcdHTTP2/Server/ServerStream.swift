@@ -39,7 +39,7 @@ package final class ServerStream {
     var response = StreamResponse()
     /// Runs when the client has read enough of the connection's responses.
     var backlogCallback: (() -> Void)?
-    private(set) var isClosed = false
+    package private(set) var isClosed = false
 
     /// While a stream has more unsent bytes than this, the client's next messages wait, and their flow-control window closes.
     /// Otherwise a client could fill the memory with responses that it never reads.
