@@ -167,10 +167,24 @@ def test_members_of_go_are_named(tmp_path):
             assert plain.splitlines()[0].split()[0] == "REQ/S" and "Not included: m1" in plain.splitlines()[-1]
 
 
+def test_a_member_that_answers_for_another_one_is_not_counted_twice(tmp_path):
+    """Members may advertise the address of a load balancer."""
+    cluster = Cluster(tmp_path, ("ours", "ours"))
+    first, second = cluster.members
+    second.extra = [*second.extra, "--advertise-client-urls", f"http://{first.endpoint}"]
+    with cluster:
+        reason = "its address leads to a proxy or to another member"
+
+        def check():
+            assert top(first, "clients")["not_included"] == [{"member": "m1", "reason": reason}]
+
+        retry(check, PATIENCE)
+
+
 def test_in_a_terminal_the_table_is_updated(member):
     controller, terminal = pty.openpty()
     process = subprocess.Popen(
-        [OURS, "--endpoints", member.endpoint, "top", "clients", "--interval", "200ms"], stdin=subprocess.DEVNULL, stdout=terminal,
+        [OURS, "--endpoints", member.endpoint, "top", "clients", "--interval", "500ms"], stdin=subprocess.DEVNULL, stdout=terminal,
         stderr=terminal, env=environment())
     os.close(terminal)
     try:

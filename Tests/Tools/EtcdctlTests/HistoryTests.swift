@@ -69,6 +69,13 @@ struct HistoryTests {
         #expect(history.isComplete)
     }
 
+    @Test("the history of a key that did not exist is complete when the key is created meanwhile")
+    func createdMeanwhile() {
+        var history = KeyHistory(key: key, start: 1, latest: 9, lastChange: nil)
+        history.add([put(10, created: 10, version: 1)])
+        #expect(history.isComplete)
+    }
+
     @Test("the last change before a compaction is shown once")
     func compacted() {
         for (revision, count) in [(4, 1), (6, 0)] as [(Int64, Int)] {

@@ -52,6 +52,19 @@ import Testing
         #expect(forgotten.map(\.requests) == [5])
     }
 
+    @Test("a client or prefix that moves up into the busiest thousand does not show all its requests as new ones")
+    func truncated() {
+        let many = Dictionary(uniqueKeysWithValues: (0..<1000).map { ("c\($0)", UInt64(600)) })
+        let rates = ClientRates.all(
+            before: ["m1": clients(600, many)], after: ["m1": clients(602, ["new": 602, "c1": 300, "flood": 2600])])
+        #expect(rates.sorted { $0.name.address < $1.name.address }.map(\.requests) == [0, 1000, 1])
+        func prefixes(_ seconds: UInt64, _ puts: [String: UInt64]) -> [String: Swiftetcd_PrefixUsageResponse] {
+            let usages = puts.map { name, puts in Swiftetcd_PrefixUsage.with { ($0.prefix, $0.puts) = (Data(name.utf8), puts) } }
+            return ["m1": .with { ($0.countedNanoseconds, $0.prefixes) = (seconds * 1_000_000_000, usages) }]
+        }
+        #expect(PrefixRates.all(before: prefixes(600, many), after: prefixes(602, ["new": 602])).map(\.puts) == [1])
+    }
+
     @Test("the keys of a prefix are those of one member, its requests those of all")
     func prefixRates() throws {
         func response(_ seconds: UInt64, keys: UInt64, puts: UInt64) -> Swiftetcd_PrefixUsageResponse {
@@ -84,6 +97,14 @@ import Testing
     func controlCharacters() {
         let row = PrefixRates(prefix: Array("a\u{1B}[2J/".utf8))
         #expect(UsageTable.prefixes([row]).lines()[1].hasSuffix("  \"a\\x1b[2J/\""))
+        let notes = TopText.lines(UsageTable.prefixes([]), isFramed: false, [("m\u{1B}", "\u{9B}")], responses: 1, nil)
+        #expect(notes.last == #"Not included: "m\x1b" ("\u009b")"#)
+    }
+
+    @Test("prefixes that are not text can be told apart")
+    func binaryPrefixes() {
+        let row = PrefixRates(prefix: [0xfe, 0x2f])
+        #expect(UsageTable.prefixes([row]).rows[0].last == #""\xfe/""# && row.json.hasPrefix(#"{"prefix":"\\xfe/","#))
     }
 
     @Test("members are asked again during a long interval, before they stop counting")

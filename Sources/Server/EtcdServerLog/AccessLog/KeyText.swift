@@ -1,9 +1,16 @@
 // Keys in the access log. JSON has only text, but a key can have any bytes. Each byte that does not belong to a UTF-8 character
 // becomes `\xff`, and a backslash becomes `\\`. So usual keys stay as they are, and every key can be restored.
 
-import EtcdBase
+package import EtcdBase
 
-enum KeyText {
+package enum KeyText {
+    /// The key as a JSON string.
+    package static func json(_ key: Bytes) -> String {
+        var buffer: [UInt8] = []
+        append(key, to: &buffer)
+        return String(decoding: buffer, as: UTF8.self)
+    }
+
     /// Appends the key as a JSON string.
     static func append(_ key: Bytes, to buffer: inout [UInt8]) {
         buffer.append(UInt8(ascii: "\""))

@@ -78,6 +78,8 @@ struct KeyHistory: Sendable {
     /// Whether all changes up to the revision `latest` have arrived.
     var isComplete: Bool {
         if let lastChange { return (changes.last?.revision ?? 0) >= lastChange }
+        // The key was created after the command had begun.
+        if let last = changes.last, last.revision > latest { return true }
         return reports >= Self.reportsMin && (changes.last?.kind ?? .delete) == .delete
     }
 

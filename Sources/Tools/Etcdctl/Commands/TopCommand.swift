@@ -78,15 +78,18 @@ enum TopCommand {
         try await run(call, prefixOrders, .prefixUsage, request, PrefixRates.all, UsageTable.prefixes, name: "prefixes", json: \.json)
     }
 
-    /// The responses of the members by endpoint, and for each other member the reason why it has none.
+    /// The responses of the members by their hexadecimal IDs, and for each other member the reason why it has none.
     private struct Sample<Response: Sendable>: Sendable {
         var responses: [String: Response] = [:]
         var failures: TopText.Failures = []
+        /// The members without a response.
+        var missing: Set<UInt64> = []
 
         /// Throws if no member has responded.
         func check() throws(CommandExit) {
             if responses.isEmpty {
-                throw CommandExit(ExitCode.error, failures.map { "\($0.member): \($0.reason)" }.joined(separator: "\n"))
+                let lines = failures.map { "\(UsageTable.printable($0.member)): \(UsageTable.printable($0.reason))" }
+                throw CommandExit(ExitCode.error, lines.joined(separator: "\n"))
             }
         }
     }
@@ -94,10 +97,14 @@ enum TopCommand {
     /// The size of a terminal that does not report its size.
     private static let defaultSize = (rows: 24, columns: 80)
     private static let unsupported = CommandExit(ExitCode.error, "it does not count requests, like other implementations of etcd")
+    /// Counts of different members must not be compared, and those of one member must not be added twice.
+    private static let otherMember = CommandExit(ExitCode.error, "its address leads to a proxy or to another member")
+    /// How long each further table waits for a member that has not answered the last time.
+    private static let missingMemberTimeout = Duration.milliseconds(500)
 
     // MARK: Running
 
-    private static func run<Request: SwiftProtobuf.Message, Response: SwiftProtobuf.Message, Row>(
+    private static func run<Request: SwiftProtobuf.Message, Response: UsageResponse, Row>(
         _ call: Invocation, _ orders: [Order<Row>], _ method: RPCMethod<Request, Response>, _ request: Request,
         _ rates: ([String: Response], [String: Response]) -> [Row], _ table: ([Row]) -> UsageTable, name: String, json: (Row) -> String
     ) async throws {
@@ -106,7 +113,8 @@ enum TopCommand {
             throw badArguments("--sort must be one of \(orders.map(\.name).joined(separator: ", "))")
         }
         let interval = call.duration("interval")
-        if interval < .milliseconds(100) { throw badArguments("--interval must be at least 100ms") }
+        // A member answers with the same counts for half a second.
+        if interval < .milliseconds(500) { throw badArguments("--interval must be at least 500ms") }
         let context = try await connect(call)
         let format = context.printer.format
         guard [.simple, .table, .json].contains(format) else { throw context.printer.unsupported() }
@@ -118,8 +126,8 @@ enum TopCommand {
         try before.check()
         if isLive { Terminal.out(TopText.screen(["The members count for \(goText(interval)) …"])) }
         repeat {
-            try await sleep(for: interval) { _ = await ask(members, context, method, request) }
-            let after = await ask(members, context, method, request)
+            try await sleep(for: interval) { _ = await ask(members, context, method, request, after: before) }
+            let after = await ask(members, context, method, request, after: before)
             try after.check()
             var rows = rates(before.responses, after.responses).sorted { order.value($0) > order.value($1) }
             let limit = Int(clamping: call.unsigned("limit"))
@@ -147,29 +155,36 @@ enum TopCommand {
         try await Task.sleep(for: left)
     }
 
-    private static func ask<Request: SwiftProtobuf.Message, Response: SwiftProtobuf.Message>(
-        _ members: [Etcdserverpb_Member], _ context: Context, _ method: RPCMethod<Request, Response>, _ request: Request
+    /// - Parameter last: the previous sample; nil for the first one.
+    private static func ask<Request: SwiftProtobuf.Message, Response: UsageResponse>(
+        _ members: [Etcdserverpb_Member], _ context: Context, _ method: RPCMethod<Request, Response>, _ request: Request,
+        after last: Sample<Response>? = nil
     ) async -> Sample<Response> {
-        await withTaskGroup(of: (Int, String, Result<Response, CommandExit>).self) { group in
+        await withTaskGroup(of: (Int, Result<Response, CommandExit>).self) { group in
             for (position, member) in members.enumerated() {
+                let timeout = last?.missing.contains(member.id) == true ? missingMemberTimeout : nil
                 group.addTask {
-                    var outcome = Result<Response, CommandExit>.failure(CommandExit(ExitCode.error, "it has not started yet"))
+                    var failure = CommandExit(ExitCode.error, "it has not started yet")
                     for endpoint in member.clientUrls {
                         do throws(ClientError) {
-                            return (position, endpoint, .success(try await context.client.call(method, request, at: endpoint)))
+                            let response = try await context.client.call(method, request, at: endpoint, timeout: timeout)
+                            if response.header.memberID == member.id { return (position, .success(response)) }
+                            failure = otherMember
                         } catch {
-                            outcome = .failure(error.code == .unimplemented ? unsupported : failed(error))
+                            failure = error.code == .unimplemented ? unsupported : failed(error)
                         }
                     }
-                    return (position, "", outcome)
+                    return (position, .failure(failure))
                 }
             }
             var sample = Sample<Response>()
             var failures: [(Int, String)] = []
-            for await (position, endpoint, outcome) in group {
+            for await (position, outcome) in group {
                 switch outcome {
-                case .success(let response): sample.responses[endpoint] = response
-                case .failure(let error): failures.append((position, error.message ?? ""))
+                case .success(let response): sample.responses[hex(members[position].id)] = response
+                case .failure(let error):
+                    failures.append((position, error.message ?? ""))
+                    sample.missing.insert(members[position].id)
                 }
             }
             sample.failures = failures.sorted { $0.0 < $1.0 }.map { position, reason in
@@ -180,6 +195,14 @@ enum TopCommand {
     }
 }
 
+/// A response of the usage service.
+private protocol UsageResponse: SwiftProtobuf.Message {
+    var header: Etcdserverpb_ResponseHeader { get }
+}
+
+extension Swiftetcd_ClientUsageResponse: UsageResponse {}
+extension Swiftetcd_PrefixUsageResponse: UsageResponse {}
+
 /// The output of `etcdctl top`.
 package enum TopText {
     package typealias Failures = [(member: String, reason: String)]
@@ -188,7 +211,7 @@ package enum TopText {
     package static func lines(
         _ table: UsageTable, isFramed: Bool, _ failures: Failures, responses: Int, _ size: (rows: Int, columns: Int)?
     ) -> [String] {
-        var notes = failures.map { "Not included: \($0.member) (\($0.reason))" }
+        var notes = failures.map { "Not included: \(UsageTable.printable($0.member)) (\(UsageTable.printable($0.reason)))" }
         if size != nil { notes.insert("\(responses) of \(responses + failures.count) members, \(table.rows.count) rows", at: 0) }
         if isFramed {
             return TextTable.drawing(table.header, table.rows).split(separator: "\n").map(String.init) + notes

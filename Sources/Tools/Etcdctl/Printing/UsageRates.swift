@@ -1,7 +1,9 @@
 // The tables of `etcdctl top`: rates from two samples of the members' counts.
 
+import EtcdBase
 import EtcdGoCompatibility
 package import EtcdMessages
+import EtcdServerLog
 import FoundationEssentials
 import SwiftProtobuf
 
@@ -25,19 +27,21 @@ package struct ClientRates: Sendable, Equatable {
     package var slowestMethod = ""
     package var slowestSeconds = 0.0
 
-    /// - Parameters: the last two responses of each member, by endpoint.
+    /// - Parameters: the last two responses of each member, by its ID.
     package static func all(
         before: [String: Swiftetcd_ClientUsageResponse], after: [String: Swiftetcd_ClientUsageResponse]
     ) -> [ClientRates] {
         var all: [Name: (rates: ClientRates, calls: UInt64, nanoseconds: UInt64)] = [:]
-        for (endpoint, response) in after {
-            let ofMessages = SampleInterval(before[endpoint]?.countedNanoseconds, response.countedNanoseconds)
-            let ofProcessor = SampleInterval(before[endpoint]?.processorCountedNanoseconds, response.processorCountedNanoseconds)
+        for (member, response) in after {
+            let ofMessages = SampleInterval(before[member]?.countedNanoseconds, response.countedNanoseconds)
+            let ofProcessor = SampleInterval(before[member]?.processorCountedNanoseconds, response.processorCountedNanoseconds)
             // A client may occur twice: one entry has only processor time, and the other one has its requests.
-            let earlier = Dictionary(grouping: before[endpoint]?.clients ?? [], by: Name.init)
+            let earlier = Dictionary(grouping: before[member]?.clients ?? [], by: Name.init)
+            let least = Dictionary(grouping: before[member]?.clients ?? [], by: \.hasMessages).compactMapValues(leastIfTruncated)
             for client in response.clients {
-                let (name, interval) = (Name(client), client.hasMessages ? ofMessages : ofProcessor)
-                let last = earlier[name]?.first { $0.hasMessages == client.hasMessages }
+                var (name, interval) = (Name(client), client.hasMessages ? ofMessages : ofProcessor)
+                interval.isTruncated = least[client.hasMessages] != nil
+                let last = earlier[name]?.first { $0.hasMessages == client.hasMessages } ?? least[client.hasMessages]
                 var (rates, calls, nanoseconds) = all[name] ?? (ClientRates(name: name), 0, 0)
                 rates.requests += interval.rate(last?.requests, client.requests)
                 rates.receivedBytes += interval.rate(last?.receivedBytes, client.receivedBytes)
@@ -80,21 +84,18 @@ package struct PrefixRates: Sendable, Equatable {
     package var reads = 0.0
     package var watchers: UInt64 = 0
 
-    /// - Parameters: the last two responses of each member, by endpoint.
+    /// - Parameters: the last two responses of each member, by its ID.
     package static func all(
         before: [String: Swiftetcd_PrefixUsageResponse], after: [String: Swiftetcd_PrefixUsageResponse]
     ) -> [PrefixRates] {
         var all: [[UInt8]: PrefixRates] = [:]
-        for (endpoint, response) in after {
-            let interval = SampleInterval(before[endpoint]?.countedNanoseconds, response.countedNanoseconds)
+        for (member, response) in after {
+            var interval = SampleInterval(before[member]?.countedNanoseconds, response.countedNanoseconds)
             // A prefix may occur twice: one entry has its keys, the other one its requests.
-            let earlier = Dictionary((before[endpoint]?.prefixes ?? []).map { (Array($0.prefix), $0) }) { first, second in
-                .with {
-                    $0.puts = first.puts + second.puts
-                    $0.deletes = first.deletes + second.deletes
-                    $0.reads = first.reads + second.reads
-                }
-            }
+            let counted = (before[member]?.prefixes ?? []).filter(\.hasRequests)
+            let earlier = Dictionary(counted.map { (Array($0.prefix), $0) }) { first, _ in first }
+            let least = leastIfTruncated(counted)
+            interval.isTruncated = least != nil
             for usage in response.prefixes {
                 let prefix = Array(usage.prefix)
                 var rates = all[prefix] ?? PrefixRates(prefix: prefix)
@@ -103,10 +104,11 @@ package struct PrefixRates: Sendable, Equatable {
                     rates.keys = max(rates.keys ?? 0, usage.keys)
                     rates.storedBytes = max(rates.storedBytes ?? 0, usage.storedBytes)
                 }
-                if usage.puts + usage.deletes + usage.reads > 0 {
-                    rates.puts += interval.rate(earlier[prefix]?.puts, usage.puts)
-                    rates.deletes += interval.rate(earlier[prefix]?.deletes, usage.deletes)
-                    rates.reads += interval.rate(earlier[prefix]?.reads, usage.reads)
+                if usage.hasRequests {
+                    let last = earlier[prefix] ?? least
+                    rates.puts += interval.rate(last?.puts, usage.puts)
+                    rates.deletes += interval.rate(last?.deletes, usage.deletes)
+                    rates.reads += interval.rate(last?.reads, usage.reads)
                 }
                 rates.watchers += usage.watchers
                 all[prefix] = rates
@@ -116,11 +118,21 @@ package struct PrefixRates: Sendable, Equatable {
     }
 }
 
+extension Swiftetcd_PrefixUsage {
+    fileprivate var hasRequests: Bool { puts + deletes + reads > 0 }
+}
+
+/// A member reports only its busiest clients or prefixes, in descending order. The last one stands for those that it has left out.
+/// - Returns: nil if the member has left out none.
+private func leastIfTruncated<Usage>(_ entries: [Usage]) -> Usage? { entries.count >= UsageFields.countMax ? entries.last : nil }
+
 /// The time between two samples of one member.
 private struct SampleInterval {
     private let seconds: Double
     /// Whether the member has begun to count anew after the first sample. The second one then has all requests since that time.
     private let isNew: Bool
+    /// Whether the member had more clients or prefixes than it reports.
+    var isTruncated = false
 
     init(_ before: UInt64?, _ after: UInt64) {
         isNew = before.map { $0 > after } ?? true
@@ -128,10 +140,11 @@ private struct SampleInterval {
     }
 
     /// The difference between two counts. A count is lower than before if the member has forgotten the client or the prefix in the
-    /// meantime.
+    /// meantime. With very many of them, only one of its threads may have, and the difference is unknown.
     func growth(_ before: UInt64?, _ after: UInt64) -> UInt64 {
-        guard let before, !isNew, before <= after else { return after }
-        return after - before
+        guard let before, !isNew else { return after }
+        if before <= after { return after - before }
+        return isTruncated ? 0 : after
     }
 
     func rate(_ before: UInt64?, _ after: UInt64) -> Double { seconds > 0 ? Double(growth(before, after)) / seconds : 0 }
@@ -163,7 +176,7 @@ package struct UsageTable: Sendable {
                 [
                     prefix.keys.map { "\($0)" } ?? "-", prefix.storedBytes.map { humanizedBytes($0) } ?? "-", number(prefix.puts),
                     number(prefix.deletes), number(prefix.reads), "\(prefix.watchers)",
-                    prefix.prefix.isEmpty ? "(none)" : printable(String(decoding: prefix.prefix, as: UTF8.self)),
+                    prefix.prefix.isEmpty ? "(none)" : printable(prefix.prefix),
                 ]
             })
     }
@@ -195,10 +208,12 @@ package struct UsageTable: Sendable {
     }
 
     /// The text, quoted if it contains control characters, which could change the terminal.
-    private static func printable(_ text: String) -> String {
+    static func printable(_ text: String) -> String {
         let isPlain = text.unicodeScalars.allSatisfy { $0.value >= 0x20 && !(0x7f...0x9f).contains($0.value) }
         return isPlain ? text : text.quoted
     }
+
+    private static func printable(_ bytes: [UInt8]) -> String { String(validating: bytes, as: UTF8.self).map(printable) ?? bytes.quoted }
 }
 
 extension ClientRates {
@@ -213,7 +228,7 @@ extension ClientRates {
 
 extension PrefixRates {
     package var json: String {
-        "{\"prefix\":\(jsonText(String(decoding: prefix, as: UTF8.self))),\"keys\":\(keys.map { "\($0)" } ?? "null"),"
+        "{\"prefix\":\(KeyText.json(Bytes(prefix))),\"keys\":\(keys.map { "\($0)" } ?? "null"),"
             + "\"bytes\":\(storedBytes.map { "\($0)" } ?? "null"),\"puts_per_second\":\(rounded(puts)),"
             + "\"deletes_per_second\":\(rounded(deletes)),\"reads_per_second\":\(rounded(reads)),\"watches\":\(watchers)}"
     }
