@@ -116,8 +116,9 @@ class Link:
             if len(rest) - at < 9 + size:
                 break
             kind, flags = rest[at + 3], rest[at + 4]
-            if kind in (3, 7):
-                raise SystemExit("a stream was reset, or the connection ends")
+            # A server may reset a stream without an error after its response (RFC 9113, section 8.1).
+            if kind == 7 or (kind == 3 and any(rest[at + 9:at + 13])):
+                raise SystemExit(f"a stream was reset, or the connection ends: frame of type {kind}, {bytes(rest[at + 9:at + 9 + size])}")
             stream = int.from_bytes(rest[at + 5:at + 9], "big")
             total += count(kind, flags, stream, rest[at + 9:at + 9 + size])
             at += 9 + size
