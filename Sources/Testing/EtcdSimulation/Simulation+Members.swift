@@ -328,7 +328,7 @@ extension Simulation {
             try carryOut(effects, of: member)
         } while member.running?.hasWork == true
         if member.state?.replica.apply.state.isWriting == true { counts.pausedWrites += 1 }
-        if member.running?.hasMore == true { scheduleIteration(member) }
+        if member.running?.hasMore == true || member.running?.pause != nil { scheduleIteration(member) }
     }
 
     private func applyAgain(_ member: SimulatedMember) throws(Violation) {

@@ -98,9 +98,10 @@ final class HostedMember {
     /// Whether work is left for another iteration.
     var hasMore: Bool { member?.hasMore == true }
 
-    /// Runs an iteration, and further ones while the member has work or log and database have results.
+    /// Runs an iteration, and further ones while the member has work or log and database have results. Waits for the end of pauses.
     func run(_ events: [MemberEvent]) throws {
         var events = events
+        var pause: Duration?
         repeat {
             guard let effects = member?.handle(events, now: Instant(nanoseconds: time)) else { return }
             events = []
@@ -124,7 +125,9 @@ final class HostedMember {
                 logRequests = []
             }
             if !effects.commit.isEmpty { events.append(.committed(try commit?.receive(effects.commit) ?? [])) }
-        } while member?.hasWork == true || !events.isEmpty || (!endsWithMore && member?.hasMore == true)
+            pause = endsWithMore || member?.hasWork == true || !events.isEmpty ? nil : member?.pause
+            time += UInt64(pause?.wholeNanoseconds ?? 0)
+        } while member?.hasWork == true || !events.isEmpty || (!endsWithMore && member?.hasMore == true) || pause != nil
     }
 
     /// Writes everything applied to the database, and lets the disk report this percentage of its pages as not in memory.

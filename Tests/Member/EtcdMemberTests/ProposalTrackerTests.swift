@@ -125,6 +125,30 @@ struct ProposalTrackerTests {
         #expect(batch.count { $0 > 2000 } == 100 && batch.count { $0 <= 1000 } > 800)
     }
 
+    @Test("large values of a busy caller get one share of 200 MB a second", arguments: [(1, 100), (3, 50), (20, 25)])
+    func pacing(sparseCallers: Int, megabytesPerSecond: Int) throws {
+        proposals.leaderElected(RaftBasicStatus(id: 2, lead: 2, role: .leader), now: .seconds(1))
+        let many = RecordingClient(address: "many")
+        for id in 1...200 { propose(UInt64(id), many, bytes: 100_000) }
+        for id in 1...sparseCallers { propose(UInt64(1000 + id), RecordingClient(address: "\(id)"), bytes: 100) }
+        _ = applyBatch()
+        var now = Instant.seconds(100)
+        _ = expire(now)
+        var count = 0
+        while now < .seconds(100.08) {
+            while proposals.hasRequests {
+                for proposal in proposals.takeRequests().proposals { _ = proposals.applied(proposal.requestID, now: now) }
+                count += 1
+            }
+            now = now + (try #require(proposals.pause))
+            proposals.advance(to: now)
+        }
+        #expect(abs(count - megabytesPerSecond * 8 / 10) <= 2)
+        // The sparse callers have stopped writing.
+        proposals.advance(to: .seconds(100.11))
+        #expect(proposals.pause == nil && proposals.hasRequests)
+    }
+
     @Test("sparse callers wait like all others while the database is behind")
     func databaseBehind() {
         flood()

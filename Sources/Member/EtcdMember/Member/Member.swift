@@ -48,6 +48,9 @@ package struct Member: ~Copyable {
     /// applied, requests to be handled, or watchers to be notified.
     package var hasMore: Bool { !hasFailed && (state.replica.hasMore || services.turns.hasWaiting || services.watches.hasMore) }
 
+    /// The time after which the host must begin another iteration, because writes wait for it; nil if none do.
+    package var pause: Duration? { hasFailed ? nil : services.shared.proposals.pause }
+
     private var hasSteps: Bool {
         services.hasRequests || (state.replica.consensus.hasWork && !state.replica.hasMore)
     }
@@ -60,6 +63,7 @@ package struct Member: ~Copyable {
     /// before its proposer gets the response, unless there are thousands of them.
     package mutating func handle(_ events: [MemberEvent], now: Instant) -> Effects {
         state.now = now
+        services.shared.proposals.advance(to: now)
         let hadResults = deliverResults()
         if services.watches.hasMore { services.watches.notifyMore() }
         services.resumeRequests()

@@ -10,6 +10,8 @@ import EtcdBase
 ///
 /// While a sparse caller writes (`SparseWriters`), the window is narrow: it has half the size, and each proposal also counts for the
 /// processor time that it needs. A write of the sparse caller then finds little before it in the log, and on the member's threads.
+/// The busy callers together then also get no more of the fixed rate than each sparse one. Otherwise their large values would keep the
+/// disk busy with commits of the database, for which the log's syncs have to wait.
 struct LogWindow {
     /// The window of a single caller. A disk writes that much in a small part of a second.
     static let bytesMax = 8 << 20
@@ -18,9 +20,16 @@ struct LogWindow {
     /// The time in which an ordinary disk writes a byte: 200 MB a second.
     private static let nanosecondsPerByte: UInt64 = 5
     /// In the narrow window, each proposal counts as this many further bytes. About thirty small ones fit into the smallest.
-    static let proposalBytes = 2 << 10
+    private static let proposalBytes = 2 << 10
     /// The window stays narrow for this long after a write of a sparse caller. So one that rarely writes hardly slows the others.
-    static let narrowTime = Duration.milliseconds(100)
+    private static let narrowTime = Duration.milliseconds(100)
+    /// The rate is divided into at most this many shares. Busy callers thus keep 25 MB a second, more than `etcdctl check perf` needs
+    /// for its largest load.
+    private static let sharesMax = 8
+    /// Busy callers may be this far ahead of their rate, so that small proposals are written in batches and without pauses.
+    private static let burstTime = Duration.milliseconds(1)
+    /// The longest pause. Large writes of sparse callers wait for its end, too.
+    private static let pauseMax = Duration.milliseconds(5)
     /// The window is shared for this many seconds after the caller has changed. Many clients write only every ten or fifteen seconds, to
     /// show that they are alive.
     private static let sharedSeconds: Int64 = 30
@@ -42,12 +51,16 @@ struct LogWindow {
     private var bytes = 0
     private var count = 0
     private var narrowEnd = Instant(nanoseconds: 0)
+    /// When the proposals so far would have been written at the rate for busy callers.
+    private var paced = Instant(nanoseconds: 0)
+    /// The number of sparse callers that have written recently.
+    var sparseCallers = 0
     /// The last caller that has found the window busy.
     private var lastCaller: CallerName?
     private var sharing: Sharing?
     /// Unix time minus the clock's time, in nanoseconds.
     var unixOffset: Int64 = 0
-    /// The time of the last proposal, outcome or tick.
+    /// The time of the member's last step.
     private(set) var now = Instant(nanoseconds: 0)
 
     var isEmpty: Bool { bytes == 0 }
@@ -65,7 +78,13 @@ struct LogWindow {
         guard bytes < Self.bytesMax else { return false }
         guard let sharing else { return true }
         let counted = now < narrowEnd ? narrowBytes : bytes
-        return counted < Self.bytesMin || counted < (sharing.fastest ?? 0) / Self.nanosecondsPerByte
+        return (counted < Self.bytesMin || counted < (sharing.fastest ?? 0) / Self.nanosecondsPerByte) && pause == nil
+    }
+
+    /// For how long no proposal may enter the log, because the busy callers have used their share of the rate; nil if they have not.
+    var pause: Duration? {
+        guard now < narrowEnd, paced > now + Self.burstTime else { return nil }
+        return paced - now - Self.burstTime
     }
 
     /// To be called for each proposal of a sparse caller.
@@ -98,6 +117,10 @@ struct LogWindow {
     mutating func add(_ id: UInt64, bytes size: Int) {
         bytes += size
         if size > 0 { count += 1 }
+        if now < narrowEnd {
+            let nanoseconds = size * Int(Self.nanosecondsPerByte) * min(1 + sparseCallers, Self.sharesMax)
+            paced = min(max(paced, now) + .nanoseconds(nanoseconds), now + Self.burstTime + Self.pauseMax)
+        }
         if sharing?.measured == nil { sharing?.measured = (id, now) }
     }
 

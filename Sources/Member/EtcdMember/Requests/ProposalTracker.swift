@@ -192,6 +192,12 @@ final class ProposalTracker {
         return Pending(kind: kind, recipient: recipient, begun: now, deadline: deadline, reservation: reservation)
     }
 
+    /// After this time, waiting proposals may continue without any other event; nil if they wait for something else, or there are none.
+    var pause: Duration? { waiting.isEmpty ? nil : window.pause }
+
+    /// To be called at the beginning of each step.
+    func advance(to now: Instant) { window.advance(to: now) }
+
     var hasRequests: Bool {
         !requests.proposals.isEmpty || !requests.configurationChanges.isEmpty || !requests.refused.isEmpty
             || (!waiting.isEmpty && hasLogCapacity)
@@ -231,6 +237,7 @@ final class ProposalTracker {
     /// - Parameter timeoutError: returns the error for a proposal that began at the given time, unless a leader was lost since.
     func expire(now: Instant, timeoutError: (Instant) -> EtcdError) -> [(Pending, EtcdError)] {
         window.advance(to: now)
+        window.sparseCallers = sparseWriters.count(now: now)
         sparseWriters.removeIdle(now: now, isPending: isPending)
         if !isLeader, !window.isEmpty { stopCountingLostProposals(now: now) }
         let late = pending.filter { $0.value.deadline <= now }.sorted { $0.key < $1.key }

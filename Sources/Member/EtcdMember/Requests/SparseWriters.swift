@@ -47,6 +47,9 @@ struct SparseWriters {
         return true
     }
 
+    /// The number of sparse callers that have written since `removeIdle`, or still waited for an outcome then.
+    func count(now: Instant) -> Int { writers.values.count { $0.busyEnd <= now } }
+
     /// Forgets the callers that are neither busy nor waiting for an outcome.
     mutating func removeIdle(now: Instant, isPending: (UInt64) -> Bool) {
         if !writers.isEmpty { writers = writers.filter { $0.value.busyEnd > now || isPending($0.value.lastID) } }
