@@ -38,6 +38,20 @@ struct LogWindowTests {
         #expect(fill(&window, ["a", "b"], at: 2, taking: duration) == proposals * Self.proposalBytes)
     }
 
+    @Test("the narrow window takes as many proposals as the typical write needs, although some are much faster")
+    func unevenDisk() {
+        var window = LogWindow()
+        _ = fill(&window, ["a", "b"], at: 1, taking: 0.0003)
+        for round in 1...100 { _ = fill(&window, ["a", "b"], at: 1 + 0.01 * Double(round), taking: round == 1 ? 0.0003 : 0.005) }
+        window.sparseCallerWrote(isAdmitted: true)
+        var count = 0
+        while window.hasCapacity {
+            window.add(UInt64(count), bytes: 100)
+            count += 1
+        }
+        #expect((190...200).contains(count))
+    }
+
     @Test("writes that wait behind others do not enlarge the window, but a disk that has become slower does")
     func slowerDisk() {
         var window = LogWindow()

@@ -94,7 +94,7 @@ struct ProposalTrackerTests {
     func sparseCaller() {
         flood()
         _ = applyBatch()
-        #expect(proposals.takeRequests().proposals.count == 31 && !proposals.hasRequests)
+        #expect(proposals.takeRequests().proposals.count == 32 && !proposals.hasRequests)
         propose(5001, RecordingClient(address: "few"), bytes: 100)
         propose(5002, RecordingClient(address: "large"), bytes: SparseWriters.proposalBytesMax + 1)
         #expect(proposals.takeRequests().proposals.map(\.requestID) == [5001])
@@ -111,9 +111,28 @@ struct ProposalTrackerTests {
         for id in 2001...2020 { propose(UInt64(id), client, bytes: 100) }
         #expect(applyBatch().count == SparseWriters.overlappingMax)
         var writers = SparseWriters()
-        for id in 1...20 { _ = writers.record(UInt64(id), from: client.caller, now: .seconds(1)) { $0 < id } }
-        let later = [1.5, 2].map { writers.record(30, from: client.caller, now: .seconds($0)) { _ in false } }
+        for id in 1...20 { _ = writers.record(UInt64(id), bytes: 1, from: client.caller, now: .seconds(1)) { $0 < id } }
+        let later = [1.5, 2].map { writers.record(30, bytes: 1, from: client.caller, now: .seconds($0)) { _ in false } }
         #expect(later == [false, true])
+    }
+
+    @Test("a caller that writes one value after the other is busy after many bytes")
+    func manyBytes() {
+        var writers = SparseWriters()
+        let sparse = (1...20).count {
+            writers.record($0, bytes: 16 << 10, from: RecordingClient(address: "a").caller, now: .seconds(1)) { _ in false }
+        }
+        #expect(sparse == SparseWriters.tickBytesMax / (16 << 10))
+    }
+
+    @Test("a proposal without an outcome keeps only its own place, and only admitted callers count for the shares")
+    func lostSparseProposal() {
+        var writers = SparseWriters()
+        let (small, large) = (RecordingClient(address: "small").caller, RecordingClient(address: "large").caller)
+        for caller in [small, large] { _ = writers.record(1, bytes: 1, from: caller, now: .seconds(1)) { _ in false } }
+        let admitted = (1...100).count { writers.admit($0, from: small) { $0 == 1 } }
+        let counts = (0..<2).map { _ in writers.tick(now: .seconds(1)) { _ in false } }
+        #expect(admitted == 100 && counts == [1, 0])
     }
 
     @Test("very many sparse callers neither stop a busy one nor keep the batches small")
@@ -137,8 +156,9 @@ struct ProposalTrackerTests {
         var count = 0
         while now < .seconds(100.08) {
             while proposals.hasRequests {
-                for proposal in proposals.takeRequests().proposals { _ = proposals.applied(proposal.requestID, now: now) }
-                count += 1
+                let batch = proposals.takeRequests().proposals
+                for proposal in batch { _ = proposals.applied(proposal.requestID, now: now) }
+                count += batch.count
             }
             now = now + (try #require(proposals.pause))
             proposals.advance(to: now)

@@ -8,8 +8,8 @@ import EtcdBase
 /// fastest recent write times a fixed rate. So it stays large with slow disks and distant members, whose writes all take long. TCP's
 /// BBR finds its window in a similar way (Cardwell and others, 2016).
 ///
-/// While a sparse caller writes (`SparseWriters`), the window is narrow: it has half the size, and each proposal also counts for the
-/// processor time that it needs. A write of the sparse caller then finds little before it in the log, and on the member's threads.
+/// While a sparse caller writes (`SparseWriters`), the window is narrow: it also limits the number of proposals, because each needs
+/// processor time. A write of the sparse caller then finds little before it in the log, and on the member's threads.
 /// The busy callers together then also get no more of the fixed rate than each sparse one. Otherwise their large values would keep the
 /// disk busy with commits of the database, for which the log's syncs have to wait.
 struct LogWindow {
@@ -19,16 +19,17 @@ struct LogWindow {
     static let bytesMin = 128 << 10
     /// The time in which an ordinary disk writes a byte: 200 MB a second.
     private static let nanosecondsPerByte: UInt64 = 5
-    /// In the narrow window, each proposal counts as this many further bytes. About thirty small ones fit into the smallest.
-    private static let proposalBytes = 2 << 10
+    /// The narrow window takes at least this many proposals, and one for each `nanosecondsPerProposal` of a typical write. Busy callers
+    /// can thus make 40,000 a second, also with a disk whose syncs are often much slower than its fastest.
+    private static let countMin = 32, nanosecondsPerProposal: UInt64 = 25_000
     /// The window stays narrow for this long after a write of a sparse caller. So one that rarely writes hardly slows the others.
     private static let narrowTime = Duration.milliseconds(100)
     /// The rate is divided into at most this many shares. Busy callers thus keep 25 MB a second, more than `etcdctl check perf` needs
     /// for its largest load.
     private static let sharesMax = 8
-    /// Busy callers may be this far ahead of their rate, so that small proposals are written in batches and without pauses.
+    /// Busy callers may be this far ahead of their rate, so that small proposals are written in batches.
     private static let burstTime = Duration.milliseconds(1)
-    /// The longest pause. Large writes of sparse callers wait for its end, too.
+    /// The longest pause, because large writes of sparse callers wait for its end, too. Very large values thus exceed the rate.
     private static let pauseMax = Duration.milliseconds(5)
     /// The window is shared for this many seconds after the caller has changed. Many clients write only every ten or fifteen seconds, to
     /// show that they are alive.
@@ -55,6 +56,8 @@ struct LogWindow {
     private var paced = Instant(nanoseconds: 0)
     /// The number of sparse callers that have written recently.
     var sparseCallers = 0
+    /// A moving average of the durations of writes, in nanoseconds. The newest one counts a sixteenth.
+    private var typical: UInt64 = 0
     /// The last caller that has found the window busy.
     private var lastCaller: CallerName?
     private var sharing: Sharing?
@@ -69,22 +72,20 @@ struct LogWindow {
     var isShared: Bool { sharing != nil }
 
     /// Whether the smallest narrow window would be full.
-    private var isBusy: Bool { narrowBytes >= Self.bytesMin }
-    /// What the proposals count while the window is narrow.
-    private var narrowBytes: Int { 2 * (bytes + count * Self.proposalBytes) }
+    private var isBusy: Bool { bytes >= Self.bytesMin || count >= Self.countMin }
 
     /// Whether another proposal may enter the log.
     var hasCapacity: Bool {
         guard bytes < Self.bytesMax else { return false }
         guard let sharing else { return true }
-        let counted = now < narrowEnd ? narrowBytes : bytes
-        return (counted < Self.bytesMin || counted < (sharing.fastest ?? 0) / Self.nanosecondsPerByte) && pause == nil
+        guard bytes < Self.bytesMin || bytes < (sharing.fastest ?? 0) / Self.nanosecondsPerByte else { return false }
+        return narrowEnd <= now || (pause == nil && (count < Self.countMin || count < typical / Self.nanosecondsPerProposal))
     }
 
-    /// For how long no proposal may enter the log, because the busy callers have used their share of the rate; nil if they have not.
+    /// Not nil while the busy callers have used their share of the rate. After this time, there is room for a batch again.
     var pause: Duration? {
         guard now < narrowEnd, paced > now + Self.burstTime else { return nil }
-        return paced - now - Self.burstTime
+        return paced - now - Self.burstTime / 2
     }
 
     /// To be called for each proposal of a sparse caller.
@@ -131,13 +132,15 @@ struct LogWindow {
         if size > 0 { count -= 1 }
         advance(to: now)
         guard let measured = sharing?.measured, measured.id == id else { return }
-        let fastest = min(sharing?.fastest ?? .max, now.nanoseconds &- measured.begun.nanoseconds)
+        let duration = now.nanoseconds &- measured.begun.nanoseconds
+        typical = typical == 0 ? duration : typical - typical / 16 + duration / 16
+        let fastest = min(sharing?.fastest ?? .max, duration)
         sharing?.fastest = fastest
         sharing?.measured = nil
     }
 
     /// Forgets all proposals, callers and measurements.
-    mutating func reset(now: Instant) { (bytes, count, lastCaller, sharing, self.now) = (0, 0, nil, nil, now) }
+    mutating func reset(now: Instant) { (bytes, count, typical, lastCaller, sharing, self.now) = (0, 0, 0, nil, nil, now) }
 
     mutating func advance(to now: Instant) {
         self.now = now

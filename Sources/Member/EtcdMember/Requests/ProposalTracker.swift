@@ -124,7 +124,8 @@ final class ProposalTracker {
         window.arrived(from: recipient.caller, now: now)
         if !hasLeader {
             parked.append(.proposal(proposal))
-        } else if window.isShared, admitSparse(proposal, from: recipient.caller, now: now) {
+        } else if window.isShared, kind != .compaction, admitSparse(proposal, from: recipient.caller, now: now) {
+            // A compaction may have its outcome only after minutes, and would keep its place among the sparse proposals.
             requests.proposals.append(proposal)
         } else if hasLogCapacity, waiting.isEmpty {
             passToLog(proposal, &call)
@@ -138,10 +139,10 @@ final class ProposalTracker {
     /// Records a new proposal for `sparseWriters`.
     /// - Returns: whether it enters the log at once, because it is small and its caller writes little.
     private func admitSparse(_ proposal: Proposal, from caller: CallerName, now: Instant) -> Bool {
-        let id = proposal.requestID
-        guard caller != .unknown, sparseWriters.record(id, from: caller, now: now, isPending: isPending) else { return false }
-        guard proposal.data.count <= SparseWriters.proposalBytesMax, !isDatabaseBehind, waiting.size(of: caller) == 0 else { return false }
-        let isAdmitted = sparseWriters.admit(id, isPending: isPending)
+        let (id, bytes) = (proposal.requestID, proposal.data.count)
+        guard caller != .unknown, sparseWriters.record(id, bytes: bytes, from: caller, now: now, isPending: isPending) else { return false }
+        guard bytes <= SparseWriters.proposalBytesMax, !isDatabaseBehind, waiting.size(of: caller) == 0 else { return false }
+        let isAdmitted = sparseWriters.admit(id, from: caller, isPending: isPending)
         window.sparseCallerWrote(isAdmitted: isAdmitted)
         return isAdmitted
     }
@@ -237,8 +238,7 @@ final class ProposalTracker {
     /// - Parameter timeoutError: returns the error for a proposal that began at the given time, unless a leader was lost since.
     func expire(now: Instant, timeoutError: (Instant) -> EtcdError) -> [(Pending, EtcdError)] {
         window.advance(to: now)
-        window.sparseCallers = sparseWriters.count(now: now)
-        sparseWriters.removeIdle(now: now, isPending: isPending)
+        window.sparseCallers = sparseWriters.tick(now: now, isPending: isPending)
         if !isLeader, !window.isEmpty { stopCountingLostProposals(now: now) }
         let late = pending.filter { $0.value.deadline <= now }.sorted { $0.key < $1.key }
         guard !late.isEmpty else { return [] }
