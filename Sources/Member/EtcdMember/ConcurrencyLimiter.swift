@@ -137,19 +137,22 @@ struct ConcurrencyLimiter {
     mutating func removeAll() { waiting = CallTurns() }
 }
 
-/// Watch streams that wait for memory. Their callers take turns. All streams in a queue use the same share of the memory, so that
-/// no stream waits behind one that may not continue.
-struct WaitingStreams {
+/// Calls that wait for memory for their responses. Their callers take turns. All calls in a queue use the same share of the memory, so
+/// that no call waits behind one that may not continue.
+struct MemoryQueue {
     private var waiting = CallTurns<CallerName, CallQueue>()
+
+    var isEmpty: Bool { waiting.isEmpty }
 
     /// Queues the call until `next` returns it.
     mutating func wait(_ writer: any ResponseWriter) {
-        waiting.append(to: writer.eventCaller) { $0.append(writer) }
+        waiting.append(to: writer.memoryCaller) { $0.append(writer) }
     }
 
-    /// Removes and returns the next stream whose client may get further events; nil if there is none.
-    mutating func next() -> (any ResponseWriter)? { waiting.isEmpty ? nil : waiting.next { $0.hasEventMemory } }
+    /// Removes and returns the next call that may continue; nil if there is none.
+    mutating func next(where mayContinue: (any ResponseWriter) -> Bool) -> (any ResponseWriter)? {
+        waiting.isEmpty ? nil : waiting.next(mayContinue)
+    }
 
-    /// Removes all streams.
     mutating func removeAll() { waiting = CallTurns() }
 }

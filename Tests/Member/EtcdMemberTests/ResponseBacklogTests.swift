@@ -44,6 +44,19 @@ struct ResponseBacklogTests {
         #expect(try [isServed(101, user), isServed(102, user), isServed(103, root)] == [true, false, true])
     }
 
+    @Test("a user waits neither for the responses nor behind the calls of another one on its connection")
+    func sharedConnection() {
+        let (shared, other) = (connect(1, "proxy"), connect(2, "proxy"))
+        let (a, b) = (CallerName(user: "a", address: "proxy"), CallerName(user: "b", address: "proxy"))
+        shared.add(ResponseBytes(unread: 60 << 20), to: shared.responses(of: a))
+        other.add(ResponseBytes(unread: 60 << 20), to: other.responses(of: b))
+        #expect(shared.isFull(for: shared.responses(of: a)) && !shared.isFull(for: shared.responses(of: b)))
+        let (first, second) = (RecordingClient(address: "a"), RecordingClient(address: "b"))
+        first.isBacklogFull = true
+        for client in [first, second] { shared.wait(client) }
+        #expect(shared.nextWaiting() === second && shared.nextWaiting() == nil)
+    }
+
     @Test("a caller runs one large read-only transaction at a time, and these do not hold up ranges")
     func transactions() throws {
         let host = try HostedMember()
@@ -123,13 +136,13 @@ struct ResponseBacklogTests {
         let queues = try #require(try HostedMember().services?.queues)
         let (full, free) = (RecordingClient(address: "full"), RecordingClient(address: "free"))
         full.hasEventMemory = false
-        var streams = WaitingStreams()
+        var streams = MemoryQueue()
         for client in [full, free] {
             streams.wait(
                 KeyQueueWatch(
                     KeyQueueOperation(queues, name: "e", CallMetadata(), PlainErrorWriter(client)), .leaderChanged, isLimited: false))
         }
-        func next() -> String? { streams.next()?.eventCaller.address }
+        func next() -> String? { streams.next(where: \.hasEventMemory)?.memoryCaller.address }
         #expect([next(), next()] == ["free", nil])
         full.hasEventMemory = true
         #expect(next() == "full")

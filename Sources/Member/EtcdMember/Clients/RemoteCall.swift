@@ -136,7 +136,7 @@ final class RemoteCall: ResponseWriter {
     var hasReadMemory: Bool { connection.hasReadMemory(for: responses) }
     /// A call that waits for a lock gets no events itself.
     var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || connection.hasEventMemory(for: responses) }
-    var eventCaller: CallerName { responses.name }
+    var memoryCaller: CallerName { responses.name }
     func recordLargeRead(_ change: Int) { record(ResponseBytes(expected: change)) }
     func recordResponse(_ change: Int) { record(ResponseBytes(unread: change)) }
     private func record(_ change: ResponseBytes) { if change.sum != 0 { connection.add(change, to: responses) } }

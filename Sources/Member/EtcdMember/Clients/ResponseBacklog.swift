@@ -11,7 +11,7 @@ import EtcdBase
 final class ResponseBacklog {
     /// When a connection has more unread bytes than this, its further requests wait.
     private static let connectionBytesMax = 64 << 20
-    /// A connection with at most this many unread bytes only has to wait with large reads.
+    /// A caller with at most this many unread bytes on a connection only has to wait with large reads.
     fileprivate static let smallBytes = 1 << 20
 
     /// The memory that the callers share. While they use more, only those with less than an equal share may continue. So clients that
@@ -31,8 +31,10 @@ final class ResponseBacklog {
         self.continuations = continuations
     }
 
-    fileprivate func isFull(connectionBytes: Int, _ caller: CallerResponses) -> Bool {
-        connectionBytes > Self.connectionBytesMax || isOver(total.unread, caller.bytes.unread)
+    /// - Parameter ownBytes: the caller's part of `connectionBytes`. Waiting calls continue only when these or others on the connection
+    ///   are read, so the bytes of other users must not make them wait for their share.
+    fileprivate func isFull(connectionBytes: Int, ownBytes: Int, _ caller: CallerResponses) -> Bool {
+        connectionBytes > Self.connectionBytesMax || (ownBytes > Self.smallBytes && isOver(total.unread, caller.bytes.unread))
     }
 
     fileprivate func hasReadMemory(_ caller: CallerResponses) -> Bool { !isOver(total.sum, caller.bytes.sum) }
@@ -113,8 +115,10 @@ final class ClientConnection {
     var isPaused = false
     private let backlog: ResponseBacklog
     private var bytes = 0
-    /// Requests that wait until the client has read enough, in order of arrival.
-    private var waiting = CallQueue()
+    /// The parts of `bytes` by caller. Callers without any are missing.
+    private var callerBytes: [ObjectIdentifier: Int] = [:]
+    /// Requests that wait until their client has read enough.
+    private var waiting = MemoryQueue()
 
     init(_ id: ConnectionID, _ caller: CallerName, _ backlog: ResponseBacklog) {
         self.id = id
@@ -158,7 +162,9 @@ final class ClientConnection {
     /// Whether the caller's further requests on this connection have to wait.
     /// - Parameter caller: evaluated only if the connection has many unread bytes.
     func isFull(for caller: @autoclosure () -> CallerResponses) -> Bool {
-        bytes > ResponseBacklog.smallBytes && backlog.isFull(connectionBytes: bytes, caller())
+        guard bytes > ResponseBacklog.smallBytes else { return false }
+        let caller = caller()
+        return backlog.isFull(connectionBytes: bytes, ownBytes: callerBytes[ObjectIdentifier(caller)] ?? 0, caller)
     }
 
     /// Whether a large read may begin for the caller.
@@ -167,6 +173,10 @@ final class ClientConnection {
     /// Adds bytes that the caller has to read, or will have to. Negative numbers remove them.
     func add(_ change: ResponseBytes, to caller: CallerResponses) {
         bytes += change.unread
+        if change.unread != 0 {
+            let own = (callerBytes[ObjectIdentifier(caller)] ?? 0) + change.unread
+            callerBytes[ObjectIdentifier(caller)] = own == 0 ? nil : own
+        }
         backlog.add(change, to: caller)
         if change.unread < 0, !waiting.isEmpty { backlog.continuations.append(.backlogShrank(self)) }
     }
@@ -181,10 +191,10 @@ final class ClientConnection {
     /// Adds bytes of events that the caller has to read. A negative `change` removes bytes that it has read.
     func recordEvents(_ change: Int, of caller: CallerResponses) { backlog.addEvents(change, to: caller) }
 
-    func wait(_ writer: any ResponseWriter) { waiting.append(writer) }
+    func wait(_ writer: any ResponseWriter) { waiting.wait(writer) }
 
-    /// Removes and returns the first waiting call; nil if there is none, or if its client still has too much to read.
+    /// Removes and returns the next waiting call whose client has little enough to read; nil if there is none.
     func nextWaiting() -> (any ResponseWriter)? { waiting.next { !$0.isBacklogFull } }
 
-    func forgetWaiting() { waiting = CallQueue() }
+    func forgetWaiting() { waiting.removeAll() }
 }

@@ -340,7 +340,7 @@ final class KeyQueueWatch: ResponseWriter {
     var queuedBytes: Int { client.queuedBytes }
     var hasEventMemory: Bool { client.hasEventMemory }
     var caller: CallerName { client.caller }
-    var eventCaller: CallerName { client.eventCaller }
+    var memoryCaller: CallerName { client.memoryCaller }
 
     func send(_ message: Bytes) {
         if let operation, let response = try? WatchResponse(decoding: message) { operation.received(response, then: next) }

@@ -53,7 +53,7 @@ extension MemberServices {
     func startWaitingCalls() {
         let admission = shared.admission
         while let writer = admission.nextAdmitted() { unpark(writer) }
-        while let writer = admission.watchStreams.next() { watches.unblock(writer, .eventMemory) }
+        while let writer = admission.watchStreams.next(where: \.hasEventMemory) { watches.unblock(writer, .eventMemory) }
     }
 
     /// To be called when a client has read most of the responses of a stream.

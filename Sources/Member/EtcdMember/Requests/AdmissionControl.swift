@@ -74,7 +74,7 @@ final class AdmissionControl {
     /// Limits the requests that a job checks. A decoded request may be fifty times as large as the encoded one.
     var requestChecks = ConcurrencyLimiter(underWayMax: 1)
     /// Watch streams that wait until their clients, or others, have read enough events.
-    var watchStreams = WaitingStreams()
+    var watchStreams = MemoryQueue()
     /// Calls that wait until their token is known or verified.
     var unverifiedCalls = WaitingCallLimit()
     /// Writes that this member would refuse. They wait until the newest changes of users and roles are applied here, because these
