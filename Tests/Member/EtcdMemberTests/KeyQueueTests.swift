@@ -2,12 +2,13 @@ import EtcdAuth
 import EtcdBase
 import EtcdLease
 import EtcdMVCC
-import EtcdMember
 import EtcdMessages
 import EtcdReplica
 import EtcdStateMachine
 import EtcdWireFormat
 import Testing
+
+@testable import EtcdMember
 
 @Suite("Locks and elections")
 struct KeyQueueTests {
@@ -58,6 +59,80 @@ struct KeyQueueTests {
         try host.run([.tick(connections: [:])])
         #expect(client.error?.message == EtcdError.lostWatcher.message)
         #expect(host.watches?.counts.streams == 0 && host.state?.view.contains("l/7") == false)
+    }
+
+    /// A member on which another client owns the queue "l", and the lease 7 exists.
+    private func hostWithOwner() throws -> HostedMember {
+        let host = try HostedMember()
+        _ = try host.response(to: .put, PutRequest(key: "l/holder").encoded())
+        _ = try host.response(to: .leaseGrant, LeaseGrantRequest(ttl: 60, id: 7).encoded())
+        return host
+    }
+
+    private func call(_ rpc: RPC, _ host: HostedMember) -> RecordingClient {
+        let client = RecordingClient()
+        host.services?.call(rpc, request(7), CallMetadata(), client)
+        return client
+    }
+
+    /// The first call used to delete the key after the second had found it. Two candidates were then elected at the same time.
+    @Test("a key stays until the last call with its lease is cancelled", arguments: [RPC.lock, .electionCampaign], [false, true])
+    func repeatedCall(rpc: RPC, isWaiting: Bool) throws {
+        let host = try hostWithOwner()
+        let (first, second) = (call(rpc, host), call(rpc, host))
+        if isWaiting { try host.run([]) }
+        first.leave(host)
+        try host.run([])
+        #expect(second.isOpen && host.state?.view.contains("l/7") == true && host.services?.hasPendingProposals == true)
+        second.leave(host)
+        try host.run([])
+        #expect(host.state?.view.contains("l/7") == false)
+    }
+
+    @Test("a call puts its key only after an earlier deletion of it was applied", arguments: [RPC.lock, .electionCampaign])
+    func callAfterDeletion(rpc: RPC) throws {
+        let host = try hostWithOwner()
+        let first = call(rpc, host)
+        try host.run([])
+        first.leave(host)
+        let second = call(rpc, host)
+        #expect(host.services?.shared.proposals.pendingCount == 1)
+        try host.run([])
+        #expect(second.isOpen && host.state?.view.contains("l/7") == true)
+    }
+
+    @Test("a key with which a call has won stays, although an earlier call was cancelled", arguments: [RPC.lock, .electionCampaign])
+    func wonAfterCancellation(rpc: RPC) throws {
+        let host = try hostWithOwner()
+        let (first, second) = (call(rpc, host), call(rpc, host))
+        first.leave(host)
+        try host.run([])
+        _ = try host.response(to: .deleteRange, DeleteRangeRequest(key: "l/holder").encoded())
+        try host.run([.tick(connections: [:])])
+        #expect(second.messages.count == 1 && host.state?.view.contains("l/7") == true)
+    }
+
+    @Test("a waiting call does not get the lock with a key that was put again behind others")
+    func keyPutAgain() throws {
+        let host = try hostWithOwner()
+        let waiting = call(.lock, host)
+        try host.run([])
+        _ = try host.response(to: .unlock, request(name: "l/7"))
+        for key in ["l/next", "l/7"] as [Bytes] { _ = try host.response(to: .put, PutRequest(key: key).encoded()) }
+        _ = try host.response(to: .unlock, request(name: "l/holder"))
+        try host.run([])
+        #expect(waiting.error?.message == EtcdError.mutexSessionExpired.message)
+    }
+
+    @Test("a lock does not pass to a key whose calls were all cancelled")
+    func allCancelled() throws {
+        let host = try hostWithOwner()
+        call(.lock, host).leave(host)
+        host.services?.call(.deleteRange, DeleteRangeRequest(key: "l/holder").encoded(), CallMetadata(), RecordingClient())
+        call(.lock, host).leave(host)
+        try host.run([])
+        try host.run([.tick(connections: [:])])
+        #expect(host.state?.view.contains("l/7") == false)
     }
 
     /// All calls for locks and elections used to share the memory of one caller.

@@ -40,7 +40,7 @@ final class KeyQueueOperation {
         /// The oldest key was read, because the caller's key existed already.
         case lockOwner(key: Bytes, createRevision: Int64)
         /// The caller's key was read, because it may have expired during the wait.
-        case lockKey(Bytes)
+        case lockKey(Ownership)
         case leader
         case observedLeader
         /// The key of the previous call on this member was read.
@@ -68,10 +68,12 @@ final class KeyQueueOperation {
     private var hasListened = false
     /// The lease that was granted for this call only; nil if the caller has a lease of its own.
     private var ownLease: LeaseID?
-    /// The caller's key in the queue, if it must not stay there when the call fails; nil if there is none.
-    var waitingKey: Bytes?
-    /// The key that is deleted if the client leaves; nil until the call has to wait for other keys.
-    private var abandonedKey: Bytes?
+    /// Nil before the call puts its key, after its end, and if it has `ownLease`.
+    private var keyUse: QueueKeys.Use?
+    /// Whether the caller's key must not stay in the queue when the call fails.
+    var abandonsKeyOnFailure = false
+    /// The same for a client that leaves. This is so once the call has to wait for other keys.
+    private var abandonsKeyOnLeaving = false
     /// The caller's key while older ones may exist.
     private(set) var queuedKey: Bytes?
 
@@ -86,7 +88,11 @@ final class KeyQueueOperation {
     private var member: MemberState { queues.member }
 
     /// Ends the call with its only response.
-    func succeed(_ revision: Int64?, _ body: Bytes) { writer.succeed(member.message(revision, body)) }
+    func succeed(_ revision: Int64?, _ body: Bytes) {
+        if writer.isOpen { keyUse?.won() }
+        queues.keys.end(&keyUse)
+        writer.succeed(member.message(revision, body))
+    }
 
     /// Sends one response of a stream.
     func send(_ revision: Int64?, _ body: Bytes) { writer.send(member.message(revision, body)) }
@@ -139,18 +145,23 @@ final class KeyQueueOperation {
         }
     }
 
-    private func putKey(_ entry: Entry, _ lease: LeaseID) {
+    func putKey(_ entry: Entry, _ lease: LeaseID) {
+        if ownLease == nil {
+            keyUse = queues.keys.use(key(of: lease), for: self, entry, lease)
+            if keyUse == nil { return }
+        }
         switch entry {
         case .lock: transact(request(for: entry, lease), then: .lockEntered(key: key(of: lease)))
         case .campaign(let value): transact(request(for: entry, lease), then: .candidateEntered(lease, value: value))
         }
     }
 
-    /// Ends the call with an error. Revokes the lease that was granted for the call, because nobody else knows it. Also removes
-    /// `waitingKey`: a lock would otherwise pass to a caller that no longer waits for it.
+    /// Ends the call with an error. Revokes the lease that was granted for the call, because nobody else knows it. May also remove
+    /// the key: a lock would otherwise pass to a caller that no longer waits for it.
     func fail(_ error: EtcdError) {
         stopListening()
-        if let waitingKey { abandon(waitingKey) } else { _ = revokeOwnLease() }
+        if abandonsKeyOnFailure { keyUse?.abandon() }
+        releaseKey()
         writer.finish(error)
     }
 
@@ -178,8 +189,12 @@ final class KeyQueueOperation {
         if !writer.isOpen, revokeOwnLease() { return }
         let revision = reply.revision ?? 0
         switch next {
-        case .lockEntered(let key): LockService.entered(self, key, response, revision)
-        case .candidateEntered(let lease, let value): ElectionService.entered(self, lease, value, response, revision)
+        case .lockEntered(let key):
+            if response.succeeded { keyUse?.keyCreated() }
+            LockService.entered(self, key, response, revision)
+        case .candidateEntered(let lease, let value):
+            if response.succeeded { keyUse?.keyCreated() }
+            ElectionService.entered(self, lease, value, response, revision)
         case .valueReplaced where !response.succeeded, .proclaimed where !response.succeeded: fail(.electionNotLeader)
         case .valueReplaced(let leader, let revision): ElectionService.waitForLeadership(self, leader, revision)
         case .proclaimed, .resigned: succeed(revision, Bytes())
@@ -205,7 +220,9 @@ final class KeyQueueOperation {
         let revision = result.revision
         switch next {
         case .lockOwner(let key, let createRevision): LockService.ownerRead(self, pair, key, createRevision: createRevision, revision)
-        case .lockKey(let key): LockService.keyRead(self, key, exists: pair != nil, revision)
+        case .lockKey(let ownership):
+            // A key that was deleted and put again has another place in the queue.
+            LockService.keyRead(self, ownership.key, exists: pair?.createRevision == ownership.revision + 1, revision)
         case .leader: ElectionService.respond(self, leader: pair, revision)
         case .observedLeader: ElectionService.follow(self, leader: pair, revision)
         case .previousCall(let ownership):
@@ -239,9 +256,9 @@ final class KeyQueueOperation {
 
     // MARK: Waiting for older keys
 
-    /// Waits until the caller's key is the oldest. Deletes the key if the client ends the call or the member stops before.
+    /// Waits until the caller's key is the oldest. Abandons the key if the client ends the call or the member stops before.
     func wait(for ownership: Ownership) {
-        (abandonedKey, queuedKey) = (ownership.key, ownership.key)
+        (abandonsKeyOnLeaving, queuedKey) = (true, ownership.key)
         guard writer.isOpen else { return clientLeft() }
         if queues.isDraining { return giveUp() }
         queues.add(self)
@@ -259,7 +276,7 @@ final class KeyQueueOperation {
 
     private func acquired(_ ownership: Ownership) {
         queuedKey = nil
-        guard let leadership = ownership.leadership else { return read(RangeRequest(key: ownership.key), then: .lockKey(ownership.key)) }
+        guard let leadership = ownership.leadership else { return read(RangeRequest(key: ownership.key), then: .lockKey(ownership)) }
         ElectionService.respond(self, elected: leadership.key, leadership.revision)
     }
 
@@ -273,7 +290,9 @@ final class KeyQueueOperation {
     func clientLeft() {
         stopListening()
         queuedKey = nil
-        if let key = abandonedKey.take() { abandon(key) }
+        guard abandonsKeyOnLeaving else { return }
+        keyUse?.abandon()
+        releaseKey()
     }
 
     // MARK: Listening
@@ -308,14 +327,10 @@ final class KeyQueueOperation {
         queues.watches.ended(ObjectIdentifier(watch))
     }
 
-    /// Removes a key from the queue. If its lease was granted for this call, revokes the lease, which also deletes the key.
-    ///
-    /// The member proposes the deletion in its own name. In the client's name, the proposal could be refused, because too many
-    /// entries wait to be applied or the token has expired. The key would then block the queue for as long as its lease is renewed.
-    func abandon(_ key: Bytes) {
-        waitingKey = nil
-        if revokeOwnLease() { return }
-        queues.proposer.proposeInternally(.deleteRange(DeleteRangeRequest(key: key)), then: .nothing)
+    /// Ends the call's use of its key. If the lease was granted for this call, revokes it, which also deletes the key.
+    private func releaseKey() {
+        _ = revokeOwnLease()
+        queues.keys.end(&keyUse)
     }
 }
 

@@ -10,6 +10,7 @@ final class KeyQueues {
     let reads: ReadIndexQueue
     let kv: KVService
     let watches: WatchHub
+    let keys: QueueKeys
     /// The calls that have begun to wait for other clients, possibly forever, by their identity.
     private var calls: [ObjectIdentifier: KeyQueueOperation] = [:]
     /// The newest call in each queue, by the prefix of the queue.
@@ -23,6 +24,7 @@ final class KeyQueues {
         reads = shared.reads
         self.kv = kv
         self.watches = watches
+        keys = QueueKeys(shared.proposer)
     }
 
     /// Called when the member is about to stop and finishes its running calls. Calls in a queue wait for other clients and
@@ -54,6 +56,7 @@ final class KeyQueues {
     func stop() { (calls, newestCalls) = ([:], [:]) }
 
     func forgetClosedCalls() {
+        defer { keys.removeUnused() }
         if calls.isEmpty { return }
         calls = calls.filter { $0.value.writer.isOpen }
         newestCalls = newestCalls.filter { calls[$0.value] != nil }

@@ -59,7 +59,7 @@ final class LockService {
     }
 
     private static func wait(_ operation: KeyQueueOperation, _ key: Bytes, createdAt revision: Int64) {
-        operation.waitingKey = key
+        operation.abandonsKeyOnFailure = true
         operation.wait(for: .init(key: key, revision: revision - 1))
     }
 
@@ -67,7 +67,7 @@ final class LockService {
     static func keyRead(_ operation: KeyQueueOperation, _ key: Bytes, exists: Bool, _ revision: Int64) {
         if exists { return respondLocked(operation, key, revision) }
         // The lease has expired while the key was waiting.
-        operation.waitingKey = nil
+        operation.abandonsKeyOnFailure = false
         operation.fail(.mutexSessionExpired)
     }
 

@@ -19,6 +19,7 @@ indirect enum ProposalContinuation {
     case unlock(any ResponseWriter)
     case keyQueueLease(KeyQueueOperation, KeyQueueOperation.Entry, LeaseID)
     case keyQueueTxn(KeyQueueOperation, KeyQueueOperation.AfterTxn)
+    case queueKeyDeleted(QueueKeys.SharedKey)
     /// The entry raises or ends the NOSPACE alarm.
     /// - Parameter refused: the recipient of the request that has exceeded the quota.
     case alarm(refused: ProposalTracker.Recipient?)
@@ -48,6 +49,7 @@ extension MemberServices {
         case .unlock(let writer): locks.unlocked(writer, outcome)
         case .keyQueueLease(let operation, let entry, let lease): operation.granted(lease, for: entry, outcome)
         case .keyQueueTxn(let operation, let next): operation.transacted(outcome, then: next)
+        case .queueKeyDeleted(let key): queues.keys.deleted(key)
         case .alarm(let refused): shared.proposer.alarmChanged(refusing: refused)
         case .host(let token): member.respond(toHost: token, .applied(outcome))
         case .nothing: break

@@ -234,7 +234,7 @@ package final class MemberServices {
     /// To be called when the member is about to stop. It still serves running and new calls. Only calls that
     /// wait for other clients end now.
     func beginDraining() { queues.beginDraining() }
-    package var hasPendingProposals: Bool { shared.proposals.hasPending }
+    package var hasPendingProposals: Bool { shared.proposals.hasPending || queues.keys.hasAbandonedKeys }
 
     /// Ends waiting calls with the error that the member has stopped. Later calls get the same error. Calls whose job is running or
     /// whose request was forwarded get no response.
