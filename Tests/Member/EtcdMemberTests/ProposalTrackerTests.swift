@@ -102,6 +102,28 @@ struct ProposalTrackerTests {
         #expect(proposals.takeRequests().proposals.count > 800)
     }
 
+    @Test("the steps of a call wait in the turn of its caller, and keep their place")
+    func steps() {
+        flood()
+        _ = applyBatch()
+        let client = RecordingClient(address: "few")
+        let large = Proposal(requestID: 5001, data: Bytes([UInt8](repeating: 0, count: SparseWriters.proposalBytesMax + 1)))
+        proposals.propose(large, kind: .deleteRange, for: .step(.unlock(client)), now: .seconds(100), hasLeader: true)
+        propose(5002, client, bytes: 100)
+        proposals.advance(to: .seconds(101))
+        #expect((applyBatch(at: 101) + applyBatch(at: 101)).filter { $0 > 5000 } == [5001, 5002])
+    }
+
+    @Test("proposals that time out while the database hangs do not stay in their caller's queue")
+    func expiredWhileWaiting() {
+        let client = RecordingClient()
+        proposals.isDatabaseBehind = true
+        propose(1, client, bytes: 100)
+        #expect(expire(.seconds(107)).count == 1)
+        proposals.isDatabaseBehind = false
+        #expect(!proposals.hasRequests)
+    }
+
     @Test("a caller is no longer sparse when its writes overlap, also after they have ended together")
     func busyCaller() {
         flood()
@@ -144,8 +166,8 @@ struct ProposalTrackerTests {
         #expect(batch.count { $0 > 2000 } == 100 && batch.count { $0 <= 1000 } > 800)
     }
 
-    @Test("large values of a busy caller get one share of 200 MB a second", arguments: [(1, 100), (3, 50), (20, 25)])
-    func pacing(sparseCallers: Int, megabytesPerSecond: Int) throws {
+    @Test("large values of a busy caller get one share of 200 MB a second", arguments: [(1, 100, 0), (3, 50, 3), (20, 25, 0)])
+    func pacing(sparseCallers: Int, megabytesPerSecond: Int, lateMilliseconds: Int) throws {
         proposals.leaderElected(RaftBasicStatus(id: 2, lead: 2, role: .leader), now: .seconds(1))
         let many = RecordingClient(address: "many")
         for id in 1...200 { propose(UInt64(id), many, bytes: 100_000) }
@@ -160,10 +182,11 @@ struct ProposalTrackerTests {
                 for proposal in batch { _ = proposals.applied(proposal.requestID, now: now) }
                 count += batch.count
             }
-            now = now + (try #require(proposals.pause))
+            now = now + (try #require(proposals.pause)) + .milliseconds(lateMilliseconds)
             proposals.advance(to: now)
         }
-        #expect(abs(count - megabytesPerSecond * 8 / 10) <= 2)
+        // The caller also makes up for 4 ms before the beginning.
+        #expect(abs(count - megabytesPerSecond * 84 / 100) <= 2)
         // The sparse callers have stopped writing.
         proposals.advance(to: .seconds(100.11))
         #expect(proposals.pause == nil && proposals.hasRequests)

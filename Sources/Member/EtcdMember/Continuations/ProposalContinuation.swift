@@ -27,9 +27,10 @@ indirect enum ProposalContinuation {
     /// Nothing follows. Unlike a proposal without a recipient, this one waits for a leader.
     case nothing
 
-    /// The client for which the processor time of the entry counts.
+    /// The client for which the entry counts: its turn in the log, and its processor time.
     var caller: CallerName {
         switch self {
+        case .login(let login, _): login.writer.caller
         case .unlock(let writer): writer.caller
         case .keyQueueLease(let operation, _, _), .keyQueueTxn(let operation, _): operation.writer.caller
         default: .unknown

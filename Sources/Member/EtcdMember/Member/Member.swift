@@ -203,8 +203,9 @@ package struct Member: ~Copyable {
         guard services.hasRequests else { return }
         let out = services.takeRequests()
         effects.measurements.proposals = out.proposals.count
-        for proposal in out.proposals { state.replica.consensus.propose(proposal) }
+        // The refused proposals are the older ones.
         for proposal in out.refusedProposals { state.replica.consensus.propose(proposal) }
+        for proposal in out.proposals { state.replica.consensus.propose(proposal) }
         for change in out.configurationChanges { state.replica.consensus.proposeConfigurationChange(change) }
         for target in out.leaderTransfers { state.replica.consensus.transferLeadership(to: target) }
         for id in out.readIndexes { state.replica.consensus.requestReadIndex(id) }

@@ -20,7 +20,8 @@ struct LogWindow {
     /// The time in which an ordinary disk writes a byte: 200 MB a second.
     private static let nanosecondsPerByte: UInt64 = 5
     /// The narrow window takes at least this many proposals, and one for each `nanosecondsPerProposal` of a typical write. Busy callers
-    /// can thus make 40,000 a second, also with a disk whose syncs are often much slower than its fastest.
+    /// can thus make 40,000 a second, also with a disk whose syncs are often much slower than its fastest. On a member that cannot apply
+    /// so many, the number grows until the limit for bytes holds.
     private static let countMin = 32, nanosecondsPerProposal: UInt64 = 25_000
     /// The window stays narrow for this long after a write of a sparse caller. So one that rarely writes hardly slows the others.
     private static let narrowTime = Duration.milliseconds(100)
@@ -29,6 +30,8 @@ struct LogWindow {
     private static let sharesMax = 8
     /// Busy callers may be this far ahead of their rate, so that small proposals are written in batches.
     private static let burstTime = Duration.milliseconds(1)
+    /// Busy callers may make up for this much time in which they were behind their rate, because timers and iterations can be late.
+    private static let catchUpTime = Duration.milliseconds(4)
     /// The longest pause, because large writes of sparse callers wait for its end, too. Very large values thus exceed the rate.
     private static let pauseMax = Duration.milliseconds(5)
     /// The window is shared for this many seconds after the caller has changed. Many clients write only every ten or fifteen seconds, to
@@ -120,7 +123,8 @@ struct LogWindow {
         if size > 0 { count += 1 }
         if now < narrowEnd {
             let nanoseconds = size * Int(Self.nanosecondsPerByte) * min(1 + sparseCallers, Self.sharesMax)
-            paced = min(max(paced, now) + .nanoseconds(nanoseconds), now + Self.burstTime + Self.pauseMax)
+            if paced + Self.catchUpTime < now { paced = now + (.zero - Self.catchUpTime) }
+            paced = min(paced + .nanoseconds(nanoseconds), now + Self.burstTime + Self.pauseMax)
         }
         if sharing?.measured == nil { sharing?.measured = (id, now) }
     }

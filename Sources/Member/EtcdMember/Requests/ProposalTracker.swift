@@ -13,6 +13,8 @@ import EtcdReplica
 ///
 /// The log writes everything that it gets, in order. So if a client sends large writes faster than the disk takes them, they wait
 /// here, where the callers take turns. Small writes of callers that write little do not wait.
+///
+/// While the leader stays the same, a caller's proposals keep their order, except for urgent ones.
 final class ProposalTracker {
     /// Receives the outcome of a proposal.
     enum Recipient {
@@ -48,6 +50,8 @@ final class ProposalTracker {
         fileprivate var logBytes = 0
         /// When Raft got the proposal.
         fileprivate var passed = Instant(nanoseconds: 0)
+
+        fileprivate var isUrgent: Bool { kind?.isUrgent ?? true }
     }
 
     /// The proposals that Raft gets with the next step.
@@ -115,7 +119,9 @@ final class ProposalTracker {
     /// An unused lease ID. It is positive, because clients would print a negative one with a sign.
     func newLeaseID() -> LeaseID { LeaseID(bitPattern: newID() & UInt64(LeaseID.max)) }
 
-    /// - Parameter hasLeader: if false, the proposal waits for a leader.
+    /// - Parameters:
+    ///   - kind: nil for a request of the member itself.
+    ///   - hasLeader: if false, the proposal waits for a leader.
     func propose(
         _ proposal: Proposal, kind: RaftRequestKind?, for recipient: Recipient, now: Instant, hasLeader: Bool,
         reservation: Reservation? = nil
@@ -131,7 +137,7 @@ final class ProposalTracker {
             passToLog(proposal, &call)
         } else {
             call.waiting = proposal
-            wait(proposal.requestID, recipient, isUrgent: kind?.isUrgent ?? true)
+            waiting.append(proposal.requestID, from: recipient.caller, isUrgent: call.isUrgent)
         }
         pending[proposal.requestID] = call
     }
@@ -162,11 +168,6 @@ final class ProposalTracker {
 
     /// To be called when writes of other members' clients were applied. All members share the leader's log.
     func othersWrote(now: Instant) { window.othersWrote(now: now) }
-
-    private func wait(_ id: UInt64, _ recipient: Recipient, isUrgent: Bool) {
-        let caller = if case .client(let writer) = recipient { writer.caller } else { CallerName.unknown }
-        waiting.append(id, from: caller, isUrgent: isUrgent)
-    }
 
     /// Passes on waiting proposals, as far as the log can take them.
     private func continueWaiting() {
@@ -248,10 +249,21 @@ final class ProposalTracker {
             pending[id] = nil
         }
         if !parked.isEmpty { parked.removeAll { pending[$0.id] == nil } }
+        if waiting.count > 2 * pending.count { removeExpiredFromWaiting() }
         return late.map { id, call in
             if parkedIDs.contains(id) { return (call, .waitExceeded) }
             return (call, isLeaderLost(since: call.begun) ? .timeoutDueToLeaderFail : timeoutError(call.begun))
         }
+    }
+
+    /// While the database hangs, nothing is taken from `waiting`, so the IDs of proposals that have timed out would pile up.
+    private func removeExpiredFromWaiting() {
+        var left = FairQueue<CallerName, UInt64>()
+        while let (caller, id) = waiting.popFirst() {
+            waiting.charge(0)
+            if let call = pending[id] { left.append(id, from: caller, isUrgent: call.isUrgent) }
+        }
+        waiting = left
     }
 
     /// A lost proposal would block further ones until it times out. So it counts for half an election timeout, which is several round

@@ -9,13 +9,15 @@ import EtcdBase
 /// The proposals of sparse callers have a small window of their own. If they counted in `LogWindow`, many such callers could keep it
 /// full, and the other callers would never get their turn.
 struct SparseWriters {
-    /// A caller is busy after this many proposals, each of which was made before the previous one had its outcome.
+    /// A caller is busy after this many proposals, each of which was made before the previous one had its outcome. A client
+    /// with a few threads rarely has so many in a row.
     static let overlappingMax = 4
-    /// A caller is also busy after this many bytes between two ticks.
+    /// A caller is also busy after this many bytes between two ticks: 2.5 MB a second, a tenth of the least that busy callers get.
     static let tickBytesMax = 256 << 10
     /// A caller stays busy for this many seconds. Otherwise one whose proposals all end together would be sparse after each batch.
     private static let busySeconds: Int64 = 1
-    /// The size of the window: the most proposals, and the most bytes of each.
+    /// The size of the window: the most proposals, and the most bytes of each. Leases and most Kubernetes objects are smaller, and
+    /// a disk writes the full window in less than 3 ms.
     static let countMax = 32, proposalBytesMax = 16 << 10
 
     private struct Writer {
