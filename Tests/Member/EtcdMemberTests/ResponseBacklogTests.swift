@@ -51,6 +51,8 @@ struct ResponseBacklogTests {
         shared.add(ResponseBytes(unread: 60 << 20), to: shared.responses(of: a))
         other.add(ResponseBytes(unread: 60 << 20), to: other.responses(of: b))
         #expect(shared.isFull(for: shared.responses(of: a)) && !shared.isFull(for: shared.responses(of: b)))
+        shared.add(ResponseBytes(unread: 60 << 20), to: shared.responses(of: a))
+        #expect(!shared.isFull(for: shared.responses(of: b)))
         let (first, second) = (RecordingClient(address: "a"), RecordingClient(address: "b"))
         first.isBacklogFull = true
         for client in [first, second] { shared.wait(client) }
@@ -161,9 +163,9 @@ struct ResponseBacklogTests {
 extension ClientConnection {
     private var own: CallerResponses { responses(of: caller) }
     fileprivate var isFull: Bool { isFull(for: own) }
-    fileprivate var hasReadMemory: Bool { hasReadMemory(for: own) }
-    fileprivate var hasEventMemory: Bool { hasEventMemory(for: own) }
+    fileprivate var hasReadMemory: Bool { backlog.hasReadMemory(for: own) }
+    fileprivate var hasEventMemory: Bool { backlog.hasEventMemory(for: own) }
     fileprivate func add(_ change: ResponseBytes) { add(change, to: own) }
     fileprivate func remove(_ added: ResponseBytes) { remove(added, from: own) }
-    fileprivate func recordEvents(_ change: Int) { recordEvents(change, of: own) }
+    fileprivate func recordEvents(_ change: Int) { backlog.addEvents(change, to: own) }
 }

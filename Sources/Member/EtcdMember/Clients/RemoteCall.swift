@@ -99,7 +99,7 @@ final class RemoteCall: ResponseWriter {
         let change = (isOpen ? queuedBytes : 0) - countedBytes
         if change == 0 { return }
         countedBytes += change
-        connection.recordEvents(change, of: responses)
+        connection.backlog.addEvents(change, to: responses)
     }
 
     func succeed(_ message: Bytes) {
@@ -133,9 +133,9 @@ final class RemoteCall: ResponseWriter {
     var caller: CallerName { calls.caller(metadata, connection) }
     var connectionID: ObjectIdentifier { ObjectIdentifier(connection) }
     var isBacklogFull: Bool { connection.isFull(for: responses) }
-    var hasReadMemory: Bool { connection.hasReadMemory(for: responses) }
+    var hasReadMemory: Bool { connection.backlog.hasReadMemory(for: responses) }
     /// A call that waits for a lock gets no events itself.
-    var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || connection.hasEventMemory(for: responses) }
+    var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || connection.backlog.hasEventMemory(for: responses) }
     var memoryCaller: CallerName { responses.name }
     func recordLargeRead(_ change: Int) { record(ResponseBytes(expected: change)) }
     func recordResponse(_ change: Int) { record(ResponseBytes(unread: change)) }

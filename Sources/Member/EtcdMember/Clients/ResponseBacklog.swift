@@ -1,6 +1,6 @@
 // Limits the memory of large responses that clients have not read yet. Each response is complete in memory before it is sent, and a
-// client that reads nothing could request any number of them. So while a connection has too many unread bytes, its further requests
-// wait.
+// client that reads nothing could request any number of them. So while a connection has too many unread bytes, further requests of
+// the callers that caused them wait.
 //
 // Unread events of watches have as much memory of their own. They hold up no requests, because a client may stop reading a watch
 // until another call has ended.
@@ -9,7 +9,7 @@ import EtcdBase
 
 /// Shared by all connections of a member.
 final class ResponseBacklog {
-    /// When a connection has more unread bytes than this, its further requests wait.
+    /// When a connection has more unread bytes than this, further requests wait whose caller has more than `smallBytes` of them.
     private static let connectionBytesMax = 64 << 20
     /// A caller with at most this many unread bytes on a connection only has to wait with large reads.
     fileprivate static let smallBytes = 1 << 20
@@ -32,12 +32,13 @@ final class ResponseBacklog {
     }
 
     /// - Parameter ownBytes: the caller's part of `connectionBytes`. Waiting calls continue only when these or others on the connection
-    ///   are read, so the bytes of other users must not make them wait for their share.
+    ///   are read, so the bytes of other users must not make them wait.
     fileprivate func isFull(connectionBytes: Int, ownBytes: Int, _ caller: CallerResponses) -> Bool {
-        connectionBytes > Self.connectionBytesMax || (ownBytes > Self.smallBytes && isOver(total.unread, caller.bytes.unread))
+        ownBytes > Self.smallBytes && (connectionBytes > Self.connectionBytesMax || isOver(total.unread, caller.bytes.unread))
     }
 
-    fileprivate func hasReadMemory(_ caller: CallerResponses) -> Bool { !isOver(total.sum, caller.bytes.sum) }
+    /// Whether a large read may begin for the caller.
+    func hasReadMemory(for caller: CallerResponses) -> Bool { !isOver(total.sum, caller.bytes.sum) }
 
     private func isOver(_ all: Int, _ own: Int) -> Bool { all > bytesMax && own >= bytesMax / (usingCount + 1) }
 
@@ -51,11 +52,13 @@ final class ResponseBacklog {
     /// Whether the callers' unread events use up their memory. Only callers with less than an equal share get further events then.
     var isEventMemoryFull: Bool { eventBytes > bytesMax }
 
-    fileprivate func hasEventMemory(_ caller: CallerResponses) -> Bool {
+    /// Whether the caller may get further events of its watches.
+    func hasEventMemory(for caller: CallerResponses) -> Bool {
         !isEventMemoryFull || caller.eventBytes < bytesMax / (watchingCount + 1)
     }
 
-    fileprivate func addEvents(_ bytes: Int, to caller: CallerResponses) {
+    /// Adds bytes of events that the caller has to read. A negative number removes bytes that it has read.
+    func addEvents(_ bytes: Int, to caller: CallerResponses) {
         let wasWatching = caller.eventBytes > 0
         caller.eventBytes += bytes
         eventBytes += bytes
@@ -113,7 +116,7 @@ final class ClientConnection {
     private var users: [CallerName: (number: Int, responses: CallerResponses)] = [:]
     /// Whether the connection is not read at the moment, because its client has too many waiting requests.
     var isPaused = false
-    private let backlog: ResponseBacklog
+    let backlog: ResponseBacklog
     private var bytes = 0
     /// The parts of `bytes` by caller. Callers without any are missing.
     private var callerBytes: [ObjectIdentifier: Int] = [:]
@@ -167,9 +170,6 @@ final class ClientConnection {
         return backlog.isFull(connectionBytes: bytes, ownBytes: callerBytes[ObjectIdentifier(caller)] ?? 0, caller)
     }
 
-    /// Whether a large read may begin for the caller.
-    func hasReadMemory(for caller: CallerResponses) -> Bool { backlog.hasReadMemory(caller) }
-
     /// Adds bytes that the caller has to read, or will have to. Negative numbers remove them.
     func add(_ change: ResponseBytes, to caller: CallerResponses) {
         bytes += change.unread
@@ -184,12 +184,6 @@ final class ClientConnection {
     func remove(_ added: ResponseBytes, from caller: CallerResponses) {
         add(ResponseBytes(unread: -added.unread, expected: -added.expected), to: caller)
     }
-
-    /// Whether the caller may get further events of its watches.
-    func hasEventMemory(for caller: CallerResponses) -> Bool { backlog.hasEventMemory(caller) }
-
-    /// Adds bytes of events that the caller has to read. A negative `change` removes bytes that it has read.
-    func recordEvents(_ change: Int, of caller: CallerResponses) { backlog.addEvents(change, to: caller) }
 
     func wait(_ writer: any ResponseWriter) { waiting.wait(writer) }
 
