@@ -165,6 +165,7 @@ def test_members_of_go_are_named(tmp_path):
             retry(check, PATIENCE)
             plain = ctl(ours, "top", "clients", "--interval", "500ms")
             assert plain.splitlines()[0].split()[0] == "REQ/S" and "Not included: m1" in plain.splitlines()[-1]
+            assert call(OURS, ours, "top", "clients", "--interval", "500ms").stderr == ""
 
 
 def test_a_member_that_answers_for_another_one_is_not_counted_twice(tmp_path):

@@ -115,7 +115,8 @@ enum TopCommand {
         let interval = call.duration("interval")
         // A member answers with the same counts for half a second.
         if interval < .milliseconds(500) { throw badArguments("--interval must be at least 500ms") }
-        let context = try await connect(call)
+        // The table names the members that do not answer. Warnings about them would be printed into it.
+        let context = try await connect(call, logger: nil)
         let format = context.printer.format
         guard [.simple, .table, .json].contains(format) else { throw context.printer.unsupported() }
         let members = try await Context.exitOnError { () async throws(ClientError) in
