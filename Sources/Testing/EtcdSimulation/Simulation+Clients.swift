@@ -23,12 +23,21 @@ extension Simulation {
     func randomKey() -> Bytes { Bytes("key-\(Int.random(in: 0..<Self.keys, using: &clientRNG))") }
 
     /// A different value for every write, so that the checkers can tell writes apart.
-    private func newValue() -> Bytes { Bytes("value-\(newNumber())-" + String(repeating: "x", count: 40)) }
+    private func newValue(padding: Int = 40) -> Bytes { Bytes("value-\(newNumber())-" + String(repeating: "x", count: padding)) }
+
+    /// Sends more to a member than its window for several callers takes, until the faults are healed.
+    func flood() throws(Violation) {
+        guard now < faultsEnd else { return }
+        scheduler.schedule(.flood, after: .milliseconds(.random(in: 100...500, using: &clientRNG)))
+        guard let member = servingMembers.randomElement(using: &clientRNG) else { return }
+        for _ in 0..<20 { try send(.put(PutRequest(key: randomKey(), value: newValue(padding: 20_000))), of: member) }
+    }
+
+    private var servingMembers: [SimulatedMember] { members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now } }
 
     func startOperation(of client: Int) throws(Violation) {
         if areClientsPaused { return }
-        let running = members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now }
-        guard let member = running.randomElement(using: &clientRNG) else {
+        guard let member = servingMembers.randomElement(using: &clientRNG) else {
             return scheduler.schedule(.client(client), after: .milliseconds(100))
         }
         if client == access.administrator { return try administer(member) }
@@ -99,7 +108,8 @@ extension Simulation {
         let number = if case .grant(let request) = kind { UInt64(request.id) } else { newNumber() }
         operations[number] = operation
         if let call = operation.access, operation.isWrite { checkers.access.sent(number, by: call.caller) }
-        scheduler.schedule(.timeout(operation: number), after: Self.timeout)
+        let timeout = mayRepeat(operation) ? VirtualTime.random(in: 0...(.milliseconds(20)), using: &clientRNG) : Self.timeout
+        scheduler.schedule(.timeout(operation: number), after: timeout)
         if case .revoke(let request) = kind { checkers.leases.revokedByClient(request.id) }
         if try isPlanted(number, operation, member) { return }
         let (rpc, message) = operation.message(number)
@@ -319,12 +329,24 @@ extension Simulation {
     }
 
     /// The client cancels the request after its timeout.
-    func timeOut(_ number: UInt64) {
+    func timeOut(_ number: UInt64) throws(Violation) {
         guard let operation = operations[number] else { return }
         counts.unknown += 1
         members[operation.slot].post(.closed(number))
         scheduleIteration(members[operation.slot])
-        finish(number)
+        guard mayRepeat(operation), Int.random(in: 0..<16, using: &clientRNG) > 0 else { return finish(number) }
+        counts.repeatedCalls += 1
+        operations[number] = nil
+        try send(operation.kind, operation.client, of: members[operation.slot])
+    }
+
+    /// Whether the client cancels the call soon, and may send it again at once with the same lease.
+    private func mayRepeat(_ operation: ClientOperation) -> Bool {
+        guard settings.hasFlood, now < faultsEnd, operation.client >= 0 else { return false }
+        switch operation.kind {
+        case .lock, .campaign: return true
+        default: return false
+        }
     }
 
     func loseOperations(of member: SimulatedMember) {

@@ -328,7 +328,12 @@ extension Simulation {
             try carryOut(effects, of: member)
         } while member.running?.hasWork == true
         if member.state?.replica.apply.state.isWriting == true { counts.pausedWrites += 1 }
-        if member.running?.hasMore == true || member.running?.pause != nil { scheduleIteration(member) }
+        if member.running?.hasMore == true {
+            scheduleIteration(member)
+        } else if let pause = member.running?.pause {
+            counts.floodPauses += 1
+            scheduler.schedule(.pauseEnds(slot: member.slot, incarnation: member.incarnation), after: VirtualTime(pause.wholeNanoseconds))
+        }
     }
 
     private func applyAgain(_ member: SimulatedMember) throws(Violation) {

@@ -30,6 +30,8 @@ extension Simulation {
 
     /// More bytes than a member buffers for a client that does not read.
     private static let tooManyBytes = 2 << 20
+    /// A client that reads tells the member so after this many bytes.
+    private static let bytesPerReport = 128 << 10
 
     private func wait(_ client: SimulatedWatchClient, upTo milliseconds: UInt64) {
         client.epoch += 1
@@ -134,7 +136,12 @@ extension Simulation {
     }
 
     func receive(_ message: Bytes, _ client: SimulatedWatchClient) throws(Violation) {
+        let isReportDue = client.receivedBytes % Self.bytesPerReport + message.count >= Self.bytesPerReport
         client.receivedBytes += message.count
+        if isReportDue, !client.isStalled, let call = client.call, let slot = client.memberSlot {
+            members[slot].post(.bytesRead(call, total: client.receivedBytes))
+            scheduleIteration(members[slot])
+        }
         try observeAccess(message, client)
         if client.isStalled { client.unread.append(message) } else { try read(message, client) }
     }

@@ -94,6 +94,7 @@ package final class Simulation {
         }
         if settings.hangsLeaderDisk { scheduler.schedule(.hangLeaderDisk, after: .milliseconds(4000)) }
         if settings.replacesLeader { scheduler.schedule(.replaceLeader, after: .milliseconds(8000)) }
+        if settings.hasFlood { scheduler.schedule(.flood, after: .milliseconds(2000)) }
         scheduler.schedule(.heal, at: faultsEnd)
         let serving = VirtualTime.milliseconds(UInt64(settings.servingSeconds) * 1000)
         try run(until: faultsEnd + serving)
@@ -119,6 +120,8 @@ package final class Simulation {
             try onMember(slot, incarnation, event) { (member) throws(Violation) in tick(member) }
         case .iteration(let slot, let incarnation):
             try onMember(slot, incarnation, event) { (member) throws(Violation) in try iterate(member) }
+        case .pauseEnds(let slot, let incarnation):
+            try onMember(slot, incarnation, event) { (member) throws(Violation) in scheduleIteration(member) }
         case .writeLog(let slot, let incarnation):
             try onMember(slot, incarnation, event) { (member) throws(Violation) in writeLog(member) }
         case .logWritten(let slot, let incarnation):
@@ -139,13 +142,14 @@ package final class Simulation {
                 member.post(.snapshotReported(target, succeeded: success))
                 scheduleIteration(member)
             }
+        case .flood: try flood()
         case .client(let client): try startOperation(of: client)
         case .watch(let client, let epoch): try watch(client, epoch)
         case .job(let slot, let incarnation, let number):
             try onMember(slot, incarnation, event) { (member) throws(Violation) in try finishJob(member, number) }
         case .forwardedRequestArrives(let number): forwardedRequestArrives(number)
         case .forwardedRequestEnds(let number): forwardedRequestEnds(number)
-        case .timeout(let operation): timeOut(operation)
+        case .timeout(let operation): try timeOut(operation)
         case .fault: try fault()
         case .hangLeaderDisk: hangLeaderDisk()
         case .replaceLeader: try replaceLeader()

@@ -84,6 +84,9 @@ package struct SimulationSettings: Sendable {
     /// Whether the leader is suspended after eight seconds, for long enough to be replaced. Needs a first phase of at least
     /// 13 seconds without other faults.
     package var replacesLeader = false
+    /// Whether one client sends many writes at once in the first phase. The other clients then often cancel their calls for locks and
+    /// elections, and try again at once.
+    package var hasFlood = false
     /// The maximal time between faults, in milliseconds.
     package var faultPauseMax: UInt64 = 1200
     /// The percentage of faults that are membership changes, in addition to the few that every run has.
@@ -120,6 +123,7 @@ package struct SimulationSettings: Sendable {
         settings.missingPagesPercent = [0, 90, 100, 0][Int.random(in: 0..<4, using: &rng)]
         let tokenKinds: [TokenKind] = [.none, .none, .none, .simple, .simple, .signed]
         settings.tokenKind = tokenKinds[Int.random(in: 0..<6, using: &rng)]
+        settings.hasFlood = seed % 16 == 7
         // Among random faults, a replaced leader rarely survives until it can make a mistake.
         if seed % 16 == 15 {
             (settings.replacesLeader, settings.hasFaults, settings.seconds, settings.tokenKind) = (true, false, 15, .none)
@@ -197,6 +201,10 @@ package struct SimulationCounts: Sendable, Hashable {
     package var shrunkFiles = 0
     /// The number of iterations that ended in the middle of an entry, with only some of its changes made.
     package var pausedWrites = 0
+    /// The number of iterations after which a flood had to pause, because sparse callers had written.
+    package var floodPauses = 0
+    /// Calls for locks and elections that were repeated with the same lease.
+    package var repeatedCalls = 0
     /// The number of NOSPACE alarms that members have raised. `alarmsEnded` counts those that have ended by themselves.
     package var alarmsRaised = 0
     package var alarmsEnded = 0

@@ -69,6 +69,20 @@ struct SimulationTests {
         }
     }
 
+    @Test("clusters keep every promise while one client floods them")
+    func flood() {
+        var (pauses, repeated) = (0, 0)
+        for seed in UInt64(400)..<404 {
+            var settings = settings(seed, seconds: 6)
+            (settings.hasFlood, settings.clients) = (true, 8)
+            let result = Simulation(settings).run()
+            #expect(result.violation == nil, "seed \(seed): \(String(describing: result.violation))")
+            pauses += result.counts.floodPauses
+            repeated += result.counts.repeatedCalls
+        }
+        #expect(pauses >= 10 && repeated >= 10, "\(pauses) pauses, and \(repeated) repeated calls")
+    }
+
     @Test("clusters keep every promise while databases reach their quota, and the alarms end by themselves")
     func quota() {
         var (raised, ended) = (0, 0)

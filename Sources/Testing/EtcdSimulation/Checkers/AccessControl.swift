@@ -107,6 +107,8 @@ struct AccessControl {
                 "\(describe(call.caller)) was denied \(call.rights) between \(first) and \(call.last) and had the right all the time")
         }
         if refusal == .authOldRevision, seen.count > 1 || states[seen[0]].index > call.caller?.loginIndex ?? 0 { return }
+        // The operator sends many calls with one token, and does not log in again between them.
+        if call.client == -1 { return }
         refusals[call.client, default: 0] += 1
         if refusals[call.client, default: 0] > Self.refusalsMax {
             throw broken("\(describe(call.caller)) has the right to \(call.rights) and is refused again and again: \(refusal.message)")

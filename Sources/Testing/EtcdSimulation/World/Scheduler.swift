@@ -76,6 +76,7 @@ struct Scheduler {
 enum Event {
     case tick(slot: Int, incarnation: Int)
     case iteration(slot: Int, incarnation: Int)
+    case pauseEnds(slot: Int, incarnation: Int)
     case writeLog(slot: Int, incarnation: Int)
     case logWritten(slot: Int, incarnation: Int)
     case writeFile(slot: Int, incarnation: Int)
@@ -87,6 +88,7 @@ enum Event {
     case snapshotArrives(Int)
     case snapshotReported(slot: Int, incarnation: Int, target: UInt64, success: Bool)
     case client(Int)
+    case flood
     case watch(Int, epoch: Int)
     case job(slot: Int, incarnation: Int, number: UInt64)
     case forwardedRequestArrives(UInt64)
