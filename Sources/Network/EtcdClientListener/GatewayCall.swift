@@ -13,8 +13,6 @@ import NIOCore
 final class GatewayCall {
     let rpc: RPC
     private let responder: any HTTPResponder
-    /// The response of a unary call, and its JSON.
-    private var response: (message: Bytes, json: JSONConversions.Outcome)?
     private var isStreaming = false
     private var isDone = false
     private var requestCount = 0
@@ -245,10 +243,7 @@ final class GatewayCall {
     /// Sends the response that was passed to `responseArrived`.
     /// - Parameter json: nil if the client has left.
     func succeed(_ message: Bytes, _ json: JSONConversions.Outcome?) {
-        response = json.map { (message, $0) }
-        finish(nil)
-        // The call must not stay in memory with its response while the client reads the connection's copy.
-        response = nil
+        finish(failure: nil, response: json.map { (message, $0) })
         if message.count > ClientCalls.smallResponseBytes, let id { responder.whenSent { [calls] in calls.responseRead(id) } }
     }
 
@@ -313,8 +308,10 @@ final class GatewayCall {
 
     func finish(_ error: EtcdError?) { finish(failure: error.map { ConversionFailure($0) }) }
 
-    /// - Parameter failure: nil if the call has succeeded.
-    func finish(failure: ConversionFailure?) {
+    /// - Parameters:
+    ///   - failure: nil if the call has succeeded.
+    ///   - response: the response of a unary call, and its JSON.
+    func finish(failure: ConversionFailure?, response: (message: Bytes, json: JSONConversions.Outcome)? = nil) {
         guard !isDone else { return }
         isDone = true
         handledCallback = nil

@@ -42,7 +42,7 @@ package final class StatusPages {
     }
 
     /// - Parameter showsNames: false if the reader gets the page for monitoring, whoever it is.
-    func respond(_ request: HTTPRequest, _ origin: HTTPOrigin, _ responder: any HTTPResponder, showsNames: Bool = true) {
+    func respond(_ request: HTTPRequest, _ origin: HTTPOrigin, _ responder: any HTTPResponder, showsNames: Bool) {
         guard request.method == "GET" else { return responder.text(405, "Method Not Allowed\n", [("Allow", "GET")]) }
         if !showsNames { return respond(.monitoring, responder) }
         // The caller's token or the name in its certificate, as for gRPC calls.

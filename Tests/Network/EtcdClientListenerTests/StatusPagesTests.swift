@@ -34,9 +34,9 @@ struct StatusPagesTests {
                 finish(caller.token == nil && caller.certificateName == nil ? .user : .administrator)
             }, { audience, finish in finish(SharedPage.Content(fields: [], body: Bytes("\(audience) "))) })
         let client = RecordingResponder()
-        pages.respond(request(token: "a.1"), origin(), client)
-        pages.respond(request(), origin(certificate: "root"), client)
-        pages.respond(request(), origin(), client)
+        pages.respond(request(token: "a.1"), origin(), client, showsNames: true)
+        pages.respond(request(), origin(certificate: "root"), client, showsNames: true)
+        pages.respond(request(), origin(), client, showsNames: true)
         pages.respond(request(token: "a.1"), origin(.metrics, certificate: "root"), client, showsNames: false)
         #expect(callers.map(\.token) == ["a.1", nil, nil] && callers.map(\.certificateName) == [nil, "root", nil])
         #expect(client.status == 200 && client.body == "administrator administrator user monitoring ")
@@ -48,8 +48,8 @@ struct StatusPagesTests {
         let pages = pages({ caller, finish in finish(caller.token == nil ? .user : .administrator) }, { finish[$0] = $1 })
         let users = (0..<4).map { _ in RecordingResponder() }
         let administrator = RecordingResponder()
-        for client in users { pages.respond(request(), origin(), client) }
-        pages.respond(request(token: "a.1"), origin(), administrator)
+        for client in users { pages.respond(request(), origin(), client, showsNames: true) }
+        pages.respond(request(token: "a.1"), origin(), administrator, showsNames: true)
         finish[.administrator]?(SharedPage.Content(fields: [], body: "names"))
         #expect(administrator.body == "names" && users.allSatisfy { $0.status == 0 })
         finish[.user]?(SharedPage.Content(fields: [], body: "no names"))
@@ -61,7 +61,7 @@ struct StatusPagesTests {
         let pages = pages({ _, _ in Issue.record("a caller was looked up") }, { _, _ in Issue.record("a page was made") })
         for method in ["POST", "OPTIONS", "DELETE"] {
             let client = RecordingResponder()
-            pages.respond(request(method), origin(), client)
+            pages.respond(request(method), origin(), client, showsNames: true)
             #expect(client.status == 405)
         }
     }
@@ -69,7 +69,7 @@ struct StatusPagesTests {
     @Test("a member that is stopping says so")
     func stopping() {
         let client = RecordingResponder()
-        pages({ _, finish in finish(nil) }, { _, _ in }).respond(request(), origin(), client)
+        pages({ _, finish in finish(nil) }, { _, _ in }).respond(request(), origin(), client, showsNames: true)
         #expect(client.status == 503)
     }
 }

@@ -52,12 +52,14 @@ final class AdmissionControl {
     /// The most small reads that run or wait for a thread at the same time. Each may need as much memory as `ReadCost.small`
     /// permits, plus one value.
     private static let smallReadsMax = 32
+    /// The most large read-only transactions that run at the same time. Each may need as much memory as the largest response.
+    private static let largeTxnsMax = 4
 
     let turns: RequestTurns
     /// Limits the large reads on other threads.
     var largeReads = ConcurrencyLimiter(needsReadMemory: true)
     /// Limits the large read-only transactions. One may read the whole store a hundred times, so ranges must not wait for them.
-    private var largeTxns = ConcurrencyLimiter(underWayMax: 4, needsReadMemory: true)
+    private var largeTxns = ConcurrencyLimiter(underWayMax: largeTxnsMax, needsReadMemory: true)
     /// The callers whose transaction is in `largeTxns`. Each may have only one, because a transaction cannot give its memory back
     /// before its end.
     private var txnCallers: Set<CallerName> = []
