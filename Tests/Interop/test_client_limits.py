@@ -2,7 +2,11 @@
 
 import contextlib
 import http.client
+import signal
+import socket
+import struct
 import subprocess
+from pathlib import Path
 
 import grpc
 import pytest
@@ -58,6 +62,21 @@ def test_the_gateway_says_when_to_try_again(member):
             if response.status != 200:
                 break
     assert response.status == 429 and response.headers["Retry-After"] == "1"
+
+
+def test_a_client_cannot_hide_its_address_by_resetting_its_connection(tmp_path):
+    with harness.Member(tmp_path / "data") as member:
+        member.process.send_signal(signal.SIGSTOP)
+        try:
+            wait_for(lambda: "(stopped)" in Path(f"/proc/{member.process.pid}/status").read_text())
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", member.client, timeout=10)) as connection:
+                connection.request("POST", "/v3/kv/put", '{"key":"YQ=="}')
+                connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        finally:
+            member.process.send_signal(signal.SIGCONT)
+        for _ in range(3):
+            etcdctl(member, "put", "later", "v")
+        assert len(member.all_keys()) == 1
 
 
 def test_go_clients_go_on(member):

@@ -116,6 +116,9 @@ extension EtcdServer {
                     guard let port = ports[ObjectIdentifier(channel.eventLoop)]?.value else {
                         throw ChannelError.inappropriateOperationForState
                     }
+                    // A client that has already reset its connection has no address. Its requests can still be read, and would count
+                    // for nobody in the limits and the access log.
+                    if !url.isSocket, channel.remoteAddress == nil { throw ChannelError.ioOnClosedChannel }
                     let prepare = { isSecure in
                         try Self.prepare(channel, port.listener, isSecure ? port.tls : nil, traffic, logger)
                     }
