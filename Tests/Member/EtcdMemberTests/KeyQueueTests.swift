@@ -112,6 +112,24 @@ struct KeyQueueTests {
         #expect(second.messages.count == 1 && host.state?.view.contains("l/7") == true)
     }
 
+    /// A cancelled call can arrive after the next one of its client, if they have different connections.
+    @Test("a leader keeps its key if another campaign with its lease is cancelled", arguments: ["", "other value"] as [Bytes])
+    func lateCampaign(value: Bytes) throws {
+        let host = try HostedMember()
+        _ = try host.response(to: .leaseGrant, LeaseGrantRequest(ttl: 60, id: 7).encoded())
+        _ = try host.response(to: .electionCampaign, request(7))
+        var late = WireWriter()
+        late.append(request(7))
+        late.field(3, value)
+        let client = RecordingClient()
+        host.services?.call(.electionCampaign, late.bytes, CallMetadata(), client)
+        client.leave(host)
+        try host.run([])
+        try host.run([.tick(connections: [:])])
+        #expect(host.state?.view.contains("l/7") == true)
+        #expect(try host.response(to: .electionCampaign, late.bytes) != nil)
+    }
+
     @Test("a waiting call does not get the lock with a key that was put again behind others")
     func keyPutAgain() throws {
         let host = try hostWithOwner()

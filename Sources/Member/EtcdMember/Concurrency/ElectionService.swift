@@ -118,11 +118,24 @@ final class ElectionService {
         let present = response.succeeded ? nil : response.pair(0)
         let leader = LeaderKey(
             name: operation.name, key: operation.key(of: lease), revision: present?.createRevision ?? revision, lease: lease)
-        guard let present, present.value != value else { return waitForLeadership(operation, leader, revision) }
+        guard let present else { return waitForLeadership(operation, leader, revision) }
+        if present.value == value { return enteredAgain(operation, leader, revision) }
         operation.transact(proclamation(leader, value), then: .valueReplaced(leader, revision: revision))
     }
 
-    static func waitForLeadership(_ operation: KeyQueueOperation, _ leader: LeaderKey, _ revision: Int64) {
+    /// An earlier call with this lease may have won. Then the key must stay in the queue even if this call's client leaves.
+    static func enteredAgain(_ operation: KeyQueueOperation, _ leader: LeaderKey, _ revision: Int64) {
+        operation.read(operation.ownerRequest, then: .electionOwner(leader, revision: revision))
+    }
+
+    static func ownerRead(_ operation: KeyQueueOperation, _ owner: KeyValue?, _ leader: LeaderKey, _ revision: Int64) {
+        guard owner?.key == leader.key, owner?.createRevision == leader.revision else {
+            return waitForLeadership(operation, leader, revision)
+        }
+        respond(operation, elected: leader, revision)
+    }
+
+    private static func waitForLeadership(_ operation: KeyQueueOperation, _ leader: LeaderKey, _ revision: Int64) {
         operation.wait(for: .init(key: leader.key, revision: leader.revision - 1, leadership: (leader, revision)))
     }
 

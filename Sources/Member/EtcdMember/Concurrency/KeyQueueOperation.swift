@@ -39,6 +39,8 @@ final class KeyQueueOperation {
     enum AfterRead {
         /// The oldest key was read, because the caller's key existed already.
         case lockOwner(key: Bytes, createRevision: Int64)
+        /// The same for a campaign, whose response has this revision.
+        case electionOwner(LeaderKey, revision: Int64)
         /// The caller's key was read, because it may have expired during the wait.
         case lockKey(Ownership)
         case leader
@@ -196,7 +198,7 @@ final class KeyQueueOperation {
             if response.succeeded { keyUse?.keyCreated() }
             ElectionService.entered(self, lease, value, response, revision)
         case .valueReplaced where !response.succeeded, .proclaimed where !response.succeeded: fail(.electionNotLeader)
-        case .valueReplaced(let leader, let revision): ElectionService.waitForLeadership(self, leader, revision)
+        case .valueReplaced(let leader, let revision): ElectionService.enteredAgain(self, leader, revision)
         case .proclaimed, .resigned: succeed(revision, Bytes())
         }
     }
@@ -220,6 +222,7 @@ final class KeyQueueOperation {
         let revision = result.revision
         switch next {
         case .lockOwner(let key, let createRevision): LockService.ownerRead(self, pair, key, createRevision: createRevision, revision)
+        case .electionOwner(let leader, let revision): ElectionService.ownerRead(self, pair, leader, revision)
         case .lockKey(let ownership):
             // A key that was deleted and put again has another place in the queue.
             LockService.keyRead(self, ownership.key, exists: pair?.createRevision == ownership.revision + 1, revision)
