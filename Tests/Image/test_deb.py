@@ -30,6 +30,7 @@ def test_the_package_has_service_user_and_manual_pages(unpacked):
     for path in [
         "lib/systemd/system/etcd.service", "usr/lib/sysusers.d/swift-etcd.conf", "etc/default/etcd",
         "usr/share/doc/swift-etcd/copyright", "usr/share/man/man1/etcd.1.gz",
+        "usr/share/doc/swift-etcd/OPERATIONS.md.gz", "usr/share/doc/swift-etcd/Operations/Security.md.gz",
     ]:
         assert (unpacked / path).is_file()
     for name in recipe.PROGRAMS:

@@ -13,6 +13,10 @@ ROOT = Path(__file__).parents[2]
 PROGRAMS = {"etcd": harness.OURS, "etcdctl": os.environ.get("CTL_UNDER_TEST"), "etcdutl": os.environ.get("UTL_UNDER_TEST")}
 MARK = re.compile(r"^<!-- tested -->$", re.M)
 BLOCK = re.compile(r"^<!-- tested -->\n```\w*\n(.*?)^```$", re.M | re.S)
+# For pages whose commands read `m1.etcd`, the directory of a stopped member, and do not make it.
+STOPPED_MEMBER = """etcdctl snapshot save m1.db
+etcdutl snapshot restore m1.db --name=m1 --data-dir=m1.etcd --initial-cluster=m1=http://m1:2380 --initial-advertise-peer-urls=http://m1:2380
+"""
 
 
 def marked():
@@ -33,6 +37,8 @@ def test_marked_code_blocks_work_when_pasted(page, tmp_path):
         (tmp_path / "bin" / name).symlink_to(program)
     with harness.Member(tmp_path / "data") as member:
         commands = "".join(blocks).replace("localhost:2379", member.endpoint).replace("127.0.0.1:2379", member.endpoint)
+        if "m1.etcd" in commands and "--data-dir=m1.etcd" not in commands:
+            commands = STOPPED_MEMBER + commands
         kept = {key: value for key, value in harness.clean_environment().items() if not key.startswith("ETCDCTL_")}
         settings = {**kept, "ETCDCTL_ENDPOINTS": member.endpoint, "PATH": f"{tmp_path / 'bin'}:{os.environ['PATH']}"}
         run = subprocess.run(

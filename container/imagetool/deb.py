@@ -12,6 +12,7 @@ from . import manual, packages, programs, recipe
 TREE = recipe.WORK / "deb"
 SOURCES = recipe.CONTAINER / "debian"
 REVISION = "1"
+OPERATOR_PAGES = ["CONTAINER.md", "MIGRATION.md", "OPERATIONS.md", "PARITY.md", "Operations/*.md", "Reference/*.md"]
 MAINTAINER = os.environ.get("DEB_MAINTAINER", "swift-etcd maintainers <maintainers@swift-etcd.invalid>")
 
 CONTROL = """\
@@ -72,8 +73,9 @@ def documents(moment):
     put(f"{folder}/changelog.Debian.gz", compressed((
         f"swift-etcd ({recipe.VERSION}-{REVISION}) stable; urgency=medium\n\n"
         f"  * Built from revision {programs.revision()}.\n\n -- {MAINTAINER}  {date}\n").encode()))
-    put(f"{folder}/CONTAINER.md.gz", compressed((recipe.ROOT / "Documentation/CONTAINER.md").read_bytes()))
-    put(f"{folder}/OPERATIONS.md.gz", compressed((recipe.ROOT / "Documentation/OPERATIONS.md").read_bytes()))
+    pages = recipe.ROOT / "Documentation"
+    for page in sorted(page for pattern in OPERATOR_PAGES for page in pages.glob(pattern)):
+        put(f"{folder}/{page.relative_to(pages)}.gz", compressed(page.read_bytes()))
     put(f"{folder}/copyright", copyright_text().encode())
 
 

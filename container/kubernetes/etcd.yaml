@@ -146,7 +146,7 @@ spec:
             - --initial-cluster=etcd-0=https://etcd-0.etcd-peers:2380,etcd-1=https://etcd-1.etcd-peers:2380,etcd-2=https://etcd-2.etcd-peers:2380
             - --initial-cluster-token=etcd
             # Change this to `existing` when the cluster runs. A member that has lost its volume can then join again: see
-            # "Members" in OPERATIONS.md.
+            # Documentation/Operations/Members.md.
             - --initial-cluster-state=new
             - --cert-file=/etc/etcd/server.crt
             - --key-file=/etc/etcd/server.key

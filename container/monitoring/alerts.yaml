@@ -1,5 +1,5 @@
 # Alerting rules for Prometheus. For its operator, put `groups` into the `spec` of a PrometheusRule. All rules expect that the
-# members have the label `job="etcd"`. Documentation/OPERATIONS.md says what to do about each problem.
+# members have the label `job="etcd"`. Documentation/Operations/Monitoring.md says what to do about each problem.
 groups:
   - name: etcd
     rules:
