@@ -1,6 +1,8 @@
 # Begin with `make run` and `make test`. `make help` lists all targets.
 
 SWIFT ?= swift
+PREFIX ?= /usr/local
+INSTALL ?= install
 RELEASE = .build/release
 # Only debug builds, which the tests use, check for overlapping access to memory: the checks would slow the programs down.
 OPTIMISED = -c release -Xswiftc -enforce-exclusivity=unchecked
@@ -13,7 +15,7 @@ PROGRAMS = $(CURDIR)/.build-image/programs
 FORMATTED = Package.swift Sources Tests Examples Benchmarks Fuzz
 IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
-.PHONY: help tools build run test test-quick test-page unit interop crash power faults simulate planted-bugs bench microbench load \
+.PHONY: help tools build run install test test-quick test-page unit interop crash power faults simulate planted-bugs bench microbench load \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
 
 help: ## Show this list
@@ -28,10 +30,13 @@ build: tools ## Build the optimised programs
 	$(SWIFT) build $(OPTIMISED) --product etcdutl
 
 run: tools ## Build etcd and etcdctl, and start a member with etcd's defaults
-	@test -x $(RELEASE)/etcd || echo "The first build takes 10 to 15 minutes on two cores. SwiftPM shows how far it is."
+	@test -x $(RELEASE)/etcd || echo "The first build takes 13 to 19 minutes on two cores. SwiftPM shows how far it is."
 	$(SWIFT) build $(OPTIMISED) --product etcd
 	$(SWIFT) build $(OPTIMISED) --product etcdctl
 	exec $(RELEASE)/etcd
+
+install: build ## Copy etcd, etcdctl and etcdutl to PREFIX/bin (default /usr/local); INSTALL="sudo install" copies as root
+	$(INSTALL) -D -m 755 -t "$(DESTDIR)$(PREFIX)/bin" $(RELEASE)/etcd $(RELEASE)/etcdctl $(RELEASE)/etcdutl
 
 unit: tools ## Run unit, scenario and property tests, and compile the fuzz targets and microbenchmarks
 	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests
