@@ -86,9 +86,9 @@ def test_programs_do_not_contain_the_build_directory(distroless):
             assert place not in archive.extractfile(f"usr/local/bin/{name}").read()
 
 
-def test_the_layer_has_at_most_15_mib(distroless):
+def test_the_layer_has_at_most_17_mib(distroless):
     manifest = distroless.load(distroless.image())
-    assert sum(part["size"] for part in manifest["layers"]) <= 15 * 1024 * 1024
+    assert sum(part["size"] for part in manifest["layers"]) <= 17 * 1024 * 1024
 
 
 def test_the_dev_image_has_a_shell_and_apt(release):

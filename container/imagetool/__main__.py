@@ -4,7 +4,7 @@ import argparse
 import json
 from pathlib import Path
 
-from . import deb, packages, programs, recipe, release, verify
+from . import audit, deb, packages, programs, recipe, release, verify
 
 
 def main():
@@ -21,6 +21,7 @@ def main():
     check.add_argument("release", type=Path, nargs="?", default=recipe.RELEASE)
     commands.add_parser("verify", help="a second build elsewhere gives the same digests")
     commands.add_parser("digests", help="the digests, as JSON")
+    commands.add_parser("audit", help="published fixes that the pins and the built images lack")
     commands.add_parser("update-lock", help="lock files as the archives are today")
     arguments = parser.parse_args()
     if arguments.command == "build":
@@ -42,6 +43,8 @@ def main():
         release.verify_by_rebuilding()
     elif arguments.command == "digests":
         print(json.dumps(release.digests()))
+    elif arguments.command == "audit":
+        audit.main()
     elif arguments.command == "update-lock":
         packages.update_lock()
         programs.update_lock()

@@ -6,26 +6,13 @@ import subprocess
 import tarfile
 
 from . import recipe
+from .archive import sources
 from .rootfs import Tree, add_accounts, add_programs
 
-RELEASE_NAME = "bookworm"
 EXTRA_PACKAGES = ["bash", "ca-certificates", "tzdata"]
 
 # Files that the installation leaves behind. An image does not need them, and they differ from build to build.
 LEFT_OUT = ("var/log/", "var/cache/ldconfig/", "var/lib/apt/lists/", "var/cache/apt/", "dev/")
-
-
-def sources():
-    """The Debian archives that this machine uses, as lines for apt. The image is built from the same archives."""
-    listing = subprocess.run(
-        ["apt-get", "indextargets", "--format", "$(REPO_URI) $(RELEASE) $(COMPONENT) $(ORIGIN)", "Created-By: Packages"],
-        check=True, capture_output=True, text=True).stdout
-    lines = set()
-    for line in listing.splitlines():
-        uri, release, component, origin = line.split(" ", 3)
-        if origin.startswith("Debian") and release.startswith(RELEASE_NAME) and component == "main":
-            lines.add(f"deb {uri} {release} {component}")
-    return "\n".join(sorted(lines)) + "\n"
 
 
 def base_tar(time):
@@ -33,7 +20,7 @@ def base_tar(time):
     target = recipe.WORK / "debian-base.tar"
     target.unlink(missing_ok=True)
     subprocess.run(
-        ["mmdebstrap", "--quiet", "--variant=apt", f"--include={','.join(EXTRA_PACKAGES)}", RELEASE_NAME, str(target), "-"],
+        ["mmdebstrap", "--quiet", "--variant=apt", f"--include={','.join(EXTRA_PACKAGES)}", recipe.DEBIAN_NAME, str(target), "-"],
         input=sources().encode(), check=True, env={**os.environ, "SOURCE_DATE_EPOCH": str(time)})
     return target
 

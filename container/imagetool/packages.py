@@ -8,13 +8,14 @@ import os
 import subprocess
 import tarfile
 
-from . import recipe
+from . import archive, recipe
 
 LOCK = recipe.CONTAINER / "debian-packages.lock.json"
 CACHE = recipe.WORK / "debian"
 
 # Licences of the packages, from their copyright files, as SPDX expressions.
 LICENSES = {
+    "base-files": "GPL-2.0-or-later",
     "libc6": "LGPL-2.1-or-later",
     "libgcc-s1": "GPL-3.0-or-later WITH GCC-exception-3.1",
     "gcc-12-base": "GPL-3.0-or-later WITH GCC-exception-3.1",
@@ -32,8 +33,8 @@ def names():
     return [*recipe.RUNTIME_FILES, *recipe.LINKED_ARCHIVES]
 
 
-def locked():
-    return json.loads(LOCK.read_text())["packages"]
+def locked(architecture=recipe.ARCHITECTURE):
+    return [pin for pin in json.loads(LOCK.read_text())["packages"] if pin["architecture"] in [architecture, "all"]]
 
 
 def sha256(path):
@@ -102,28 +103,27 @@ def fetch(wanted=None, must=True):
 
 
 def describe(path):
-    fields = subprocess.run(
-        ["dpkg-deb", "-f", str(path), "Package", "Version", "Architecture", "Source"],
-        check=True, capture_output=True, text=True).stdout
-    values = dict(line.split(": ", 1) for line in fields.splitlines())
-    name = values["Package"]
+    """The entry that the lock file would have for a package file."""
+    fields, = archive.paragraphs(control({"path": path}).decode())
+    return pin_of(archive.Offer(fields["Package"], fields["Version"], fields["Architecture"], *archive.source_of(fields), sha256(path)))
+
+
+def pin_of(offer):
+    # Debian's rebuilds for one architecture have a version of their own.
+    rebuilt = {"source_version": offer.source_version} if offer.source_version != offer.version else {}
     return {
-        "name": name, "version": values["Version"], "architecture": values["Architecture"],
-        "source": values.get("Source", name).split()[0], "license": LICENSES[name], "sha256": sha256(path),
+        "name": offer.name, "version": offer.version, "architecture": offer.architecture, "source": offer.source, **rebuilt,
+        "license": LICENSES[offer.name], "sha256": offer.sha256,
     }
 
 
 def update_lock():
-    """Rewrites the lock file with the current versions of the archive. Run `apt-get update` first."""
-    for old in CACHE.glob("*.deb"):
-        old.unlink()
-    packages = []
-    for name in names():
-        path = download(name)
-        if path is None:
-            raise SystemExit(f"{name} cannot be downloaded; run apt-get update")
-        packages.append(describe(path))
-    LOCK.write_text(json.dumps({"packages": packages}, indent=2) + "\n")
+    """Rewrites the lock file with the newest versions of the archives, for all architectures."""
+    offers = []
+    for architecture in recipe.ARCHITECTURES:
+        newest = archive.Archive(architecture, archive.sources(), recipe.WORK / "apt").newest(names())
+        offers += [newest[name] for name in names() if newest[name] not in offers]
+    LOCK.write_text(json.dumps({"packages": [pin_of(offer) for offer in offers]}, indent=2) + "\n")
 
 
 def control(package):

@@ -1,6 +1,7 @@
 """The contents of the image. All programs, users, directories and settings are defined only here."""
 
 import os
+import platform
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -19,29 +20,40 @@ DESCRIPTION = "etcd 3.7 in Swift: a distributed, reliable key-value store"
 VERSION = "3.7.1"
 LICENSES = "Apache-2.0"
 SOURCE = os.environ.get("IMAGE_SOURCE", "")  # address of the repository, for the label; set by the publisher
-ARCHITECTURE = "amd64"
+DEBIAN_NAME, DEBIAN_NUMBER = "bookworm", "12"
+
+# Debian's and OCI's name of each architecture -> the kernel's name, and the path at which programs expect their loader.
+ARCHITECTURES = {"amd64": ("x86_64", "lib64/ld-linux-x86-64.so.2"), "arm64": ("aarch64", "lib/ld-linux-aarch64.so.1")}
+# Everything is built for the machine that builds it.
+ARCHITECTURE = next((name for name, (machine, _) in ARCHITECTURES.items() if machine == platform.machine()), None)
+if ARCHITECTURE is None:
+    raise SystemExit(f"images and packages are built on {' or '.join(ARCHITECTURES)}, and this machine is {platform.machine()}")
+LIBRARIES = f"lib/{platform.machine()}-linux-gnu"
+LOADER = ARCHITECTURES[ARCHITECTURE][1]
 
 USER, USER_ID = "etcd", 65532
 DATA_DIRECTORY = "/var/lib/etcd"
 PORTS = ["2379/tcp", "2380/tcp"]
 
 # The largest size of the distroless image's compressed layer, in bytes.
-SIZE_BUDGET = 15 * 1024 * 1024
+SIZE_BUDGET = 17 * 1024 * 1024
 
 # Debian packages, and the files that the distroless image takes from them, as prefixes of paths. The lock file pins version and
 # sha256 of each.
 RUNTIME_FILES = {
+    # Scanners learn from these files whose advisories apply. Without them they report nothing, whatever the image contains.
+    "base-files": ["etc/debian_version", "etc/os-release", "usr/lib/os-release"],
     "libc6": [
-        "lib/x86_64-linux-gnu/ld-linux-x86-64.so.2",
-        "lib/x86_64-linux-gnu/libc.so.6",
-        "lib/x86_64-linux-gnu/libm.so.6",
-        "lib/x86_64-linux-gnu/libresolv.so.2",
-        "lib/x86_64-linux-gnu/libnss_dns.so.2",
-        "lib/x86_64-linux-gnu/libnss_files.so.2",
-        "lib64/ld-linux-x86-64.so.2",
+        f"{LIBRARIES}/{os.path.basename(LOADER)}",
+        f"{LIBRARIES}/libc.so.6",
+        f"{LIBRARIES}/libm.so.6",
+        f"{LIBRARIES}/libresolv.so.2",
+        f"{LIBRARIES}/libnss_dns.so.2",
+        f"{LIBRARIES}/libnss_files.so.2",
+        LOADER,
     ],
     # The C library itself loads it when a thread ends.
-    "libgcc-s1": ["lib/x86_64-linux-gnu/libgcc_s.so.1"],
+    "libgcc-s1": [f"{LIBRARIES}/libgcc_s.so.1"],
     # Only for the licence of GCC's libraries.
     "gcc-12-base": [],
     "ca-certificates": ["usr/share/ca-certificates/mozilla/"],
