@@ -483,10 +483,6 @@ SCENARIOS = {
 }
 FULL = {"megabytes": 100, "repeats": 3, "seconds": 5, "clients": 4000, "keys": 50_000, "ranges": 20_000}
 QUICK = {"megabytes": 10, "repeats": 1, "seconds": 1, "clients": 200, "keys": 1000, "ranges": 10_000}
-# The project's goals for our member, by parts of the results' names. Under attacks the goal is that of the last column.
-GOALS = {
-    "ten ranges": "<= 50", "multiple of p99": "<= 2", "failed connections": "0", "latest event": "<= Go", "attack": "tick <= 20",
-}
 
 
 def measure(name, side, program, sizes):
@@ -511,8 +507,8 @@ def main():
     harness.OURS = os.path.abspath(options.ours)
     programs = {"ours": harness.OURS, "go": harness.go_program("etcd")}
     rows = {}
-    print(f"| {'figure':64} | {'ours':>9} | {'Go':>9} | {'ratio':>6} | {'to reach':>10} | late ticks, ms |")
-    print("|---|---|---|---|---|---|")
+    print(f"| {'figure':64} | {'ours':>9} | {'Go':>9} | {'ratio':>6} | late ticks, ms |")
+    print("|---|---|---|---|---|")
     for name in SCENARIOS:
         if not any(part in name for part in options.only):
             continue
@@ -526,11 +522,10 @@ def main():
                     ticks.append(late)
         for figure in samples["ours"]:
             ours, go = (statistics.median(samples[side][figure]) for side in ("ours", "go"))
-            goal = next((goal for part, goal in GOALS.items() if part in figure), "")
             ratio = ours / go if go else float("nan")
             rows[figure] = {"ours": samples["ours"][figure], "go": samples["go"][figure], "ticks": ticks}
             late = statistics.median(ticks)
-            print(f"| {figure:64} | {ours:9.2f} | {go:9.2f} | {ratio:6.2f} | {goal:>10} | {late:14.0f} |", flush=True)
+            print(f"| {figure:64} | {ours:9.2f} | {go:9.2f} | {ratio:6.2f} | {late:14.0f} |", flush=True)
     print(json.dumps(rows), file=sys.stderr)
 
 

@@ -385,12 +385,6 @@ QUICK = {
     "watchers": 500, "watch_links": 10, "fan_puts": 10, "latency_streams": 100, "latency_seconds": 2, "keepalives": 4000,
     "keepalive_links": 10, "leases": 2000, "gateway_puts": 2000, "tls_links": 5, "tls_puts": 1000, "idle": 200,
 }
-# The project's goals, as ratios to Go etcd, by parts of the results' names.
-GOALS = {
-    "(watch": "", "watch fan-out, events/s": ">= 2", "watch fan-out, CPU us per event": "<= 0.3",
-    "a put at a time, events/s": ">= 2", "a put at a time, CPU us per event": "<= 0.3", "memory per idle watcher, bytes": "<= 0.5",
-    "p99": "<= 1", "lease keepalives/s": ">= 2", "memory of": "<= 0.5", "gateway put, requests/s": ">= 3", "mTLS put, CPU us": "<= 0.7",
-}
 
 
 def start(side, program, folder, is_secure):
@@ -424,7 +418,7 @@ def main():
     sizes["idle"] = min(sizes["idle"], hard - 1000)
     programs = {"ours": os.path.abspath(options.ours), "go": harness.go_program("etcd")}
     rows = {}
-    print(f"| {'figure':64} | {'ours':>12} | {'Go':>12} | {'ratio':>6} | {'wanted':>8} |\n|---|---|---|---|---|")
+    print(f"| {'figure':64} | {'ours':>12} | {'Go':>12} | {'ratio':>6} |\n|---|---|---|---|")
     for name, measure in MEASUREMENTS.items():
         if options.only not in name:
             continue
@@ -437,10 +431,9 @@ def main():
                             samples[side][figure].append(value)
         for figure in samples["ours"]:
             ours, go = (statistics.median(samples[side][figure]) for side in ("ours", "go"))
-            goal = next((goal for part, goal in GOALS.items() if part in figure), "")
             ratio = ours / go if go else float("nan")
             rows[figure] = {"ours": ours, "go": go, "ratio": ratio}
-            print(f"| {figure:64} | {ours:12.2f} | {go:12.2f} | {ratio:6.2f} | {goal:>8} |", flush=True)
+            print(f"| {figure:64} | {ours:12.2f} | {go:12.2f} | {ratio:6.2f} |", flush=True)
     print(json.dumps(rows), file=sys.stderr)
 
 

@@ -54,8 +54,6 @@ GREEDY = {
 PROCESSOR_CHECK_SECONDS = 0.0005
 # The kernel itself may keep a processor for up to two milliseconds, for example to receive data.
 STANDSTILL_SECONDS = 0.003
-# The project's goal for the polite clients' p99.
-RATIO_MAX = 1.5
 
 
 class PoliteClient:
@@ -245,8 +243,8 @@ def main():
     harness.OURS = os.path.abspath(options.ours)
     programs = {"ours": os.path.abspath(options.ours), "Go": options.go or harness.go_program("etcd")}
     rows = {}
-    print(f"| {'greedy client':24} | " + " | ".join(f"{side}: alone, ms | beside, ms | ratio | requests/s" for side in programs) + " | wanted |")
-    print("|---" * (2 + 4 * len(programs)) + "|")
+    print(f"| {'greedy client':24} | " + " | ".join(f"{side}: alone, ms | beside, ms | ratio | requests/s" for side in programs) + " |")
+    print("|---" * (1 + 4 * len(programs)) + "|")
     for name, load in GREEDY.items():
         if not any(part in name for part in options.only):
             continue
@@ -259,7 +257,7 @@ def main():
         cells = [
             f"{median(side, 'alone'):15.2f} | {median(side, 'beside'):10.2f} | {median(side, 'ratio'):5.2f} | {median(side, 'rate'):10.0f}"
             for side in programs]
-        print(f"| {name:24} | " + " | ".join(cells) + f" | {RATIO_MAX} |", flush=True)
+        print(f"| {name:24} | " + " | ".join(cells) + " |", flush=True)
     print(json.dumps(rows), file=sys.stderr)
 
 

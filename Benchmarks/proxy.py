@@ -30,8 +30,6 @@ WORKLOADS = {
     "get serializable 100x10": ("Range", GET + field(7, 1), 100, 10, 20000),
     "txn 64x1": ("Txn", TXN, 64, 1, 10000),
 }
-# What the project wants, as ratios to Go's proxy.
-GOALS = "CPU <= 0.7, requests/s >= 1.5"
 
 
 def measure(proxies, workload, rounds, folder):
@@ -61,7 +59,6 @@ def main():
                 proxy.program = programs[side]
                 members[side].put(KEY, VALUE)
             with proxies["ours"], proxies["go"]:
-                print(f"wanted: {GOALS}\n")
                 print("| workload                 | cpu us  | Go      | ratio | req/s    | Go       | ratio | p50   | p99   |")
                 print("|---|---|---|---|---|---|---|---|---|")
                 for name, workload in WORKLOADS.items():

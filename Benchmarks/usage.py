@@ -2,8 +2,7 @@
 
     python Benchmarks/usage.py --ours .build/release/etcd --ctl .build/release/etcdctl [--rounds 7] [--seconds 10] [--only "put 1x1"]
 
-All kinds of members take turns. Wanted is at most two percent more processor time for counting. The access log gets a line for
-each request.
+All kinds of members take turns. The access log gets a line for each request.
 """
 
 import argparse
