@@ -1,7 +1,9 @@
 """Runs the commands of the documents as a reader would paste them. A code block runs if the line `<!-- tested -->` is above it."""
 
+import contextlib
 import os
 import re
+import signal
 import subprocess
 from pathlib import Path
 
@@ -37,11 +39,20 @@ def test_marked_code_blocks_work_when_pasted(page, tmp_path):
         (tmp_path / "bin" / name).symlink_to(program)
     with harness.Member(tmp_path / "data") as member:
         commands = "".join(blocks).replace("localhost:2379", member.endpoint).replace("127.0.0.1:2379", member.endpoint)
+        for port in ("2379", "2380"):
+            commands = re.sub(rf"(127\.0\.0\.1(?:\d|\$n)):{port}", rf"\1:{harness.free_port()}", commands)
         if "m1.etcd" in commands and "--data-dir=m1.etcd" not in commands:
             commands = STOPPED_MEMBER + commands
         kept = {key: value for key, value in harness.clean_environment().items() if not key.startswith("ETCDCTL_")}
         settings = {**kept, "ETCDCTL_ENDPOINTS": member.endpoint, "PATH": f"{tmp_path / 'bin'}:{os.environ['PATH']}"}
-        run = subprocess.run(
-            ["bash", "-euxo", "pipefail", "-c", commands], cwd=tmp_path, env=settings, stdin=subprocess.DEVNULL, capture_output=True,
-            text=True, timeout=300)
-    assert run.returncode == 0, run.stdout + run.stderr
+        with open(tmp_path / "output", "w") as output:
+            shell = subprocess.Popen(
+                ["bash", "-euxo", "pipefail", "-c", commands], cwd=tmp_path, env=settings, stdin=subprocess.DEVNULL, stdout=output,
+                stderr=output, start_new_session=True)
+        try:
+            shell.wait(300)
+        finally:
+            # The commands of a page may start members.
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(shell.pid, signal.SIGKILL)
+    assert shell.returncode == 0, (tmp_path / "output").read_text(errors="replace")
