@@ -5,6 +5,7 @@ import os
 import re
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -56,3 +57,24 @@ def test_marked_code_blocks_work_when_pasted(page, tmp_path):
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
     assert shell.returncode == 0, (tmp_path / "output").read_text(errors="replace")
+
+
+@pytest.mark.skipif(not all(PROGRAMS.values()), reason="CTL_UNDER_TEST and UTL_UNDER_TEST name no programs to test")
+def test_the_references_are_those_of_the_code(tmp_path):
+    for name, program in PROGRAMS.items():
+        (tmp_path / name).symlink_to(Path(program).absolute())
+    run = subprocess.run([sys.executable, ROOT / "dev/references.py", tmp_path, "--check"], capture_output=True, text=True, timeout=300)
+    assert run.returncode == 0, run.stderr
+
+
+def test_the_reference_has_every_metric_of_a_member(tmp_path):
+    with harness.Member(tmp_path / "data", extra=[f"--access-log={tmp_path}/access.log", f"--backup-to={tmp_path}/backup"]) as member:
+        served = set(re.findall(r"(?m)^# TYPE (\S+)", member.get("/metrics")[1]["text"]))
+    listed = set(re.findall(r"(?m)^\| `(\w+)`", (ROOT / "Documentation/Reference/Metrics.md").read_text()))
+    assert len(served) > 50 and served - listed == set()
+
+
+def test_every_alert_has_a_remedy():
+    alerts = re.findall(r"- alert: (\w+)", (ROOT / "container/monitoring/alerts.yaml").read_text())
+    page = (ROOT / "Documentation/Operations/Monitoring.md").read_text()
+    assert alerts and [alert for alert in alerts if f"`{alert}`" not in page] == []
