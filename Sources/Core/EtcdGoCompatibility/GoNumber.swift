@@ -28,7 +28,7 @@ package enum GoNumber {
     package static func fixed(_ value: Double, fractionDigits: Int) -> String {
         var buffer = [CChar](repeating: 0, count: 400)
         let count = withVaList([CInt(fractionDigits), value]) { vsnprintf(&buffer, buffer.count, "%.*f", $0) }
-        return String(decoding: buffer.prefix(max(0, Int(count))).map(UInt8.init(bitPattern:)), as: UTF8.self)
+        return String(decoding: buffer.prefix(max(0, Int(count))).map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
     }
 
     /// - Parameter base: 2…36, or 0 to derive the base from the prefix (`0x`, `0o`, `0b`, or a leading zero for octal).

@@ -122,7 +122,7 @@ package struct ChildProcess: Sendable {
         _ body: (UnsafePointer<UnsafeMutablePointer<CChar>?>) -> Result
     ) -> Result {
         let pointers = texts.map { text -> UnsafeMutablePointer<CChar>? in
-            let bytes = text.rawBytes.map { CChar(bitPattern: $0) } + [0]
+            let bytes = text.rawBytes.map { CChar(truncatingIfNeeded: $0) } + [0]
             return strdup(bytes)
         }
         defer { for pointer in pointers { free(pointer) } }

@@ -21,10 +21,12 @@ struct DataDirectoryError: Error, CustomStringConvertible {
         case EACCES, EPERM:
             var status = stat()
             guard stat(path, &status) == 0 else {
-                return "the data directory cannot be made by \(user); make it for that user"
+                return "the data directory cannot be made by \(user); make it for that user, or run etcd as root "
+                    + "(in a container: --user 0)"
             }
             return "the data directory belongs to user \(status.st_uid), group \(status.st_gid), but etcd runs as \(user); "
-                + "change its owner (chown -R \(geteuid()):\(getegid())) or run etcd as the owner"
+                + "change its owner (chown -R \(geteuid()):\(getegid())) or run etcd as the owner "
+                + "(in a container: --user \(status.st_uid))"
         case EROFS:
             return "the data directory is on a read-only file system; mount a writable volume there"
         default:

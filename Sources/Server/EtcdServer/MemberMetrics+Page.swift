@@ -65,6 +65,7 @@ extension MemberMetrics {
         page.family("etcd_server_version", "gauge", [("server_version=\"\(SemanticVersion.server)\"", 1)])
         page.family(
             "etcd_server_go_version", "gauge", [("server_go_version=\"\(swiftVersion)\"", 1)])
+        page.family("etcd_server_swift_etcd_version", "gauge", [("swift_etcd_version=\"\(projectVersion)\"", 1)])
         page.family("etcd_server_id", "gauge", [("server_id=\"\(hexadecimal(member.memberID))\"", 1)])
         page.family(
             "etcd_server_feature_enabled", "gauge",

@@ -207,10 +207,10 @@ struct ConfigurationReader {
         for name in flags.names.sorted() where problem == nil {
             problem = FlagTable.byName[name]?.refusal(beside: explicit, in: configuration)
         }
+        configuration.explicitlySet = explicit
         if problem == nil { problem = readDefaults(&explicit) }
         if let problem { throw .rejected(problem) }
 
-        configuration.explicitlySet = explicit
         raisePeerTimeouts()
         if explicit.contains("listen-client-urls"), !explicit.contains("advertise-client-urls") {
             configuration.listen.advertiseClientURLs = []

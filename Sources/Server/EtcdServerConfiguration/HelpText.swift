@@ -59,13 +59,14 @@ package enum HelpText {
     package static let architecture = "amd64"
     #endif
 
-    /// The four lines of --version.
+    /// The text of --version: etcd's four lines, which scripts read by position, and this project's version.
     package static func version(gitSHA: String) -> String {
         """
         etcd Version: \(etcdVersion)
         Git SHA: \(gitSHA)
         Swift Version: \(swiftVersion)
         Go OS/Arch: linux/\(architecture)
+        swift-etcd Version: \(projectVersion)
 
         """
     }

@@ -44,3 +44,17 @@ struct ImageDefaults {
         groups.filter { group in !group.contains { explicit.contains($0.flag.name) } }.flatMap { $0 }
     }
 }
+
+extension ServerConfiguration {
+    /// The environment without the group of image defaults that opens the peer port.
+    package static func withoutPeerDefaults(_ environment: [String: String]) -> [String: String] {
+        var environment = environment
+        environment[ImageDefaults.variable] = environment[ImageDefaults.variable].map { text in
+            let groups = text.split(separator: ";").filter { group in
+                !group.split(separator: " ").contains { $0.hasPrefix("listen-peer-urls=") }
+            }
+            return groups.joined(separator: ";")
+        }
+        return environment
+    }
+}

@@ -26,7 +26,7 @@ extension ServerConfiguration {
     }
 
     /// The fields of the log line "starting an etcd server", in etcd's order and with its keys, except that `swift-version`
-    /// replaces `go-version`.
+    /// replaces `go-version`, and `swift-etcd-version` follows at the end.
     package func startFields(build: Build, memberInitialized: Bool, localAddress: String = "") -> [LogField] {
         let process: [LogField] = [
             .string("etcd-version", HelpText.etcdVersion), .string("git-sha", build.gitSHA),
@@ -38,6 +38,7 @@ extension ServerConfiguration {
             + [
                 .duration("downgrade-check-interval", cluster.downgradeCheckTime),
                 .int("max-learners", cluster.maxLearners), .string("v2-deprecation", "write-only"),
+                .string("swift-etcd-version", projectVersion),
             ]
     }
 

@@ -21,7 +21,7 @@ package enum Program {
         }
         return (0..<count).compactMap { index in
             cetcd_arguments_get(index).map { text in
-                UnsafeBufferPointer(start: text, count: strlen(text)).map { UInt8(bitPattern: $0) }
+                UnsafeBufferPointer(start: text, count: strlen(text)).map { UInt8(truncatingIfNeeded: $0) }
             }
         }
     }()

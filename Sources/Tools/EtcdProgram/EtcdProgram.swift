@@ -17,13 +17,16 @@ import Musl
 package enum EtcdProgram {
     /// Runs the program and ends the process. Must be called on the main thread before any other thread exists: this function
     /// blocks signals, and only threads that are created afterwards inherit the blocked signals.
-    /// - Parameter arguments: the arguments of the process, the program's name first.
-    package static func main(_ arguments: [String]) -> Never {
+    /// - Parameters:
+    ///   - arguments: the arguments of the process, the program's name first.
+    ///   - usesPeerDefaults: whether an image's defaults may open the peer port.
+    package static func main(_ arguments: [String], usesPeerDefaults: Bool = true) -> Never {
         signal(SIGPIPE, SIG_IGN)
         if ProxyProgram.isRequested(by: arguments) { ProxyProgram.main(arguments) }
+        let environment = ProcessInfo.processInfo.environment
         switch ServerConfiguration.parse(
             arguments: arguments,
-            environment: ProcessInfo.processInfo.environment,
+            environment: usesPeerDefaults ? environment : ServerConfiguration.withoutPeerDefaults(environment),
             readFile: readFile,
             defaultHost: DefaultHost.detect
         )

@@ -266,7 +266,7 @@ import Testing
         discovery-token discovery-endpoints discovery-dial-timeout discovery-request-timeout
         discovery-keepalive-time discovery-keepalive-timeout discovery-insecure-transport
         discovery-insecure-skip-tls-verify discovery-cert discovery-key discovery-cacert discovery-user
-        downgrade-check-interval max-learners v2-deprecation
+        downgrade-check-interval max-learners v2-deprecation swift-etcd-version
         """
 
     @Test func startLineHasAllSettings() throws {

@@ -106,7 +106,8 @@ import Testing
         }
         #expect(try fail(["--version", "x"]).message == "\"x\" is not a valid flag")
         let version = HelpText.version(gitSHA: "abc").split(separator: "\n")
-        #expect(version.count == 4)
+        #expect(version.count == 5)
+        #expect(version.last == "swift-etcd Version: \(projectVersion)")
         #expect(version[0] == "etcd Version: 3.7.1")
         #expect(version[1] == "Git SHA: abc")
     }

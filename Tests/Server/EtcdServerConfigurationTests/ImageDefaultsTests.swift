@@ -40,6 +40,15 @@ import Testing
         #expect(failure.message.contains("--advertise-client-urls"))
     }
 
+    @Test func peerDefaultsCanBeLeftOut() throws {
+        let (configuration, _) = try run([], environment: ServerConfiguration.withoutPeerDefaults(image))
+        #expect(configuration.listen.peerURLs.map(\.description) == ["http://localhost:2380"])
+        #expect(configuration.listen.clientURLs.map(\.description) == ["http://0.0.0.0:2379"])
+        #expect(configuration.dataDirectory == "/var/lib/etcd")
+        #expect(!configuration.explicitlySet.contains("data-dir"))
+        #expect(ServerConfiguration.withoutPeerDefaults(["A": "b"]) == ["A": "b"])
+    }
+
     @Test func invalidImageDefaults() throws {
         #expect(try fail([], environment: [ImageDefaults.variable: "nonsense=1"]).message.contains("nonsense=1"))
         #expect(

@@ -28,11 +28,27 @@ extension EtcdServer {
                 "found invalid file under data directory",
                 [.string("filename", name), .string("data-dir", configuration.dataDirectory)])
         }
+        if !names.contains("member") { try refuseEmptyStart(beside: names) }
         guard names.contains("proxy") else { return }
         let reason =
             names.contains("member")
             ? "invalid datadir; both member and proxy directories exist" : "v2 http proxy has already been deprecated in 3.6"
         throw ServerStartError(description: reason, message: reason)
+    }
+
+    /// Refuses to begin a new cluster in a default data directory that has a member's data one level down. etcd's own image keeps
+    /// them in `/var/lib/etcd/NAME.etcd` and Debian's package in `/var/lib/etcd/default`, and clients would find all keys gone.
+    private func refuseEmptyStart(beside names: [String]) throws {
+        guard !configuration.explicitlySet.contains("data-dir") else { return }
+        for name in names.sorted() {
+            let path = configuration.dataDirectory + "/" + name
+            // The folder of another user cannot be searched, so its name decides.
+            guard (try? POSIXFileSystem().exists(path + "/member")) ?? name.hasSuffix(".etcd") else { continue }
+            throw ServerStartError(
+                description: "the default data directory \(configuration.dataDirectory) has no member, but \(path) is a data directory; "
+                    + "set --data-dir=\(path) to use its data, or --data-dir=\(configuration.dataDirectory) to start without them",
+                message: "refusing to start empty beside existing data")
+        }
     }
 
     /// Checks the settings for errors that the checks of the single flags cannot find.
