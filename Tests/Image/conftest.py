@@ -49,7 +49,7 @@ def signed(release, tmp_path_factory):
     """(folder, private key, public key): a signed copy of the distroless part of the release."""
     folder = tmp_path_factory.mktemp("signed")
     copy = folder / "release"
-    shutil.copytree(release, copy, ignore=shutil.ignore_patterns("*-dev*", "*.tar", "*.sig", "SHA256SUMS*"))
+    shutil.copytree(release, copy, ignore=shutil.ignore_patterns("*-dev*", "*.tar", "*.tar.gz", "*.sig", "SHA256SUMS*"))
     private, public = make_key(folder)
     environment = {**os.environ, "IMAGE_RELEASE": str(copy)}
     subprocess.run(

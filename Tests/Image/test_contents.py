@@ -59,7 +59,7 @@ def test_only_the_three_programs_are_executable(distroless):
 def test_all_needed_libraries_are_included(distroless, tmp_path):
     with layer(distroless) as archive:
         archive.extractall(tmp_path, filter="tar")
-    libraries = {path.name for path in (tmp_path / "usr/lib/x86_64-linux-gnu").iterdir()}
+    libraries = {path.name for path in (tmp_path / "usr" / recipe.LIBRARIES).iterdir()}
     for name in recipe.PROGRAMS:
         header = subprocess.run(
             ["readelf", "-d", str(tmp_path / "usr/local/bin" / name)], capture_output=True, text=True, check=True).stdout

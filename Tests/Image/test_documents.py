@@ -49,17 +49,10 @@ def test_all_packages_are_listed_with_versions(layout):
 
 def test_the_documentation_lists_all_components(release):
     table = (release / "components.tsv").read_text().splitlines()
-    wanted = {tuple(line.split("\t")[:3]) for line in table if not line.startswith((f"{recipe.TITLE}\t", "swift-runtime\t"))}
     page = (recipe.ROOT / "Documentation/CONTAINER.md").read_text().split("Components of the distroless image:")[1]
-    listed = {
-        tuple(cell.strip() for cell in line.split("|")[1:4]) for line in page.splitlines()
-        if line.startswith("|") and not line.startswith(("|---", "| Component ", "| Swift runtime"))}
-    # The image of a test may have newer versions of Debian packages than the lock file, so only the names are compared.
-    names = lambda rows: {row[0] for row in rows}
-    assert names(listed) == names(wanted)
-    locked = {(package["name"], package["version"], package["license"]) for package in packages.locked()}
-    swift = {row for row in wanted if row[0] not in names(locked)}
-    assert listed == swift | locked
+    rows = [line.split("|")[1:3] for line in page.splitlines() if line.startswith("| ") and not line.startswith("| Component ")]
+    listed = {(name.strip(), license.strip()) for names, license in rows for name in names.split(",")}
+    assert listed == {(name, license) for name, _, license, _ in (line.split("\t") for line in table[1:])}
 
 
 def test_all_files_are_listed_with_hashes(distroless):

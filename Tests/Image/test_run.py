@@ -16,6 +16,7 @@ import pytest
 import yaml
 
 from conftest import ROOT
+from imagetool import recipe
 
 USER = 65532
 START_SECONDS = 60
@@ -297,13 +298,44 @@ def test_a_volume_of_another_user_is_reported(runtime, start, volume, mode, file
     assert f"cannot access data directory: open /var/lib/etcd{file}: permission denied" in log
     assert (
         "the data directory belongs to user 0, group 0, but etcd runs as user 65532, group 65532; "
-        "change its owner (chown -R 65532:65532) or run etcd as the owner") in log
+        "change its owner (chown -R 65532:65532) or run etcd as the owner (in a container: --user 0)") in log
 
 
 def test_a_data_directory_on_a_read_only_root_is_reported(runtime, start, volume):
     name = start(volume, ["--data-dir=/elsewhere", *flags(*ports())])
     assert runtime.wait(name) == 1
     assert "cannot access data directory: mkdir /elsewhere: read-only file system" in runtime.log(name)
+
+
+def test_the_first_argument_can_name_a_program(runtime, start, volume):
+    for words, text in [
+            (["etcdctl", "version"], "etcdctl version: "), (["/usr/bin/etcdutl", "version"], "etcdutl version: "),
+            (["--data-dir=/var/lib/etcd", "--version"], "etcd Version: ")]:
+        name = start(volume, words)
+        assert runtime.wait(name) == 0 and runtime.log(name).startswith(text)
+
+
+def test_a_command_for_gos_image_does_not_open_the_peer_port(runtime, start, volume):
+    """The member ends at its read-only data directory, after it has logged the defaults that it uses."""
+    for program, opens in [([], True), (["/usr/local/bin/etcd"], False)]:
+        peer = f"SWIFT_ETCD_DEFAULTS=data-dir=/elsewhere; listen-peer-urls=http://127.0.0.1:{ports()[0]}"
+        name = start(volume, program, [peer])
+        assert runtime.wait(name) == 1
+        assert '"flag-name":"data-dir"' in runtime.log(name) and ('"flag-name":"listen-peer-urls"' in runtime.log(name)) == opens
+
+
+def test_an_empty_start_beside_gos_data_is_refused(runtime, start, volume):
+    (volume / "default.etcd/member").mkdir(parents=True)
+    client, peer = ports()
+    name = start(volume, flags(client, peer))
+    assert runtime.wait(name) == 1 and "--data-dir=/var/lib/etcd/default.etcd" in runtime.log(name)
+    assert not (volume / "member").exists()
+    name = start(volume, ["etcd", "--data-dir=/var/lib/etcd", *flags(client, peer)])
+    wait_until_healthy(runtime, name, client)
+    assert runtime.run(name, "/usr/bin/etcd", "--version").stdout.splitlines()[4] == f"swift-etcd Version: {recipe.PROJECT_VERSION}"
+    assert f'"swift-etcd-version":"{recipe.PROJECT_VERSION}"' in runtime.log(name)
+    with urllib.request.urlopen(f"http://127.0.0.1:{client}/metrics", timeout=10) as page:
+        assert f'etcd_server_swift_etcd_version{{swift_etcd_version="{recipe.PROJECT_VERSION}"}} 1' in page.read().decode()
 
 
 def compose_members():

@@ -4,7 +4,7 @@ import argparse
 import json
 from pathlib import Path
 
-from . import audit, deb, packages, programs, recipe, release, verify
+from . import audit, deb, index, packages, programs, recipe, registry, release, tarball, verify
 
 
 def main():
@@ -13,7 +13,7 @@ def main():
     build = commands.add_parser("build", help="programs, layouts, docker archives, SBOMs")
     build.add_argument("variants", nargs="*", metavar="distroless|dev")
     commands.add_parser("programs", help="the programs alone, as `build` puts them into the images")
-    commands.add_parser("deb", help="the Debian package, from the programs built")
+    commands.add_parser("deb", help="the Debian package and the tar archive, from the programs built")
     sign = commands.add_parser("sign", help="signatures and attestations")
     sign.add_argument("key", type=Path)
     check = commands.add_parser("check", help="every blob, every signature")
@@ -21,6 +21,12 @@ def main():
     check.add_argument("release", type=Path, nargs="?", default=recipe.RELEASE)
     commands.add_parser("verify", help="a second build elsewhere gives the same digests")
     commands.add_parser("digests", help="the digests, as JSON")
+    push = commands.add_parser("push", help="the images with their signatures, to a registry")
+    push.add_argument("repository")
+    push.add_argument("tags", nargs="*")
+    join = commands.add_parser("index", help="one index of the releases of several architectures")
+    join.add_argument("releases", type=Path, nargs="+")
+    join.add_argument("--key", type=Path)
     commands.add_parser("audit", help="published fixes that the pins and the built images lack")
     commands.add_parser("update-lock", help="lock files as the archives are today")
     arguments = parser.parse_args()
@@ -31,6 +37,7 @@ def main():
         programs.build(packages.fetch(recipe.LINKED_ARCHIVES, must=False))
     elif arguments.command == "deb":
         print(deb.build())
+        print(tarball.build())
         release.write_sums()
     elif arguments.command == "sign":
         release.sign(arguments.key)
@@ -43,6 +50,10 @@ def main():
         release.verify_by_rebuilding()
     elif arguments.command == "digests":
         print(json.dumps(release.digests()))
+    elif arguments.command == "push":
+        registry.push(arguments.repository, arguments.tags)
+    elif arguments.command == "index":
+        index.join(arguments.releases, recipe.WORK / "index", arguments.key)
     elif arguments.command == "audit":
         audit.main()
     elif arguments.command == "update-lock":

@@ -3,8 +3,9 @@
 import hashlib
 import json
 from dataclasses import dataclass, field
+from urllib.parse import quote
 
-from . import packages, programs, recipe
+from . import archive, packages, programs, recipe
 
 SWIFT_LICENSE = "Apache-2.0 WITH Swift-exception"
 
@@ -27,7 +28,7 @@ class Component:
 def collect(tree, debian):
     """The components of the distroless image `tree`; the first is this project's programs."""
     own = Component(
-        recipe.TITLE, recipe.VERSION, recipe.LICENSES, f"pkg:generic/{recipe.TITLE}@{recipe.VERSION}", "program",
+        recipe.TITLE, recipe.PROJECT_VERSION, recipe.LICENSES, f"pkg:generic/{recipe.TITLE}@{recipe.PROJECT_VERSION}", "program",
         revision=programs.revision())
     found = [own]
     for pin in programs.linked():
@@ -43,8 +44,7 @@ def collect(tree, debian):
         kind = "debian" if package["name"] in recipe.RUNTIME_FILES else "debian-linked"
         found.append(Component(
             package["name"], package["version"], package["license"],
-            f"pkg:deb/debian/{package['name']}@{package['version'].replace('+', '%2B').replace(':', '%3A')}"
-            f"?arch={package['architecture']}&distro=debian-12",
+            debian_url(package["name"], package["version"], package["architecture"], package["source"], package.get("source_version")),
             kind, sha256=package["sha256"]))
     by_name = {component.name: component for component in found}
     for path, entry in sorted(tree.entries.items()):
@@ -57,16 +57,17 @@ def collect(tree, debian):
 def installed(tree, debian_status):
     """The Debian packages of the -dev variant, from dpkg's status file."""
     found = []
-    for paragraph in debian_status.split("\n\n"):
-        fields = dict(
-            line.split(": ", 1) for line in paragraph.splitlines() if ": " in line and not line.startswith(" "))
-        if not fields.get("Package"):
-            continue
-        version = fields["Version"]
-        found.append(Component(
-            fields["Package"], version, "NOASSERTION",
-            f"pkg:deb/debian/{fields['Package']}@{version.replace('+', '%2B').replace(':', '%3A')}?distro=debian-12", "debian"))
+    for fields in archive.paragraphs(debian_status):
+        name, version = fields["Package"], fields["Version"]
+        url = debian_url(name, version, fields["Architecture"], *archive.source_of(fields))
+        found.append(Component(name, version, "NOASSERTION", url, "debian"))
     return found
+
+
+def debian_url(name, version, architecture, source, source_version):
+    """The package URL. Debian files vulnerabilities by source package, which scanners take from `upstream`."""
+    upstream = source if source_version in [None, version] else f"{source}@{source_version}"
+    return f"pkg:deb/debian/{name}@{quote(version)}?arch={architecture}&distro=debian-{recipe.DEBIAN_NUMBER}&upstream={quote(upstream)}"
 
 
 def hashes(data):

@@ -12,6 +12,8 @@ from . import manual, packages, programs, recipe
 TREE = recipe.WORK / "deb"
 SOURCES = recipe.CONTAINER / "debian"
 REVISION = "1"
+# The epoch makes this version newer than packages that carry etcd's number. The file's name has etcd's number, as the images do.
+VERSION = f"1:{recipe.PROJECT_VERSION}-{REVISION}"
 OPERATOR_PAGES = ["CONTAINER.md", "MIGRATION.md", "OPERATIONS.md", "PARITY.md", "Operations/*.md", "Reference/*.md"]
 MAINTAINER = os.environ.get("DEB_MAINTAINER", "swift-etcd maintainers <maintainers@swift-etcd.invalid>")
 
@@ -71,7 +73,7 @@ def documents(moment):
     folder = "usr/share/doc/swift-etcd"
     date = time.strftime("%a, %d %b %Y %H:%M:%S +0000", time.gmtime(moment))
     put(f"{folder}/changelog.Debian.gz", compressed((
-        f"swift-etcd ({recipe.VERSION}-{REVISION}) stable; urgency=medium\n\n"
+        f"swift-etcd ({VERSION}) stable; urgency=medium\n\n"
         f"  * Built from revision {programs.revision()}.\n\n -- {MAINTAINER}  {date}\n").encode()))
     pages = recipe.ROOT / "Documentation"
     for page in sorted(page for pattern in OPERATOR_PAGES for page in pages.glob(pattern)):
@@ -82,7 +84,7 @@ def documents(moment):
 def copyright_text():
     """Licences of the programs and of everything that is linked into them, in full."""
     text = [
-        f"swift-etcd {recipe.VERSION} is licensed under {recipe.LICENSES}; on Debian systems that licence is in\n"
+        f"swift-etcd {recipe.PROJECT_VERSION} is licensed under {recipe.LICENSES}; on Debian systems that licence is in\n"
         "/usr/share/common-licenses/Apache-2.0. Linked into its programs are the following.\n"]
     seen = {}
     for identity, path in programs.license_files():
@@ -109,7 +111,7 @@ def control():
     sizes = {path.stat().st_ino: path.stat().st_size for path in TREE.rglob("*") if path.is_file()}
     size = sum(sizes.values())
     put("DEBIAN/control", CONTROL.format(
-        version=f"{recipe.VERSION}-{REVISION}", architecture=recipe.ARCHITECTURE, maintainer=MAINTAINER,
+        version=VERSION, architecture=recipe.ARCHITECTURE, maintainer=MAINTAINER,
         size=(size + 1023) // 1024).encode())
     put("DEBIAN/conffiles", b"/etc/default/etcd\n")
     for script in ["postinst", "prerm", "postrm"]:

@@ -55,6 +55,8 @@ def build(time):
             header = tarfile.TarInfo(path)
             header.mode, header.mtime, header.uid, header.gid = entry.mode, time, entry.owner, entry.owner
             header.type = tarfile.DIRTYPE if is_directory(entry) else tarfile.REGTYPE
+            if entry.link is not None:
+                header.type, header.linkname = tarfile.SYMTYPE, entry.link
             if entry.twin is not None:
                 header.type, header.linkname = tarfile.LNKTYPE, entry.twin
             header.size = len(entry.data or b"")

@@ -95,8 +95,8 @@ class Layout:
                 path.unlink()
 
     def image(self):
-        """The descriptor of the image itself."""
-        images = [entry for entry in self.index() if entry["annotations"].get("kind") == "dev.cosignproject.cosign/image"]
+        """The descriptor of the image itself, or of the index of several architectures."""
+        images = [entry for entry in self.index() if entry["annotations"].get("kind", "").startswith("dev.cosignproject.cosign/image")]
         if len(images) != 1:
             raise ValueError(f"{self.path}: not one image, but {len(images)}")
         return images[0]
@@ -125,15 +125,15 @@ class Layout:
         self.refer(self.add(encode(manifest), MANIFEST, artifactType=artifact_type), **annotations)
 
 
-def docker_archive(layout, name, target):
+def docker_archive(layout, names, target):
     """Writes the tar that `docker load` and `podman load` take: an OCI layout that also has docker's manifest.json."""
     image = layout.image()
     manifest = layout.load(image)
     blob = lambda descriptor: "blobs/" + descriptor["digest"].replace(":", "/")
-    legacy = [{"Config": blob(manifest["config"]), "RepoTags": [name], "Layers": [blob(part) for part in manifest["layers"]]}]
+    legacy = [{"Config": blob(manifest["config"]), "RepoTags": names, "Layers": [blob(part) for part in manifest["layers"]]}]
     index = {"schemaVersion": 2, "mediaType": INDEX, "manifests": [
         {**{key: image[key] for key in ["mediaType", "digest", "size"]}, "annotations": {
-            REFERENCE: name.split(":")[-1], "io.containerd.image.name": name}}]}
+            REFERENCE: name.split(":")[-1], "io.containerd.image.name": name}} for name in names]}
     files = {
         "oci-layout": (layout.path / "oci-layout").read_bytes(), "index.json": encode(index), "manifest.json": encode(legacy)}
     for descriptor in [image, manifest["config"], *manifest["layers"]]:

@@ -19,7 +19,7 @@ def pages(directory, names, moment):
         if name == "etcd":
             template = (recipe.CONTAINER / "debian/etcd.1").read_text()
             body = flags(output(program, "--help"))
-            found[name] = template.replace("@FLAGS@", body).replace("@DATE@", date).replace("@VERSION@", recipe.VERSION)
+            found[name] = template.replace("@FLAGS@", body).replace("@DATE@", date).replace("@VERSION@", recipe.PROJECT_VERSION)
         else:
             found.update(own_pages(program) or {name: command_page(program, name, date)})
     return found
@@ -63,7 +63,7 @@ def command_page(program, name, date):
     """A manual page from the help texts of a program and of its commands."""
     top = output(program, "--help")
     lines = [
-        f'.TH {name.upper()} 1 "{date}" "swift-etcd {recipe.VERSION}" "User Commands"', ".SH NAME",
+        f'.TH {name.upper()} 1 "{date}" "swift-etcd {recipe.PROJECT_VERSION}" "User Commands"', ".SH NAME",
         f"{name} \\- " + ("command line client of etcd" if name == "etcdctl" else "care for etcd's files, without a server"),
         ".SH SYNOPSIS", f".B {name}", ".I command", ".RI [ flags ]", ".SH OVERVIEW", *literal(top), ".SH COMMANDS"]
     for words in commands(top):

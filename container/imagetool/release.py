@@ -19,8 +19,8 @@ def image_name(variant):
     return recipe.IMAGE_NAME + ("-dev" if variant == "dev" else "")
 
 
-def tag(variant):
-    return f"localhost/{recipe.IMAGE_NAME}:{recipe.VERSION}" + ("-dev" if variant == "dev" else "")
+def tags(variant, names=()):
+    return [name + ("-dev" if variant == "dev" else "") for name in names or recipe.TAGS]
 
 
 def configuration(time):
@@ -39,7 +39,7 @@ def configuration(time):
 def labels(time):
     prefix = "org.opencontainers.image."
     values = {
-        "title": recipe.TITLE, "description": recipe.DESCRIPTION, "version": recipe.VERSION,
+        "title": recipe.TITLE, "description": recipe.DESCRIPTION, "version": recipe.PROJECT_VERSION,
         "revision": programs.revision(), "licenses": recipe.LICENSES, "created": sbom.timestamp(time),
     }
     if recipe.SOURCE:
@@ -77,7 +77,7 @@ def publish(variant, tar, found, time):
     target.create()
     config = configuration(time)
     compressor = layout.compress if variant == "dev" else layout.compress_well
-    image = target.add_image(tar, config, config["config"]["Labels"], tag(variant).split(":")[-1], compressor)
+    image = target.add_image(tar, config, config["config"]["Labels"], tags(variant)[0], compressor)
     documents = {
         "spdx.json": (sbom.SPDX_TYPE, sbom.spdx(found, image["digest"], time)),
         "cyclonedx.json": (sbom.CYCLONEDX_TYPE, sbom.cyclonedx(found, image["digest"], time)),
@@ -88,7 +88,8 @@ def publish(variant, tar, found, time):
         (recipe.RELEASE / f"{name}.{suffix}").write_bytes(data)
         target.attach(image, media_type, data, {
             "org.opencontainers.image.created": sbom.timestamp(time), REFERENCE: f"{name}.{suffix}"})
-    layout.docker_archive(target, tag(variant), recipe.RELEASE / f"{name}-{recipe.VERSION}.tar")
+    names = [f"localhost/{recipe.IMAGE_NAME}:{tag}" for tag in tags(variant)]
+    layout.docker_archive(target, names, recipe.RELEASE / f"{name}-{recipe.VERSION}.tar")
     size = sum(part["size"] for part in target.load(image)["layers"])
     print(f"{name}: {image['digest']}, {size / 1024 / 1024:.1f} MiB compressed")
     return size
@@ -126,7 +127,7 @@ def sign(key):
 def digests():
     """The digests of the images and the hashes of the unsigned files, by name. Two builds of a commit must agree in them."""
     found = {target.path.name: target.image()["digest"] for target in images()}
-    for path in [*recipe.RELEASE.glob("*.json"), *recipe.RELEASE.glob("*.deb")]:
+    for path in [*recipe.RELEASE.glob("*.json"), *recipe.RELEASE.glob("*.deb"), *recipe.RELEASE.glob("*.tar.gz")]:
         found[path.name] = hashlib.sha256(path.read_bytes()).hexdigest()
     return found
 

@@ -118,5 +118,8 @@ def add_programs(tree):
     tree.file(first, (programs.PROGRAMS / recipe.PROGRAMS[0]).read_bytes(), mode=0o755, package=recipe.TITLE)
     for path in others:
         tree.hard_link(path, first)
+    # Chainguard's image has the programs here.
+    for name in recipe.PROGRAMS:
+        tree.symlink(f"usr/bin/{name}", f"../local/bin/{name}")
     for identity, path in programs.license_files():
         tree.file(f"usr/share/doc/{recipe.TITLE}/{identity}/{path.name}", path.read_bytes(), package=recipe.TITLE)

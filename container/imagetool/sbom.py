@@ -3,6 +3,7 @@
 import datetime
 import hashlib
 import re
+import urllib.parse
 import uuid
 
 from . import recipe
@@ -33,7 +34,7 @@ def verification_code(files):
 def spdx(found, image_digest, time):
     """The document for the image whose manifest has `image_digest`."""
     image = {
-        "SPDXID": "SPDXRef-Image", "name": recipe.IMAGE_NAME, "versionInfo": recipe.VERSION,
+        "SPDXID": "SPDXRef-Image", "name": recipe.IMAGE_NAME, "versionInfo": recipe.PROJECT_VERSION,
         "downloadLocation": recipe.SOURCE or "NOASSERTION", "filesAnalyzed": False, "primaryPackagePurpose": "CONTAINER",
         "licenseConcluded": "NOASSERTION", "licenseDeclared": recipe.LICENSES, "copyrightText": "NOASSERTION",
         "checksums": [{"algorithm": "SHA256", "checksumValue": image_digest.removeprefix("sha256:")}],
@@ -88,7 +89,9 @@ def spdx(found, image_digest, time):
 def cyclonedx(found, image_digest, time):
     """The same document in CycloneDX's format."""
     purl = f"pkg:oci/{recipe.IMAGE_NAME}@{image_digest.replace(':', '%3A')}"
-    components, references = [], []
+    # Trivy checks Debian packages only in a document that names the system.
+    components = [{"type": "operating-system", "bom-ref": "debian", "name": "debian", "version": recipe.DEBIAN_NUMBER}]
+    references = ["debian"]
     for part in found:
         reference = part.purl
         references.append(reference)
@@ -97,6 +100,12 @@ def cyclonedx(found, image_digest, time):
             "version": part.version, "purl": part.purl,
             "properties": [{"name": "swift-etcd:kind", "value": part.kind}],
         }
+        if upstream := dict(urllib.parse.parse_qsl(part.purl.partition("?")[2])).get("upstream"):
+            # Trivy reads the source package from properties of its own.
+            source, _, version = upstream.partition("@")
+            component["properties"] += [
+                {"name": "aquasecurity:trivy:SrcName", "value": source},
+                {"name": "aquasecurity:trivy:SrcVersion", "value": version or part.version}]
         if part.license.startswith("LicenseRef-"):
             component["licenses"] = [{"license": {"name": part.license.removeprefix("LicenseRef-")}}]
         elif part.license != "NOASSERTION":
@@ -119,7 +128,7 @@ def cyclonedx(found, image_digest, time):
         "metadata": {
             "timestamp": timestamp(time),
             "component": {
-                "type": "container", "bom-ref": purl, "name": recipe.IMAGE_NAME, "version": recipe.VERSION, "purl": purl,
+                "type": "container", "bom-ref": purl, "name": recipe.IMAGE_NAME, "version": recipe.PROJECT_VERSION, "purl": purl,
                 "hashes": [{"alg": "SHA-256", "content": image_digest.removeprefix("sha256:")}],
             },
         },

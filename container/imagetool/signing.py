@@ -57,8 +57,7 @@ def add_signed_manifest(target, parts, kind, name):
     target.refer(target.add(encode(manifest), MANIFEST), kind=kind, **{REFERENCE: name})
 
 
-def sign_layout(target, predicates, key):
-    """Signs the image and attests each of `predicates`, a list of (predicate type, predicate)."""
+def sign_image(target, key):
     digest = target.image()["digest"]
     tag = digest.replace(":", "-")
     payload = encode({
@@ -69,6 +68,13 @@ def sign_layout(target, predicates, key):
     signature = base64.b64encode(sign(payload, key)).decode()
     add_signed_manifest(
         target, [(payload, PAYLOAD, {SIGNATURE: signature})], "dev.cosignproject.cosign/sigs", f"{tag}.sig")
+
+
+def sign_layout(target, predicates, key):
+    """Signs the image and attests each of `predicates`, a list of (predicate type, predicate)."""
+    sign_image(target, key)
+    digest = target.image()["digest"]
+    tag = digest.replace(":", "-")
     attestations = [
         (envelope(provenance.statement(digest, kind, predicate), key), ENVELOPE, {SIGNATURE: "", "predicateType": kind})
         for kind, predicate in predicates]

@@ -1,0 +1,83 @@
+# For a tag, publishes that release. Each night, rebuilds the newest release with fresh pins.
+name: Release
+on:
+  push:
+    tags: ["v*"]
+  schedule:
+    - cron: "17 3 * * *"
+permissions:
+  contents: read
+concurrency: release
+defaults:
+  run:
+    shell: bash
+jobs:
+  build:
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    container:
+      image: swift:6.3.1-bookworm
+      options: --privileged
+    env:
+      IMAGE_SOURCE: ${{ github.server_url }}/${{ github.repository }}
+      IMAGE_BUILDER: ${{ github.server_url }}/${{ github.workflow_ref }}
+    steps:
+      - run: apt-get update -qq && apt-get install -y -qq make python3 python3-venv curl gh skopeo
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$PWD"
+      - if: github.event_name == 'schedule'
+        run: git checkout "$(git tag --list 'v*' --sort=-version:refname | sed -n 1p)"
+      - if: github.event_name == 'schedule'
+        run: make image-update-lock
+      - run: make image-test
+      - run: make release-files
+      - run: tar -C .build-image -czf "release-$(dpkg --print-architecture).tar.gz" release
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.runner }}
+          path: release-*.tar.gz
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+      packages: write
+      id-token: write
+    container: debian:bookworm
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make python3 curl gh skopeo
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$PWD"
+      - if: github.event_name == 'schedule'
+        run: git checkout "$(git tag --list 'v*' --sort=-version:refname | sed -n 1p)"
+      - uses: actions/download-artifact@v4
+        with:
+          merge-multiple: true
+      - uses: sigstore/cosign-installer@v3
+      - run: for name in amd64 arm64; do mkdir "$name"; tar -C "$name" -xf "release-$name.tar.gz"; done
+      - run: make release-index RELEASES="amd64/release arm64/release"
+      - name: Push and sign
+        env:
+          IMAGE_RELEASE: .build-image/index
+        run: |
+          # cosign and skopeo both read this login.
+          cosign login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          repository="ghcr.io/${GITHUB_REPOSITORY,,}"
+          # The tags that people follow move only after the signing.
+          make -s image-push REPOSITORY="$repository" TAGS="$(date -u +%Y%m%d)" | xargs cosign sign --yes --recursive
+          make image-push REPOSITORY="$repository" TAGS=latest
+          if [ "$GITHUB_EVENT_NAME" = push ]; then make image-push REPOSITORY="$repository"; fi
+      - if: github.event_name == 'push'
+        run: |
+          cp ./*/release/*.deb ./*/release/*.tar.gz .
+          sha256sum ./*.deb ./*.tar.gz >SHA256SUMS
+          cosign sign-blob --yes --bundle SHA256SUMS.bundle SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --generate-notes ./*.deb ./*.tar.gz SHA256SUMS*

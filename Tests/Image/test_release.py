@@ -1,0 +1,137 @@
+"""Tests a release with the tools that people use on it: scanners, a registry, dpkg, tar and the checker of workflows."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+
+import pytest
+from conftest import ROOT
+from test_run import ports
+from test_signatures import ATTESTATIONS, COSIGN, OFFLINE
+
+from imagetool import audit, index, packages, recipe
+from imagetool.layout import Layout
+
+
+def tool(name):
+    path = shutil.which(name, path=f"{ROOT}/.build-image/conda/bin:{os.environ['PATH']}")
+    return path or pytest.skip(f"{name} is not installed: run dev/install-conda-tools.sh")
+
+
+def output(*command, **variables):
+    run = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=300, env={**os.environ, **variables})
+    assert run.returncode == 0, run.stdout + run.stderr
+    return run.stdout
+
+
+@pytest.mark.parametrize("scanner", ["syft", "trivy"])
+@pytest.mark.parametrize("file", [f"swift-etcd-{recipe.VERSION}.tar", "swift-etcd.cyclonedx.json"])
+def test_scanners_find_the_system_and_all_packages(release, tmp_path, scanner, file):
+    is_image = file.endswith(".tar")
+    if scanner == "syft":
+        words = ["-q", "-o", "cyclonedx-json", f"docker-archive:{release / file}" if is_image else release / file]
+        words = ["scan" if is_image else "convert", *words]
+    else:
+        words = ["image", "--input", release / file] if is_image else ["sbom", release / file]
+        words += ["--format", "cyclonedx", "--offline-scan", "--skip-version-check", "--disable-telemetry", "--cache-dir", tmp_path]
+    found = json.loads(output(tool(scanner), *words, SYFT_CHECK_FOR_APP_UPDATE="false"))["components"]
+    assert [part["name"] for part in found if part["type"] == "operating-system"] == ["debian"]
+    debian = {part["name"]: part for part in found if part.get("purl", "").startswith("pkg:deb/debian/")}
+    assert set(debian) == set(packages.names())
+    assert "glibc" in json.dumps(debian["libc6"])
+
+
+def test_the_audit_names_only_the_fixes_after_a_version():
+    log = "".join(f"zlib ({version}) bookworm; urgency=high\n\n  * CVE-2026-100{number}\n\n" for number, version in enumerate(
+        ["1:1.2-1+deb12u10", "1:1.2-1+deb12u9", "1:1.2-1"]))
+    assert audit.fixed_since("1:1.2-1", log) == ["CVE-2026-1000", "CVE-2026-1001"]
+    assert audit.fixed_since("1:1.2-1+deb12u10", log) == []
+
+
+@pytest.mark.parametrize("architecture", recipe.ARCHITECTURES)
+def test_all_packages_are_pinned(architecture):
+    assert sorted(pin["name"] for pin in packages.locked(architecture)) == sorted(packages.names())
+
+
+def test_a_pushed_image_keeps_signatures_and_attestations(signed, tmp_path):
+    if not (COSIGN and shutil.which("skopeo") and shutil.which("docker-registry")):
+        pytest.skip("needs cosign, skopeo and docker-registry")
+    release, private, public = signed
+    # The release of another machine: the same configuration, but for its architecture.
+    ours, other = Layout(release / "swift-etcd"), Layout(tmp_path / "other/swift-etcd")
+    other.create()
+    architecture = next(name for name in recipe.ARCHITECTURES if name != recipe.ARCHITECTURE)
+    other.add_image(bytes(1024), {**ours.load(ours.load(ours.image())["config"]), "architecture": architecture}, {}, recipe.VERSION)
+    index.join([release, tmp_path / "other"], tmp_path / "index", private)
+    with pytest.raises(SystemExit, match="same architecture"):
+        index.join([release, release], tmp_path / "twice", None)
+    address, log = f"127.0.0.1:{ports()[0]}", tmp_path / "log"
+    (tmp_path / "config.yml").write_text(json.dumps(
+        {"version": "0.1", "storage": {"filesystem": {"rootdirectory": str(tmp_path / "store")}}, "http": {"addr": address}}))
+    settings = tmp_path / ".config/containers/registries.conf"
+    settings.parent.mkdir(parents=True)
+    settings.write_text(f'[[registry]]\nlocation = "{address}"\ninsecure = true\n')
+    with log.open("w") as file:
+        registry = subprocess.Popen(["docker-registry", "serve", tmp_path / "config.yml"], stdout=file, stderr=file)
+    try:
+        deadline = time.monotonic() + 60
+        while "listening on" not in log.read_text():
+            assert registry.poll() is None and time.monotonic() < deadline, log.read_text()
+            time.sleep(0.05)
+        for name, folder in [("etcd", release), ("both", tmp_path / "index")]:
+            output(
+                sys.executable, "-B", "-m", "imagetool", "push", f"{address}/{name}",
+                HOME=str(tmp_path), IMAGE_RELEASE=str(folder), PYTHONPATH=str(ROOT / "container"))
+        for name in [f"etcd:v{recipe.VERSION}", f"both:{recipe.VERSION}-0", f"both@{ours.image()['digest']}"]:
+            output(COSIGN, "verify", "--key", public, *OFFLINE, f"{address}/{name}")
+        for kind in ATTESTATIONS:
+            output(COSIGN, "verify-attestation", "--type", kind, "--key", public, *OFFLINE, f"{address}/etcd:{recipe.VERSION}")
+        joined = json.loads(output("skopeo", "inspect", "--raw", f"docker://{address}/both:{recipe.VERSION}", HOME=str(tmp_path)))
+        assert [image["platform"]["architecture"] for image in joined["manifests"]] == ["amd64", "arm64"]
+    finally:
+        registry.kill()
+        registry.wait()
+
+
+def test_the_package_is_newer_than_one_with_etcds_number(release):
+    version = output("dpkg-deb", "-f", release / f"swift-etcd_{recipe.VERSION}-1_{recipe.ARCHITECTURE}.deb", "Version").strip()
+    assert version == f"1:{recipe.PROJECT_VERSION}-1"
+    output("dpkg", "--compare-versions", version, "gt", "3.7.1-1")
+
+
+def test_the_programs_of_the_tar_archive_run(release, tmp_path):
+    (archive,) = release.glob("*.tar.gz")
+    assert archive.name in (release / "SHA256SUMS").read_text()
+    output("tar", "-xf", archive, "--strip-components=1", "-C", tmp_path)
+    assert output(tmp_path / "etcd", "--version").endswith(f"swift-etcd Version: {recipe.PROJECT_VERSION}\n")
+    assert output(tmp_path / "etcdutl", "version").startswith("etcdutl version: ")
+
+
+def test_apt_upgrades_the_package_on_a_clean_debian(release, tmp_path):
+    base = recipe.WORK / "debian-base.tar"
+    if os.geteuid() != 0 or not base.exists():
+        pytest.skip("needs root, and the Debian that `make image` installs for the -dev image")
+    output("tar", "-xf", base, "-C", tmp_path)
+    shutil.copy(next(release.glob("*.deb")), tmp_path / "new.deb")
+    shutil.copy(packages.download("systemd-standalone-sysusers"), tmp_path / "sysusers.deb")
+    # The same package under etcd's number stands for the one to be upgraded.
+    script = """
+        dpkg-deb -R new.deb old && sed -i 's/^Version: .*/Version: 3.7.1-1/' old/DEBIAN/control && dpkg-deb -Znone -b old old.deb &&
+        apt-get install -y ./old.deb ./sysusers.deb && echo ETCD_NAME=kept >>/etc/default/etcd && apt-get install -y ./new.deb &&
+        id etcd && tail -1 /etc/default/etcd && dpkg-query -W swift-etcd && etcdctl version"""
+    text = output("unshare", "--net", "--pid", "--fork", f"--root={tmp_path}", "--mount-proc", "sh", "-c", script, TMPDIR="/tmp")
+    assert f"ETCD_NAME=kept\nswift-etcd\t1:{recipe.PROJECT_VERSION}-1\netcdctl version: " in text
+
+
+def test_make_install_installs_the_three_programs(tmp_path):
+    output("make", "-C", ROOT, "--old-file=programs", "install", f"DESTDIR={tmp_path}")
+    for name in recipe.PROGRAMS:
+        text = output(tmp_path / "usr/local/bin" / name, "--version" if name == "etcd" else "version")
+        assert text.lower().startswith(f"{name} version: ")
+
+
+def test_the_workflows_are_valid():
+    output(tool("actionlint"), "-shellcheck=", "-pyflakes=", *(ROOT / ".github/workflows").glob("*.yml"))
