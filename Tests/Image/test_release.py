@@ -8,10 +8,10 @@ import sys
 import time
 
 import pytest
-from conftest import ROOT
 from test_run import ports
 from test_signatures import ATTESTATIONS, COSIGN, OFFLINE
 
+from conftest import ROOT
 from imagetool import audit, index, packages, recipe
 from imagetool.layout import Layout
 
@@ -127,7 +127,7 @@ def test_apt_upgrades_the_package_on_a_clean_debian(release, tmp_path):
 
 
 def test_make_install_installs_the_three_programs(tmp_path):
-    output("make", "-C", ROOT, "--old-file=programs", "install", f"DESTDIR={tmp_path}")
+    output("make", "-C", ROOT, "-f", "container/release.mk", "--old-file=programs", "install", f"DESTDIR={tmp_path}")
     for name in recipe.PROGRAMS:
         text = output(tmp_path / "usr/local/bin" / name, "--version" if name == "etcd" else "version")
         assert text.lower().startswith(f"{name} version: ")
