@@ -1,8 +1,6 @@
-# The targets that audit, publish and install. The Makefile includes this file.
+# The targets that audit and publish a release. The Makefile includes this file.
 
-PREFIX ?= /usr/local
-
-.PHONY: image-audit image-push release-files release release-index install conda-tools
+.PHONY: image-audit image-push release-files release release-index conda-tools
 
 image-audit: ## Fail if Debian has newer versions of pinned packages, or of those in the built images
 	$(IMAGETOOL) audit
@@ -24,11 +22,6 @@ release-index: ## Join the releases of two architectures in .build-image/index: 
 
 image-push: ## Push the images with their signatures: REPOSITORY=host/name, TAGS=others than the usual ones
 	$(IMAGETOOL) push $(REPOSITORY) $(TAGS)
-
-install: programs ## Install the programs in PREFIX/bin (default /usr/local)
-	install -D .build-image/programs/etcd "$(DESTDIR)$(PREFIX)/bin/etcd"
-	ln -sf etcd "$(DESTDIR)$(PREFIX)/bin/etcdctl"
-	ln -sf etcd "$(DESTDIR)$(PREFIX)/bin/etcdutl"
 
 conda-tools:
 	@dev/install-conda-tools.sh

@@ -126,12 +126,5 @@ def test_apt_upgrades_the_package_on_a_clean_debian(release, tmp_path):
     assert f"ETCD_NAME=kept\nswift-etcd\t1:{recipe.PROJECT_VERSION}-1\netcdctl version: " in text
 
 
-def test_make_install_installs_the_three_programs(tmp_path):
-    output("make", "-C", ROOT, "-f", "container/release.mk", "--old-file=programs", "install", f"DESTDIR={tmp_path}")
-    for name in recipe.PROGRAMS:
-        text = output(tmp_path / "usr/local/bin" / name, "--version" if name == "etcd" else "version")
-        assert text.lower().startswith(f"{name} version: ")
-
-
 def test_the_workflows_are_valid():
     output(tool("actionlint"), "-shellcheck=", "-pyflakes=", *(ROOT / ".github/workflows").glob("*.yml"))
