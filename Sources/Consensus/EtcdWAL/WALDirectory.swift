@@ -25,6 +25,21 @@ package struct WALDirectory: Sendable {
         return try fileSystem.list(path).contains { $0.hasSuffix(WALFormat.fileSuffix) }
     }
 
+    /// The name of a new log's first segment until it is complete.
+    static let firstTemporaryName = "0.tmp"
+
+    /// Whether a log may be created here. Other files are a sign that the directory belongs to another program, except for those that
+    /// file systems put into the root of a volume.
+    package static func isVacant(_ fileSystem: any FileSystem, _ path: String) throws(FileError) -> Bool {
+        guard try fileSystem.exists(path) else { return true }
+        return try fileSystem.list(path).allSatisfy { $0 == firstTemporaryName || $0 == "lost+found" || $0.hasPrefix(".") }
+    }
+
+    /// Whether the space for the next segment is already allocated.
+    package static func hasPreparedSegment(_ fileSystem: any FileSystem, _ path: String) -> Bool {
+        (0...1).contains { ((try? fileSystem.status("\(path)/\($0).tmp"))?.sizeBytes ?? 0) > 0 }
+    }
+
     func path(of name: WALFileName) -> String { "\(path)/\(name)" }
 
     /// The last segment that starts at or before `index`, and all later ones. Throws if one between them is missing.

@@ -6,7 +6,9 @@ package import EtcdRaftMessages
 
 extension WriteAheadLog {
     /// Creates a log whose first segment has the metadata, a record of the empty snapshot, and the first entries and hard
-    /// state. The directory gets its name only when the log is complete and durable.
+    /// state. The segment gets its name only when it is complete and durable.
+    ///
+    /// The directory is never replaced, because it may be a mount point, or a link to another disk.
     package static func create(
         _ fileSystem: any FileSystem,
         _ directory: String,
@@ -15,18 +17,15 @@ extension WriteAheadLog {
         hardState: HardState = HardState(),
         options: Options = Options()
     ) throws(WALError) -> WriteAheadLog {
-        // An empty directory is replaced. Files in it would be lost, and may belong to another program.
-        let files = try mapFileError { () throws(FileError) -> [String] in
-            try fileSystem.exists(directory) ? fileSystem.list(directory) : []
+        guard try mapFileError({ () throws(FileError) in try WALDirectory.isVacant(fileSystem, directory) }) else {
+            throw .exists(directory: directory)
         }
-        if !files.isEmpty { throw .exists(directory: directory) }
-        let temporary = directory + ".tmp"
+        let temporary = "\(directory)/\(WALDirectory.firstTemporaryName)"
         do throws(FileError) {
-            try fileSystem.removeTree(temporary)
-            try fileSystem.createDirectory(temporary, mode: WALFormat.directoryMode)
-            return try create(fileSystem, directory, under: temporary, metadata, entries, hardState, options)
+            try fileSystem.createDirectory(directory, mode: WALFormat.directoryMode)
+            return try create(fileSystem, directory, as: temporary, metadata, entries, hardState, options)
         } catch {
-            try? fileSystem.removeTree(temporary)
+            try? fileSystem.remove(temporary)
             throw .file(error)
         }
     }
@@ -34,18 +33,14 @@ extension WriteAheadLog {
     private static func create(
         _ fileSystem: any FileSystem,
         _ directory: String,
-        under temporary: String,
+        as temporary: String,
         _ metadata: Bytes,
         _ entries: [Entry],
         _ hardState: HardState,
         _ options: Options
     ) throws(FileError) -> WriteAheadLog {
         let name = WALFileName(sequence: 0, firstIndex: 0)
-        let preparation = SegmentPreparation(
-            fileSystem: fileSystem,
-            path: "\(temporary)/\(name)",
-            sizeBytes: options.segmentSizeBytes
-        )
+        let preparation = SegmentPreparation(fileSystem: fileSystem, path: temporary, sizeBytes: options.segmentSizeBytes)
         let first = OpenSegment(name: name, path: "\(directory)/\(name)", file: try preparation.run().file)
         var log = WriteAheadLog(
             fileSystem: fileSystem,
@@ -63,9 +58,8 @@ extension WriteAheadLog {
         log.append(entries, hardState)
         try log.flush()
         try log.synchronize()
-        try fileSystem.syncDirectory(temporary)
-        try fileSystem.removeTree(directory)
-        try fileSystem.rename(temporary, to: directory)
+        try fileSystem.rename(temporary, to: first.path)
+        try fileSystem.syncDirectory(directory)
         try fileSystem.syncDirectory(parentDirectory(of: directory))
         return log
     }

@@ -175,8 +175,9 @@ extension FileSystem {
     }
 }
 
-/// The directory part of a path: everything before its last slash, "." if it has none.
+/// The directory part of a path: everything before its last name, "." if it has only one.
 package func parentDirectory(of path: String) -> String {
+    if path.utf8.count > 1, path.hasSuffix("/") { return parentDirectory(of: String(path.dropLast())) }
     guard let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return "." }
     return slash == path.startIndex ? "/" : String(path[..<slash])
 }

@@ -246,7 +246,7 @@ private struct Workload {
         let operations = disk.operationCount
         let cause = FileError(
             operation: "fdatasync",
-            path: "wal.tmp/0000000000000000-0000000000000000.wal",
+            path: "wal/0.tmp",
             number: 5,
             reason: "input/output error"
         )

@@ -246,11 +246,11 @@ import Testing
     }
 
     @Test func creationRefusesAnExistingLogAndSweepsAnUnfinishedOne() throws {
-        try disk.createDirectory("wal.tmp", mode: 0o700)
-        _ = try disk.open("wal.tmp/rubbish", .createNew)
-        try disk.createDirectory("wal", mode: 0o700)
+        try disk.createDirectory("wal/lost+found", mode: 0o700)
+        try disk.open("wal/0.tmp", .createNew).write(Bytes([UInt8](repeating: 0xee, count: 5000)), at: 0)
         try WriteAheadLog.create(disk, "wal", metadata: "meta").close()
-        #expect(try disk.list("") == ["wal"])
+        #expect(try disk.list("wal") == ["0000000000000000-0000000000000000.wal", "lost+found"])
+        #expect(try WriteAheadLog.read(disk, "wal", at: origin).metadata == "meta")
         #expect(throws: WALError.exists(directory: "wal")) {
             _ = try WriteAheadLog.create(disk, "wal", metadata: "meta")
         }
