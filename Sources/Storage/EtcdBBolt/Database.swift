@@ -202,7 +202,9 @@ package final class Database: Sendable {
     private static func map(_ file: any File, _ size: UInt64, _ options: DatabaseOptions) throws(BBoltError) -> MappedRegion {
         var length = max(options.reservedMapBytes, options.pageSize)
         while length < Int(size) { length *= 2 }
-        return try onFile { () throws(FileError) in try file.map(length: length) }
+        if let region = try? file.map(length: length) { return region }
+        // The address space may be limited. A smaller mapping only has to be replaced more often.
+        return try onFile { () throws(FileError) in try file.map(length: Int(size + size / 8 + options.growStepBytes)) }
     }
 
     /// Locks the pages that the file has. The address space after its end needs no memory.

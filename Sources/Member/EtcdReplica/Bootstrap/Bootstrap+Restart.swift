@@ -78,7 +78,10 @@ extension Bootstrap {
                 "cannot open \(settings.databasePath): its storage version \(version) is newer than \(SemanticVersion.server)")
         }
         if meta.storageVersion == nil, meta.consistentIndex > 0, !meta.hasTerm {
-            throw BootstrapError("cannot open \(settings.databasePath): it is older than 3.5")
+            throw BootstrapError(
+                "cannot open \(settings.databasePath): it is older than 3.5. Start etcd 3.5 on this directory first. Or save a snapshot "
+                    + "with the old release (etcdctl snapshot save), and restore it: etcdutl snapshot restore <snapshot> --data-dir "
+                    + "<new directory>")
         }
         record(.restoredConsistentIndex(meta.consistentIndex))
         return meta

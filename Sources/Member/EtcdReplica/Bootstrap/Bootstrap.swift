@@ -122,6 +122,11 @@ package struct Bootstrap {
 
     private var databaseOptions: DatabaseOptions {
         var options = DatabaseOptions()
+        // The database can exceed its quota a little, and the mapping doubles if that is not enough. The address space may be limited.
+        if settings.quotaBytes > 0 {
+            let megabytes = settings.quotaBytes >> 20
+            options.reservedMapBytes = Int(min(megabytes + megabytes / 10 + 64, UInt64(options.reservedMapBytes >> 20))) << 20
+        }
         options.noSync = settings.unsafeNoSync
         options.locksMemory = settings.locksDatabaseMemory
         options.shrinking = settings.databaseShrinking
