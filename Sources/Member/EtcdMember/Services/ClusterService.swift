@@ -174,9 +174,18 @@ final class ClusterService {
         case .http(412, let body):
             let isLagging = body.description.contains(EtcdError.learnerNotReady.message)
             finish(promotion, .failure(isLagging ? .learnerNotReady : .memberNotLearner))
+        case .http(500, let body):
+            guard let refusal = Self.lastingRefusals.first(where: { body.description.contains($0.message) }) else { fallthrough }
+            finish(promotion, .failure(refusal))
         default: forwarder.retry(.promotion(promotion))
         }
     }
+
+    /// The errors of a leader that another attempt would get again. A leader that was restarted has forgotten simple tokens, and the
+    /// client logs in again only if it gets that error. Go's leaders don't name these errors.
+    private static let lastingRefusals: [EtcdError] = [
+        .invalidAuthToken, .authOldRevision, .userEmpty, .permissionDenied, .memberNotEnoughStarted,
+    ]
 
     /// The HTTP response to a promotion that another member has forwarded, in etcd's format.
     private static func respond(toPromotion outcome: Result<[ClusterMember], EtcdError>) -> ForwardedResponse {
