@@ -110,12 +110,14 @@ let modules: [Target] = [
     module("EtcdHostLookup", in: "Network", [nioCore, nioPosix]),
     // A separate module, because etcdctl and the member share it. The client library must not need its C library.
     module("EtcdServiceLookup", in: "Network", ["CEtcdSystem"]),
+    // A separate module, because the member and both proxies share it.
+    module("EtcdListener", in: "Network", ["CEtcdSystem", "EtcdThreads", nioCore, nioPosix]),
     module("EtcdHTTP2", in: "Network", ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdBase", nioCore]),
     module(
         "EtcdPeerTransport", in: "Network",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdRaft", "EtcdHostLookup", nioCore, nioPosix,
-            nioHTTP1,
+            nioHTTP1, nioTLS,
         ]),
     module(
         "EtcdTransportSecurity", in: "Network",
@@ -146,16 +148,16 @@ let modules: [Target] = [
             "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdLease",
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdHostLookup", "EtcdServiceLookup",
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
-            "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", nioCore, nioPosix, nioHTTP1,
+            "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
         ]),
-    module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", nioCore, nioPosix]),
+    module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility"]),
     module(
         "EtcdGRPCProxy", in: "Server",
         [
             "EtcdBase", "EtcdMetrics", "EtcdGoCompatibility", "EtcdMessages", "EtcdHostLookup", "EtcdServiceLookup", "EtcdHTTP2",
             "EtcdTransportSecurity", "EtcdClient", "EtcdClientTLS", "EtcdProfiling", "EtcdServerLog", "EtcdServerConfiguration",
-            "EtcdTCPGateway", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioTLS,
+            "EtcdListener", "EtcdTCPGateway", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioTLS,
         ]),
     module(
         "Etcdctl", in: "Tools",
@@ -230,6 +232,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdSimulatedDisk", protobuf,
         ]),
     tests("EtcdHostLookupTests", in: "Network", ["EtcdHostLookup", nioCore, nioPosix]),
+    tests("EtcdListenerTests", in: "Network", ["EtcdListener", nioCore, nioPosix]),
     tests("EtcdServiceLookupTests", in: "Network", ["EtcdServiceLookup"]),
     tests(
         "EtcdHTTP2Tests", in: "Network",
@@ -279,13 +282,13 @@ let modules: [Target] = [
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",
-        ["EtcdTCPGateway", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
+        ["EtcdListener", "EtcdTCPGateway", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
     tests("EtcdCommandLineKitTests", in: "Tools", ["EtcdGoCompatibility", "EtcdCommandLineKit"]),
     tests(
         "EtcdGRPCProxyTests", in: "Server",
         [
             "EtcdBase", "EtcdMessages", "EtcdHTTP2", "EtcdClient", "EtcdServerLog", "EtcdCommandLineKit", "EtcdGRPCProxy", protobuf,
-            nioCore, nioPosix,
+            "EtcdListener", nioCore, nioPosix,
         ]),
     tests(
         "EtcdctlTests", in: "Tools",

@@ -50,7 +50,7 @@ struct LayeringTests {
     /// System modules, with the modules of the project that may import them. "Glibc" also stands for Musl and Darwin.
     static let systemModules = [
         "Dispatch": """
-        EtcdGRPCProxy EtcdHostLookup EtcdProgram EtcdProgramsMain EtcdServer EtcdServerLog EtcdTraceExport Etcdctl
+        EtcdGRPCProxy EtcdHostLookup EtcdProgram EtcdProgramsMain EtcdServer EtcdServerLog EtcdTraceExport Etcdctl EtcdListener
         """,
         "Foundation": """
         EtcdClient EtcdClientTLS EtcdMessages
@@ -63,11 +63,11 @@ struct LayeringTests {
         EtcdBase EtcdCommandLineKit EtcdCredentials EtcdFileIO EtcdGRPCClient EtcdGRPCProxy
         EtcdGoCompatibility EtcdHostLookup EtcdPeerTransport EtcdProfiling EtcdProgram EtcdProgramsMain EtcdServer
         EtcdServerConfiguration EtcdServerLog EtcdTCPGateway EtcdThreads EtcdTransportSecurity Etcdctl EtcdctlMain
-        Etcdutl EtcdutlMain
+        Etcdutl EtcdutlMain EtcdListener
         """,
         "Synchronization": """
         EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdProfiling
-        EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl
+        EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
         """,
     ].mapValues { Set($0.split { $0.isWhitespace }.map(String.init)) }
 

@@ -212,7 +212,7 @@ struct HTTPRouter {
         switch request.path {
         case "/version" where traffic != .metrics: version(request, responder)
         case "/health": HealthPage(clientListener).respond(request, responder)
-        case "/metrics": clientListener.metricsPage.respond(responder)
+        case "/metrics": clientListener.metricsPage.respond(responder, compresses: acceptsGzip(request.fields))
         case let path where HealthChecks(path: path) != nil:
             HealthChecks(path: path)?.respond(request, responder, clientListener)
         case "/debug/vars" where traffic != .metrics: variables(responder)

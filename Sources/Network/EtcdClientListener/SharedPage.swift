@@ -2,6 +2,7 @@
 // thousands at once. So only one is made at a time, and all requests that wait when it is begun get it.
 
 package import EtcdBase
+import EtcdProfiling
 import NIOCore
 
 /// Makes one page at a time, for all requests that wait for one. Confined to the event loop of these requests.
@@ -16,6 +17,8 @@ package final class SharedPage {
         }
     }
 
+    private typealias Request = (responder: any HTTPResponder, compresses: Bool)
+
     /// How many responses are written before other connections are served.
     private static let responsesPerIteration = 4
 
@@ -26,7 +29,7 @@ package final class SharedPage {
     private let clock: () -> Instant
     /// The last page, which further requests get until `end`.
     private var last: (content: Content, end: Instant)?
-    private var waiting: [any HTTPResponder] = []
+    private var waiting: [Request] = []
     private var isBusy = false
 
     /// - Parameter lifetime: how long further requests get the same page. If it is zero, each page is newer than its requests.
@@ -36,38 +39,45 @@ package final class SharedPage {
         self.clock = clock
     }
 
-    func respond(_ responder: any HTTPResponder) {
+    /// - Parameter compresses: whether the client gets the page in gzip's format.
+    func respond(_ responder: any HTTPResponder, compresses: Bool = false) {
         responder.whenResponsesAreRead { [self] in
-            waiting.append(responder)
+            waiting.append((responder, compresses))
             if !isBusy { begin() }
         }
     }
 
     private func begin() {
         isBusy = true
-        var responders: [any HTTPResponder] = []
-        swap(&responders, &waiting)
-        if let last, clock() < last.end { return send(last.content, to: responders[...]) }
+        var requests: [Request] = []
+        swap(&requests, &waiting)
+        if let last, clock() < last.end { return send(last.content, to: requests) }
         last = nil
         make { [self] content in
             if let content, lifetime > .zero { last = (content, clock() + lifetime) }
-            send(content, to: responders[...])
+            send(content, to: requests)
         }
     }
 
-    private func send(_ content: Content?, to responders: ArraySlice<any HTTPResponder>) {
-        for responder in responders.prefix(Self.responsesPerIteration) { send(content, to: responder) }
-        let rest = responders.dropFirst(Self.responsesPerIteration)
-        if !rest.isEmpty { return eventLoop.assumeIsolated().execute { self.send(content, to: rest) } }
+    private func send(_ content: Content?, to requests: [Request]) {
+        send(content, compressed: requests.contains { $0.compresses } ? content?.compressed() : nil, to: requests[...])
+    }
+
+    private func send(_ content: Content?, compressed: Content?, to requests: ArraySlice<Request>) {
+        for request in requests.prefix(Self.responsesPerIteration) {
+            send(request.compresses ? compressed ?? content : content, to: request)
+        }
+        let rest = requests.dropFirst(Self.responsesPerIteration)
+        if !rest.isEmpty { return eventLoop.assumeIsolated().execute { self.send(content, compressed: compressed, to: rest) } }
         isBusy = false
         if !waiting.isEmpty { begin() }
     }
 
-    private func send(_ content: Content?, to responder: any HTTPResponder) {
-        guard let content else { return responder.text(503, "the member is stopping\n") }
+    private func send(_ content: Content?, to request: Request) {
+        guard let content else { return request.responder.text(503, "the member is stopping\n") }
         // A client that does not read its responses gets a later page. Otherwise this one would stay in memory until it reads.
-        if responder.isBacklogFull { return respond(responder) }
-        responder.respond(200, content.fields, content.body)
+        if request.responder.isBacklogFull { return respond(request.responder, compresses: request.compresses) }
+        request.responder.respond(200, content.fields, content.body)
     }
 }
 
@@ -75,5 +85,9 @@ extension SharedPage.Content {
     /// - Parameter metrics: in Prometheus' text format.
     package init(metrics: String) {
         self.init(fields: [("Content-Type", "text/plain; version=0.0.4; charset=utf-8; escaping=underscores")], body: Bytes(metrics))
+    }
+
+    fileprivate func compressed() -> Self? {
+        gzip(body.array).map { Self(fields: fields + [("Content-Encoding", "gzip")], body: Bytes($0)) }
     }
 }

@@ -113,11 +113,13 @@ extension PeerTransport {
         counters[0, default: PeerCounters()].receivedFailures += 1
     }
 
-    func probed() -> PeerResponse {
+    func probed(_ request: HTTPHeaders) -> PeerResponse {
         // etcd sets no content type, so Go's server detects one: plain text.
-        PeerResponse(
-            status: 200, headers: ["Content-Type": "text/plain; charset=utf-8"],
-            body: ProbeResponse(isHealthy: true, now: wallTime()).encoded)
+        var headers: HTTPHeaders = ["Content-Type": "text/plain; charset=utf-8"]
+        if let name = request.first(name: PeerHeader.snapshotTransfer), snapshotTransfers[name]?.waitsForDisk != true {
+            headers.add(name: PeerHeader.snapshotReceived, value: snapshotTransfers[name].map { String($0.sizeBytes) } ?? "none")
+        }
+        return PeerResponse(status: 200, headers: headers, body: ProbeResponse(isHealthy: true, now: wallTime()).encoded)
     }
 
     /// Called before the body of a snapshot is read. Returns the response that refuses it; nil if it is accepted.
@@ -158,7 +160,8 @@ extension PeerTransport {
     }
 
     private func transfer(_ headers: HTTPHeaders) -> SnapshotRequestHandler? {
-        headers.first(name: PeerHeader.snapshotTransfer).flatMap { snapshotTransfers[$0] }
+        let transfer = headers.first(name: PeerHeader.snapshotTransfer).flatMap { snapshotTransfers[$0] }
+        return transfer?.bodyHasEnded == false ? transfer : nil
     }
 
     /// The interrupted snapshot that this request continues; nil if the sender's offset is not the number of bytes that have

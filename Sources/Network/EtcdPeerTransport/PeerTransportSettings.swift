@@ -27,7 +27,8 @@ package struct PeerTransportSettings: Sendable {
     /// A snapshot has failed if none of its bytes could be sent for this long, or if the receiver does not respond for this
     /// long.
     package var snapshotStallMax: TimeAmount = .minutes(5)
-    /// The sender of a snapshot asks the receiver whether it is still there if none of its bytes could be sent for this long.
+    /// The sender of a snapshot gives up its connection if none of its bytes could be sent for this long, and the receiver does not
+    /// respond to a probe either.
     package var snapshotCheckAfter: TimeAmount = .seconds(30)
     /// How long the sender of a snapshot tries to continue after its connection broke.
     package var snapshotResumeMax: TimeAmount = .seconds(30)

@@ -149,6 +149,8 @@ final class IdentityCheck: ChannelDuplexHandler {
         // Not an error: the client closed the connection without TLS's closing message, or before it got a response.
         if let error = error as? NIOSSLError, case .uncleanShutdown = error { return context.close(promise: nil) }
         if let error = error as? ChannelError, error == .ioOnClosedChannel { return }
+        // The handshake has ended, so this error did not keep the client out.
+        if handshakeTimer == nil { return context.close(promise: nil) }
         let reason = tlsFailureText("\(error)") ?? "\(error)"
         // Clients that only check whether the port is open are not reported as rejected.
         if reason == tlsEndText { return context.close(promise: nil) }

@@ -8,6 +8,7 @@ import EtcdClientListener
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdHTTP2
+import EtcdListener
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -24,17 +25,6 @@ import FoundationEssentials
 import NIOCore
 import NIOPosix
 
-/// Passes accepted connections of other members to the transport, which exists only after the bootstrap. Confined to the
-/// member's event loop.
-final class PeerListener {
-    var transport: PeerTransport?
-
-    func open(_ channel: any Channel, isSecure: Bool) throws {
-        guard let transport else { throw ChannelError.ioOnClosedChannel }
-        if isSecure { try transport.initializeSecure(channel) } else { try transport.initialize(channel) }
-    }
-}
-
 /// The reason why a member did not start.
 package struct ServerStartError: Error, CustomStringConvertible {
     package let description: String
@@ -49,12 +39,9 @@ package final class EtcdServer {
     let loop: any EventLoop
     private(set) var member: NIOLoopBound<MemberHost>?
     private var clientLoops: ClientLoops?
-    var listeners: [any Channel] = []
-    private var peerListeners: [any Channel] = []
-    /// The paths of this member's Unix sockets, with the numbers of their files.
-    private var socketFiles: [String: UInt64] = [:]
-    /// Accepts the connections of clients.
-    var acceptor: MultiThreadedEventLoopGroup?
+    /// The ports for clients and for metrics.
+    var clientPorts: [ClientPort] = []
+    var peerPorts: [(listener: Listener, isSecure: Bool)] = []
     private let callbacks: ServerCallbacks
     /// Signalled when the cluster has a leader, and when the server stops.
     private let ready = DispatchSemaphore(value: 0)
@@ -81,6 +68,7 @@ package final class EtcdServer {
         let isInitialized = (try? WALDirectory.holdsLog(POSIXFileSystem(), configuration.effectiveWALDirectory)) ?? false
         try checkDataDirectory()
         let directoryType = try prepareDataDirectory()
+        logger.keepFree(DiskReserve.memberLog(configuration))
         logger.info(
             directoryType == "empty" ? "Initialize and start etcd server" : "server has already been initialized",
             [.string("data-dir", configuration.dataDirectory), .string("dir-type", directoryType)])
@@ -88,11 +76,11 @@ package final class EtcdServer {
         logger.info("configuring peer listeners", [.strings("listen-peer-urls", listen.peerURLs.map(\.description))])
         let peerTLS = try loggingFailure { try self.peerTLS() }
         try checkSettings()
-        let listener = try loop.submit { [loop] in NIOLoopBound(PeerListener(), eventLoop: loop) }.wait()
-        try bindPeers(listener)
+        let descriptors = DescriptorBudget.raisingProcessLimit(eventLoops: ClientLoops.count + 1)
+        try bindPeers()
         logger.info("configuring client listeners", [.strings("listen-client-urls", listen.clientURLs.map(\.description))])
         let clientTLS = try clientTLSSettings()
-        try checkClientPorts(clientTLS)
+        try bindClients(clientTLS)
         let exporter = try traceExporter()
         self.exporter = exporter
         if configuration.monitoring.enablePprof { logger.info("pprof is enabled", [.string("path", ProfilePages.path)]) }
@@ -126,11 +114,10 @@ package final class EtcdServer {
             member.callbacks = callbacks
             member.start()
             member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: chosen.existingCluster?.members ?? [])
-            listener.value.transport = member.transport
             return NIOLoopBound(member, eventLoop: loop)
         }.wait()
         if isInitialized, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially() }
-        let peerAddresses = peerListeners.map { $0.localAddress?.hostAndPort ?? "" }
+        let peerAddresses = peerPorts.map(\.listener.address.hostAndPort)
         _ = try loop.submit { [member] in
             guard let member = member?.value else { return }
             member.announce(peerAddresses: peerAddresses)
@@ -143,22 +130,21 @@ package final class EtcdServer {
             member.advanceTicks()
             member.defragmentAtStart()
         }.wait()
-        for channel in peerListeners { try channel.setOption(.autoRead, value: true).wait() }
-        let clients = try startClientLoops()
-        let addresses = try bindClients(clients, clientTLS)
+        acceptPeers(limit: descriptors.peerLimit())
+        let service = ClientService(
+            ports: clientPorts, connections: try ClientConnections(try startClientLoops(), clientTLS, logger),
+            descriptors: descriptors, configuration: configuration, logger: logger, whenServing: callbacks.serving)
+        service.serveMetrics()
         // No later step can fail. Otherwise the process could end while `--backup-command` runs.
         _ = try loop.submit { [member] in try member?.value.startBackups() }.wait()
-        let service = ClientPorts(
-            listeners: listeners, addresses: addresses, configuration: configuration, logger: logger,
-            whenServing: callbacks.serving)
         startThread {
             ready.wait()
             if !isStopped.isSet { service.begin() }
         }
     }
 
-    private func startClientLoops() throws -> ClientLoops? {
-        guard let member else { return nil }
+    private func startClientLoops() throws -> ClientLoops {
+        guard let member else { preconditionFailure("the member starts before the event loops of its clients") }
         let (inbox, tracer) = try loop.submit { [exporter] in
             (member.value.threads.inbox, member.value.makeTracer(exporter))
         }.wait()
@@ -216,10 +202,10 @@ package final class EtcdServer {
         ]
         logger.info("closing etcd server", fields)
         if handsOver { finish { $0.handOver($1) } }
-        close(listeners)
+        for port in clientPorts { port.listener.close() }
         finish { $0.drain($1) }
         finishBackups()
-        close(peerListeners)
+        for port in peerPorts { port.listener.close() }
         if let member {
             _ = try? loop.submit { member.value.beginStop() }.wait()
             clientLoops?.shutDown()
@@ -230,24 +216,11 @@ package final class EtcdServer {
         logger.close()
     }
 
-    /// Closes ports, and removes the files of Unix sockets. If the next member has started already, the file is its socket.
-    private func close(_ listeners: [any Channel]) {
-        let files = POSIXFileSystem()
-        for channel in listeners {
-            // No other file gets the same number before the socket is closed.
-            if let path = channel.localAddress?.pathname, let number = socketFiles[path], files.number(path) == number {
-                try? files.remove(path)
-            }
-            try? channel.close().wait()
-        }
-    }
-
     /// Ends the threads that `stop` leaves running. Only needed if the process goes on.
     package func endThreads() {
         isStopped.set()
         ready.signal()
         // The member's event loop is the last, because the others pass work to it.
-        try? acceptor?.syncShutdownGracefully()
         clientLoops?.endThreads()
         _ = try? loop.submit { [member] in member?.value.release() }.wait()
         try? group.syncShutdownGracefully()
@@ -424,44 +397,6 @@ package final class EtcdServer {
             return NIOLoopBound(PeerHTTPClient(eventLoop: loop, dialOptions: dialOptions), eventLoop: loop)
         }.wait()
     }
-
-    // MARK: Listeners
-
-    func bind(_ bootstrap: ServerBootstrap, _ url: EndpointURL) throws -> any Channel {
-        do {
-            if url.isSocket {
-                let channel = try bootstrap.bind(unixDomainSocketPath: url.socketPath, cleanupExistingSocketFile: true).wait()
-                socketFiles[url.socketPath] = POSIXFileSystem().number(url.socketPath)
-                return channel
-            }
-            guard let port = url.portNumber else {
-                let isMissing = url.port.isEmpty
-                throw ServerStartError(
-                    description: isMissing ? "missing port in address \(url)" : "listen tcp: address \(url.port): invalid port")
-            }
-            return try bootstrap.bind(to: ListeningAddress.resolve(host: url.hostname, port: Int(port))).wait()
-        } catch let error as IOError {
-            let reason = String(cString: strerror(error.errnoCode)).lowercased()
-            throw ServerStartError(description: "listen tcp \(url.host): bind: \(reason)")
-        }
-    }
-
-    /// Binds the peer ports. Connections of other members wait in the backlog until the bootstrap has determined this member's
-    /// ID.
-    private func bindPeers(_ listener: NIOLoopBound<PeerListener>) throws {
-        for url in configuration.listen.peerURLs {
-            let isSecure = url.isTLS
-            let bootstrap = ServerBootstrap(group: loop)
-                .serverChannelOption(.backlog, value: 256)
-                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                .serverChannelOption(.autoRead, value: false)
-                .childChannelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture { try listener.value.open(channel, isSecure: isSecure) }
-                }
-                .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            peerListeners.append(try bind(sharingPort(bootstrap, url), url))
-        }
-    }
 }
 
 extension MemberHost {
@@ -472,7 +407,9 @@ extension MemberHost {
     ) throws -> MemberHost {
         let begun = DispatchTime.now().uptimeNanoseconds
         let meter = DiskMeter()
-        let files = MeteredFileSystem(meter: meter, walDirectory: settings.walDirectory)
+        let files = ReservingFileSystem(
+            MeteredFileSystem(meter: meter, walDirectory: settings.walDirectory),
+            reserve: WriteReserve(walDirectory: settings.walDirectory, meter: meter))
         let notice = LockNotice(settings.databasePath, logger)
         defer { notice.end() }
         let bootstrap = Bootstrap(settings, fileSystem: files) { event in
@@ -563,7 +500,7 @@ extension ClientListenerSettings {
         trustsCertificates = configuration.security.client.clientCertAuth
         requestLimits = RequestLimits(transactionOperationsMax: requests.effectiveTxnOps)
         commandLine = configuration.commandLine
-        openFilesMax = UInt64(OpenFiles.limit ?? 0)
+        openFilesMax = UInt64(DescriptorBudget.processLimit ?? 0)
         servesProfiles = configuration.monitoring.enablePprof || configuration.logging.level == .debug
     }
 }

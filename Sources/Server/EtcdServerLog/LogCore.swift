@@ -12,6 +12,9 @@ final class LogCore: Sendable {
         /// quarter hour, so it is looked up once in each.
         var offsetSeconds: Int64 = 0
         var offsetQuarter: Int64 = .min
+        var reserve = LogReserve()
+        /// The positions of the sinks that leave out lines because of the reserve.
+        var fullSinks: Set<Int> = []
     }
 
     private static let quarterHourNanoseconds: Int64 = 900 * 1_000_000_000
@@ -54,9 +57,26 @@ final class LogCore: Sendable {
             )
             state.buffer.removeAll(keepingCapacity: true)
             LogEncoder.append(line, format: format, to: &state.buffer)
-            for index in state.sinks.indices { state.sinks[index].write(state.buffer, clock: clock) }
+            for index in state.sinks.indices { write(line, toSink: index, &state) }
         }
     }
+
+    /// Writes the encoded line, unless the sink's disk is nearly full. The first line that is left out is replaced by a warning.
+    private func write(_ line: LogLine, toSink index: Int, _ state: inout State) {
+        // Errors are rare, and may tell why the member ends.
+        let isError = line.level >= .error
+        if state.sinks[index].write(state.buffer, clock: clock, leaving: isError ? LogReserve() : state.reserve) {
+            if !isError { state.fullSinks.remove(index) }
+        } else if state.fullSinks.insert(index).inserted {
+            var (warning, encoded) = (line, [UInt8]())
+            (warning.level, warning.caller) = (.warn, "\(#fileID):\(#line)")
+            (warning.message, warning.fields) = ("logging only errors until the disk has space", [.error(LogReserve.reason)])
+            LogEncoder.append(warning, format: format, to: &encoded)
+            _ = state.sinks[index].write(encoded, clock: clock, leaving: LogReserve())
+        }
+    }
+
+    func keepFree(_ reserve: LogReserve) { state.withLock { $0.reserve = reserve } }
 
     func close() {
         state.withLock { state in
@@ -94,15 +114,19 @@ enum LogSink: Sendable {
         }
     }
 
-    mutating func write(_ bytes: [UInt8], clock: LogClock) {
+    /// - Returns: false if the line is left out because of the reserve.
+    mutating func write(_ bytes: [UInt8], clock: LogClock, leaving reserve: LogReserve) -> Bool {
         switch self {
-        case .file(let file): file.write(bytes)
+        case .file(let file):
+            guard reserve.allows(bytes.count, in: file) else { return false }
+            file.write(bytes)
         case .custom(let body): body(bytes)
         case .journal(let journal): journal.write(bytes)
         case .rotating(var file):
-            file.write(bytes, clock: clock)
-            self = .rotating(file)
+            defer { self = .rotating(file) }
+            return file.write(bytes, clock: clock, leaving: reserve)?.reason != LogReserve.reason
         }
+        return true
     }
 
     mutating func close() {

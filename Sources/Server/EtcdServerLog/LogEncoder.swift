@@ -1,6 +1,7 @@
 // Turns one log line into bytes, exactly as zap's JSON and console encoders do under etcd's settings:
 // keys level, ts, logger, caller, msg, then the fields; durations as text; no HTML escaping.
-// Control characters become \u00xx (only \n, \r and \t have short forms); U+2028 and DEL pass through.
+// Control characters become \u00xx (only \n, \r and \t have short forms). Unlike zap, the encoder also escapes the display controls
+// that JSON allows, such as U+202E.
 
 import EtcdGoCompatibility
 
@@ -93,6 +94,7 @@ enum LogEncoder {
     /// Appends a JSON string literal.
     static func appendString(_ text: String, to buffer: inout [UInt8]) {
         buffer.append(UInt8(ascii: "\""))
+        let start = buffer.count
         var text = text
         text.withUTF8 { bytes in
             var begin = 0
@@ -103,6 +105,7 @@ enum LogEncoder {
             }
             buffer.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[begin...]))
         }
+        buffer.escapeDisplayControls(from: start)
         buffer.append(UInt8(ascii: "\""))
     }
 

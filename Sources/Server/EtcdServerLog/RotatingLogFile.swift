@@ -21,9 +21,10 @@ package struct RotatingLogFile: Sendable {
 
     /// - Returns: nil if all bytes were written.
     @discardableResult
-    package mutating func write(_ bytes: [UInt8], clock: LogClock) -> LogWriteFailure? {
+    package mutating func write(_ bytes: [UInt8], clock: LogClock, leaving reserve: LogReserve = LogReserve()) -> LogWriteFailure? {
         let count = Int64(bytes.count)
         if file == nil { openExisting(clock) }
+        if let file, !reserve.allows(bytes.count, in: file) { return LogWriteFailure(writtenBytes: 0, reason: LogReserve.reason) }
         // A line that is larger than the limit is still written, into a file of its own: losing it would be worse.
         if file == nil || (sizeInBytes > 0 && sizeInBytes + count > rotation.maximumBytes) {
             rotate(clock: clock)

@@ -62,6 +62,9 @@ package final class ServerLogger: Sendable {
 
     package func isEnabled(_ level: LogLevel) -> Bool { level >= core.level }
 
+    /// Lets files take only errors while their disk has less free space than the reserve.
+    package func keepFree(_ reserve: LogReserve) { core.keepFree(reserve) }
+
     /// Closes all destinations. Lines that are written later are lost.
     package func close() { core.close() }
 }

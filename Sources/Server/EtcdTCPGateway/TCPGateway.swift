@@ -1,6 +1,7 @@
 // `etcd gateway`: accepts TCP connections, chooses a member for each and forwards the bytes unread in both directions.
 
 import EtcdHostLookup
+package import EtcdListener
 package import NIOCore
 import NIOPosix
 import Synchronization
@@ -20,6 +21,7 @@ package final class TCPGateway: Sendable {
         /// Another attempt to connect to an unreachable member failed.
         case stillInactive(address: String, reason: String)
         case activated(address: String)
+        case acceptFailed(reason: String)
     }
 
     private let table: Mutex<RemoteTable>
@@ -29,8 +31,6 @@ package final class TCPGateway: Sendable {
 
     /// A member that does not accept a connection within this time counts as unreachable.
     private static let connectTimeout = TimeAmount.seconds(10)
-    /// The number of connections that may wait to be accepted.
-    private static let backlog: Int32 = 1024
     /// How long a connection may be idle before the system probes it, and the time between two probes, in seconds: as with Go's
     /// gateway. Without probes, a client would wait for ever if its member's machine has failed, because the client's own connection
     /// is to the gateway.
@@ -50,26 +50,18 @@ package final class TCPGateway: Sendable {
 
     /// Starts to accept connections.
     /// - Throws: the error of the system if the address cannot be used.
-    package func start(at address: SocketAddress) async throws -> any Channel {
-        let channel = try await ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: Self.backlog)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            // The connections inherit these options from the listening socket.
-            .serverChannelOption(.socketOption(.so_keepalive), value: 1)
-            .serverChannelOption(.tcpOption(Self.keepaliveIdle), value: Self.keepaliveSeconds)
-            .serverChannelOption(.tcpOption(Self.keepaliveInterval), value: Self.keepaliveSeconds)
+    package func start(at address: SocketAddress) throws -> Listener {
+        // Each client needs a second descriptor for its member. If none were left, the gateway would take the members for unreachable.
+        let limit = ConnectionLimit(DescriptorBudget.raisingProcessLimit(eventLoops: System.coreCount).clients / 2)
+        let listener = try Listener(address, keepaliveSeconds: Int32(Self.keepaliveSeconds))
+        listener.accept(on: group, limit: limit, failed: { [report] in report(.acceptFailed(reason: $0)) }) { [self] channel in
             // Nothing is read from the client until a member is connected.
-            .childChannelOption(.autoRead, value: false)
-            .childChannelOption(.allowRemoteHalfClosure, value: true)
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelInitializer { [self] channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(AcceptedHandler { [self] in serve($0) })
-                }
-            }
-            .bind(to: address).get()
+            try channel.syncOptions?.setOption(.autoRead, value: false)
+            try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
+            try channel.pipeline.syncOperations.addHandler(AcceptedHandler { [self] in serve($0) })
+        }
         group.next().scheduleRepeatedTask(initialDelay: retryDelay, delay: retryDelay) { [self] _ in retryInactive() }
-        return channel
+        return listener
     }
 
     // MARK: Connections

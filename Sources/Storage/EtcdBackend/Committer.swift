@@ -167,13 +167,13 @@ package struct Committer: ~Copyable {
         do throws(BBoltError) {
             try writeCopy(to: temporary)
         } catch {
-            try? fileSystem.removeTree(temporary)
+            discard(temporary)
             throw error
         }
         do throws(FileError) {
             try fileSystem.rename(temporary, to: path)
         } catch {
-            try? fileSystem.removeTree(temporary)
+            discard(temporary)
             throw .file(error)
         }
         // The path now belongs to the new file, so changes committed to the old one would be lost. If one of the next
@@ -193,6 +193,18 @@ package struct Committer: ~Copyable {
             throw error
         }
         return result()
+    }
+
+    /// Frees the space of an unfinished copy before this returns, because the next commit may need it. The file system would free a
+    /// large removed file in the background.
+    private func discard(_ temporary: String) {
+        if let file = try? fileSystem.open(temporary, .readWrite) {
+            // Small steps keep the syncs of the write-ahead log short.
+            let size = (try? file.size()) ?? 0
+            for end in stride(from: 0, to: size, by: 4 * Self.copyStepBytes).reversed() { try? file.truncate(to: end) }
+            file.close()
+        }
+        try? fileSystem.removeTree(temporary)
     }
 
     /// The maximal number of bytes that defragmentation writes between two syncs. It is small, so that each sync is

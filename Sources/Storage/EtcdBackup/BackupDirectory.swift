@@ -88,12 +88,9 @@ package struct BackupDirectory: Sendable {
         of source: BackupSource
     ) throws(BackupError) -> (finished: [BackupFile], unreadable: [BackupError]) {
         var (finished, unreadable): ([BackupFile], [BackupError]) = ([], [])
-        let files = try files()
         // Incomplete snapshots are removed first, because they may have filled the disk, and finishing the log files needs space.
-        for file in files {
-            if case .partialSnapshot(_, source.memberID, _) = file.name { try remove(file) }
-        }
-        for file in files {
+        try removePartialSnapshots(of: source)
+        for file in try files() {
             guard case .partialLog(_, source.memberID, _, _) = file.name else { continue }
             let contents: BackupLogContents
             do throws(BackupError) {
@@ -114,6 +111,12 @@ package struct BackupDirectory: Sendable {
             try remove(file)
         }
         return (finished, unreadable)
+    }
+
+    package func removePartialSnapshots(of source: BackupSource) throws(BackupError) {
+        for file in try files() {
+            if case .partialSnapshot(_, source.memberID, _) = file.name { try remove(file) }
+        }
     }
 
     private func remove(_ file: BackupFile) throws(BackupError) {

@@ -1,6 +1,7 @@
 // Waits until the program has to end: because of a signal, or because the cluster has removed this member.
 
 import Dispatch
+import EtcdCommandLineKit
 import EtcdThreads
 import Synchronization
 
@@ -30,8 +31,9 @@ final class Termination: Sendable {
         semaphore.signal()
     }
 
-    /// Starts a thread that waits for `signals`, which must be blocked in all threads.
+    /// Starts a thread that waits for `signals`, which must be blocked in all threads, and sets up the other signals.
     func watch(_ signals: sigset_t) {
+        ServerSignals.install()
         startThread { [self] in
             var signals = signals
             var received: Int32 = 0

@@ -8,6 +8,18 @@ import Testing
 
 @testable import EtcdPeerTransport
 
+/// Drops all data of a connection that posts a snapshot.
+private final class SnapshotDropper: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    private var drops = false
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        if unwrapInboundIn(data).readableBytesView.starts(with: "POST /raft/snapshot".utf8) { drops = true }
+        if !drops { context.fireChannelRead(data) }
+    }
+}
+
 @Suite("Snapshots", .serialized)
 struct SnapshotTests {
     private let loop = TestLoop()
@@ -119,6 +131,26 @@ struct SnapshotTests {
         try await loop.wait(a) { !$0.snapshots.isEmpty }
         try await loop.run { _ in #expect(a.value.recorder.snapshots.map(\.1) == [false]) }
         try await loop.stop(a)
+        try await listener.close()
+    }
+
+    @Test(
+        "a snapshot fails soon if its connection is silent, although the receiver responds to others", arguments: [1, 64 << 20] as [UInt64])
+    func silentConnection(size: UInt64) async throws {
+        let a = try await loop.member(1) { $0.snapshotCheckAfter = .milliseconds(50) }
+        let b = try await loop.member(2)
+        let listener = try await ServerBootstrap(group: loop.loop).childChannelInitializer { channel in
+            channel.eventLoop.makeCompletedFuture {
+                try channel.pipeline.syncOperations.addHandler(SnapshotDropper())
+                try b.value.transport.initialize(channel)
+            }
+        }.bind(host: "127.0.0.1", port: 0).get()
+        let port = try #require(listener.localAddress?.port)
+        try await loop.run { _ in a.value.transport.addPeer(2, urls: ["http://127.0.0.1:\(port)"]) }
+        _ = try await send(a, size)
+        try await loop.wait(a) { !$0.snapshots.isEmpty }
+        try await loop.run { _ in #expect(a.value.recorder.snapshots.map(\.1) == [false]) }
+        try await loop.stop(a, b)
         try await listener.close()
     }
 

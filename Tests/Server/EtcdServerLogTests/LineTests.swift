@@ -113,7 +113,7 @@ final class LogProbe: Sendable {
     @Test(arguments: [
         ("a\"b\\", #""a\"b\\""#), ("\n\r\t", #""\n\r\t""#),
         ("\u{00}\u{08}\u{0C}\u{1F}", #""\u0000\u0008\u000c\u001f""#),
-        ("é\u{2028}\u{7F}<&>/", "\"é\u{2028}\u{7F}<&>/\""),
+        ("é\u{2028}\u{7F}\u{9B}\u{202E}ü<&>/", #""é\u2028\u007f\u009b\u202eü<&>/""#),
     ])
     func escaping(text: String, literal: String) throws {
         let probe = LogProbe()

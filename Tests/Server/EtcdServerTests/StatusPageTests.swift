@@ -174,12 +174,12 @@ struct StatusPageTests {
     @Test("names cannot become HTML, flags or further commands")
     func hostileNames() {
         var data = healthy
-        let hostile = "<script>alert(1)</script>\"'&\u{7}"
+        let hostile = "<script>alert(1)</script>\"'&\u{7}\u{9b}\u{202e}"
         data.members[2] = member(3, name: hostile)
         data.members[2].contact = .unreachable
         let page = page(data)
         #expect(page.ranges(of: "<script>").count == 1 && !page.contains("alert(1)</script>"))
-        #expect(page.contains("&lt;script&gt;alert(1)&lt;/script&gt;&quot;&#39;&amp;\u{fffd}"))
+        #expect(page.contains("&lt;script&gt;alert(1)&lt;/script&gt;&quot;&#39;&amp;\\u0007\\u009b\\u202e"))
         #expect(shellWord("m-1.a_b") == "m-1.a_b" && shellWord("a; rm 'x'") == "'a; rm '\\''x'\\'''" && shellWord("") == "''")
         #expect(Array(shellWord("a'\u{301}b").utf8) == Array("'a'\\''\u{301}b'".utf8), "the mark belongs to no quote for a shell")
         data.members[2] = member(3, name: "--endpoints=evil")

@@ -1,5 +1,6 @@
 // How the gateway passes on the end of a connection, and notices that the other side has vanished.
 
+import EtcdListener
 import Foundation
 import NIOCore
 import NIOEmbedded
@@ -68,8 +69,8 @@ struct ConnectionTests {
             .bind(host: "127.0.0.1", port: 0).get()
         let memberPort = try #require(member.localAddress?.port)
         let gateway = TCPGateway([.init(host: "127.0.0.1", port: memberPort)], retryDelay: .hours(1)) { _ in }
-        let listener = try await gateway.start(at: SocketAddress(ipAddress: "127.0.0.1", port: 0))
-        let port = try #require(listener.localAddress?.port)
+        let listener = try gateway.start(at: SocketAddress(ipAddress: "127.0.0.1", port: 0))
+        let port = try #require(listener.address.port)
         for _ in 0..<100 {
             let loop = MultiThreadedEventLoopGroup.singleton.next()
             let received = loop.makePromise(of: Bool.self)
@@ -81,7 +82,8 @@ struct ConnectionTests {
             #expect(try await received.futureResult.get())
             client.close(promise: nil)
         }
-        for channel in [listener, member] { try await channel.close() }
+        listener.close()
+        try await member.close()
     }
 
     @Test("the log gives Go's reason if the host of a member is unknown")
@@ -91,12 +93,12 @@ struct ConnectionTests {
         let gateway = TCPGateway([.init(host: "no..host", port: 1)], retryDelay: .hours(1)) { event in
             if case .deactivated(_, let reason) = event { reported.succeed(reason) }
         }
-        let listener = try await gateway.start(at: SocketAddress(ipAddress: "127.0.0.1", port: 0))
-        let client = try await ClientBootstrap(group: loop).connect(to: try #require(listener.localAddress)).get()
+        let listener = try gateway.start(at: SocketAddress(ipAddress: "127.0.0.1", port: 0))
+        let client = try await ClientBootstrap(group: loop).connect(to: listener.address).get()
         #expect(try await reported.futureResult.get() == "dial tcp: lookup no..host: no such host")
         // The gateway may have closed the connection already.
         try? await client.close()
-        try await listener.close()
+        listener.close()
     }
 
     @Test("the system probes idle connections to the client and to the member")
@@ -105,8 +107,8 @@ struct ConnectionTests {
             .bind(host: "127.0.0.1", port: 0).get()
         let memberPort = try #require(member.localAddress?.port)
         let gateway = TCPGateway([.init(host: "127.0.0.1", port: memberPort)], retryDelay: .hours(1)) { _ in }
-        let listener = try await gateway.start(at: SocketAddress(ipAddress: "127.0.0.1", port: 0))
-        let port = try #require(listener.localAddress?.port)
+        let listener = try gateway.start(at: SocketAddress(ipAddress: "127.0.0.1", port: 0))
+        let port = try #require(listener.address.port)
         let client = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connect(host: "127.0.0.1", port: port).get()
         // The system lists its connections with their ports and timers. The timer for probes has the number 2.
@@ -121,6 +123,7 @@ struct ConnectionTests {
         }
         while try !isProbed(String(format: ":%04X ", port)) { try await Task.sleep(for: .milliseconds(5)) }
         while try !isProbed(String(format: " 0100007F:%04X", memberPort)) { try await Task.sleep(for: .milliseconds(5)) }
-        for channel in [client, listener, member] { try await channel.close() }
+        listener.close()
+        for channel in [client, member] { try await channel.close() }
     }
 }

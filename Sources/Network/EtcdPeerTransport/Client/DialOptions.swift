@@ -3,7 +3,7 @@
 package import NIOCore
 
 package struct DialOptions {
-    /// The time limit for opening a connection.
+    /// The time limit for opening a connection, and the same again for its TLS handshake.
     package var timeout: TimeAmount
     package var tls: PeerTLS?
     /// How the loss of a connection is detected; nil for the system's defaults.

@@ -10,6 +10,7 @@ import Glibc
 import NIOCore
 import NIOHTTP1
 import NIOPosix
+import NIOTLS
 
 /// The reason why a request failed.
 package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConvertible {
@@ -39,11 +40,12 @@ package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConverti
     static let eof = PeerRequestError("EOF")
     static let unexpectedEnd = PeerRequestError("unexpected EOF")
     static let timeout = PeerRequestError("i/o timeout")
+    static let handshakeTimeout = PeerRequestError("net/http: TLS handshake timeout")
     static let stopped = PeerRequestError("stopped")
 }
 
 protocol StreamingRequestObserver: AnyObject {
-    /// The connection is open. The observer now writes the request.
+    /// The connection is open, and its TLS handshake is complete. The observer now writes the request.
     func requestConnected(_ request: StreamingRequest)
     func requestWritable(_ request: StreamingRequest)
     func request(_ request: StreamingRequest, receivedHead head: HTTPResponseHead)
@@ -68,6 +70,8 @@ final class StreamingRequest: ChannelInboundHandler {
     private let url: PeerURL
     private let loop: any EventLoop
     private(set) var channel: (any Channel)?
+    /// Ends a TLS handshake that takes too long; nil when no handshake is under way.
+    private var handshakeTimer: Scheduled<Void>?
 
     private init(_ url: PeerURL, _ loop: any EventLoop, _ observer: any StreamingRequestObserver) {
         self.url = url
@@ -130,10 +134,20 @@ final class StreamingRequest: ChannelInboundHandler {
             case .success(let channel):
                 if self.isOver { return channel.close(promise: nil) }
                 self.channel = channel
-                self.observer?.requestConnected(self)
+                guard self.url.isSecure else { return self.connected() }
+                self.handshakeTimer = self.loop.assumeIsolated().scheduleTask(in: dialOptions.timeout) { self.fail(.handshakeTimeout) }
             case .failure(let error): self.fail(Self.dialError(error, self.url))
             }
         }
+    }
+
+    private func connected() {
+        handshakeTimer.take()?.cancel()
+        observer?.requestConnected(self)
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .handshakeCompleted? = event as? TLSUserEvent, handshakeTimer != nil { connected() }
     }
 
     private static func dialError(_ error: any Error, _ url: PeerURL) -> PeerRequestError {
@@ -160,6 +174,7 @@ final class StreamingRequest: ChannelInboundHandler {
     }
 
     private func close() {
+        handshakeTimer.take()?.cancel()
         channel?.close(promise: nil)
         channel = nil
     }

@@ -3,7 +3,7 @@
 //
 // If the connection breaks, the sender asks the receiver how much of the database it has, and sends the rest in another request.
 // Go's members refuse this question. The snapshot has then failed, and Raft sends a new one. If the receiver takes no more data,
-// the sender checks whether it still responds.
+// the sender checks whether it still responds, and whether the data reaches it.
 
 import EtcdBase
 import EtcdRaftMessages
@@ -21,6 +21,8 @@ private struct SnapshotResumption {
     var deadline: NIODeadline?
     /// Whether there has been a connection.
     var isConnected = false
+    /// What the receiver had according to the last probe, and when the sender had last made progress by then.
+    var lastReport: (received: String, progress: NIODeadline)?
 }
 
 final class SnapshotSender: StreamingRequestObserver {
@@ -67,29 +69,44 @@ final class SnapshotSender: StreamingRequestObserver {
     func stop() { end(.stopped) }
 
     private func watch() {
-        let (checkAfter, limit) = (peer.settings.snapshotCheckAfter, peer.settings.snapshotStallMax)
-        watchdog = peer.loop.assumeIsolated().scheduleTask(in: min(checkAfter, limit)) { [weak self] in
+        let interval = min(peer.settings.dialTimeout, peer.settings.snapshotCheckAfter, peer.settings.snapshotStallMax)
+        watchdog = peer.loop.assumeIsolated().scheduleTask(in: interval) { [weak self] in
             guard let self else { return }
             let stalled = NIODeadline.now() - lastProgress
-            if stalled >= limit { return end(.timeout) }
-            if stalled >= checkAfter { checkReceiver() }
+            if stalled >= peer.settings.snapshotStallMax { return end(.timeout) }
+            if stalled >= interval { checkReceiver(mustRespond: stalled >= peer.settings.snapshotCheckAfter) }
             watch()
         }
     }
 
-    /// Checks whether a receiver that takes no more data still responds. If it has lost its power, the system keeps the connection
-    /// for many minutes. In this time the leader would keep all new entries in memory for it. A receiver that waits for its disk
-    /// responds, and keeps its connection.
-    private func checkReceiver() {
-        guard missing > 0, !isReading, let stalled = request, stalled.channel != nil else { return }
+    /// Probes a receiver that takes no more data. If it has lost its power, or a proxy drops the data, the system keeps the connection
+    /// for many minutes. In this time the leader would keep all new entries in memory for it. A receiver that waits for its disk keeps
+    /// its connection, and so does one that still gets bytes over a slow network.
+    private func checkReceiver(mustRespond: Bool) {
+        guard !isReading, let stalled = request, stalled.channel != nil else { return }
         let progress = lastProgress
         peer.transport.client.request(
-            "GET", url, path: "/raft/probing", headers: [:], body: Bytes(), timeout: peer.settings.dialTimeout
+            "GET", url, path: "/raft/probing", headers: [PeerHeader.snapshotTransfer: resumption.transfer], body: Bytes(),
+            timeout: peer.settings.dialTimeout
         ) { [weak self] result in
-            guard let self, !isOver, request === stalled, lastProgress == progress, case .failure = result else { return }
+            guard let self, !isOver, request === stalled, lastProgress == progress else { return }
+            guard (try? result.get()).map({ isStuck($0.headers.first(name: PeerHeader.snapshotReceived)) }) ?? mustRespond else { return }
             stalled.cancel()
             resume(after: .timeout)
         }
+    }
+
+    /// Records the response to a probe.
+    /// - Returns: whether the receiver waits for data, and has got none since the previous probe.
+    private func isStuck(_ received: String?) -> Bool {
+        let previous = resumption.lastReport.take()
+        guard let received else { return false }
+        if let previous, previous.progress == lastProgress {
+            if previous.received == received { return true }
+            lastProgress = .now()
+        }
+        resumption.lastReport = (received, lastProgress)
+        return false
     }
 
     private func log(_ level: PeerLogLine.Level, _ text: String, _ error: PeerRequestError? = nil) {

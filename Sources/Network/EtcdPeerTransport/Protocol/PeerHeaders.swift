@@ -14,6 +14,9 @@ enum PeerHeader {
     static let snapshotTransfer = "X-Snapshot-Transfer"
     /// How many bytes of the database the receiver already has.
     static let snapshotOffset = "X-Snapshot-Offset"
+    /// In the response to a probe that names a transfer: how many bytes of its database have arrived, or "none". It is missing while
+    /// the receiver waits for its disk.
+    static let snapshotReceived = "X-Snapshot-Received"
     /// In the response to a request for a stream: the member supports checkpoints of leases, whatever its flags are. Go's members do
     /// not send this header.
     static let leaseCheckpoints = "X-Lease-Checkpoints"

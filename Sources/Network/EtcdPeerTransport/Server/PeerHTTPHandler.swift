@@ -207,7 +207,7 @@ final class PeerHTTPHandler: ChannelDuplexHandler {
         let (path, query) = Self.split(head.uri)
         switch path {
         case "/raft": respond(transport.posted(head, body, isTooLong: isTooLong), head)
-        case "/raft/probing": respond(transport.probed(), head)
+        case "/raft/probing": respond(transport.probed(head.headers), head)
         case "/raft/snapshot": respond(transport.transferRequested(head), head)
         case _ where path.hasPrefix("/raft/stream/"): openStream(head, path)
         case _ where path.hasPrefix("/raft/"): respond(.notFound, head)

@@ -38,7 +38,7 @@ final class SnapshotRequestHandler {
     private(set) var sizeBytes: UInt64 = 0
     private(set) var waitingBytes = 0
     private var hasResponded = false
-    private var bodyHasEnded = false
+    private(set) var bodyHasEnded = false
 
     init(_ transport: PeerTransport, transfer: String?) {
         self.transport = transport
@@ -73,10 +73,13 @@ final class SnapshotRequestHandler {
 
     /// Removes what has arrived, because the sender has given up.
     func abandon() {
+        if bodyHasEnded { return }
         let connection = connection
         failToSave(PeerRequestError.unexpectedEnd)
         connection?.close()
     }
+
+    var waitsForDisk: Bool { waitingBytes > 0 || bodyHasEnded }
 
     /// Whether the sender must wait for the disk.
     var isFull: Bool { waitingBytes >= PeerLimit.snapshotWaiting }
@@ -141,7 +144,6 @@ final class SnapshotRequestHandler {
     func ended() {
         guard !hasResponded, !bodyHasEnded else { return }
         bodyHasEnded = true
-        if let transfer { transport.snapshotTransfers[transfer] = nil }
         guard let sink, let message else { return refuseEnvelope(envelope.errorAtEnd) }
         sink.finish().hop(to: loop).assumeIsolated().whenComplete { result in
             guard !self.hasResponded else { return }
@@ -167,6 +169,7 @@ final class SnapshotRequestHandler {
 
     private func saved(_ message: Message) {
         sink = nil
+        if let transfer { transport.snapshotTransfers[transfer] = nil }
         let took = Double((NIODeadline.now() - begun).nanoseconds) / 1e9
         counters.snapshotsBeingReceived -= 1
         counters.receivedBytes += sizeBytes

@@ -68,15 +68,14 @@ enum GatewayCommand {
         }
         let delay = call.duration("retry-delay")
         let gateway = TCPGateway(remotes, retryDelay: TimeAmount(delay)) { event in write(event, delay, to: logger) }
-        let channel: any Channel
         do {
-            channel = try await gateway.start(at: ListeningAddress.resolve(host: listen.host, port: listen.port))
+            _ = try gateway.start(at: ListeningAddress.resolve(host: listen.host, port: listen.port))
         } catch {
             throw CommandExit(1, "listen tcp \(address): bind: \(ListenFailure.reason(error))")
         }
         logger.notifyInitDaemon()
         logger.info("ready to proxy client requests", [.strings("endpoints", remotes.map(\.address))])
-        try await channel.closeFuture.get()
+        try await ProxyProgram.waitForever()
     }
 
     /// Rejects endpoints that resolve to the gateway's own address, because the gateway would connect to itself forever.
@@ -113,6 +112,7 @@ enum GatewayCommand {
                 [.string("address", address), interval, .error(reason)]
             )
         case .activated(let address): logger.info("activated", [.string("address", address)])
+        case .acceptFailed(let reason): logger.warn("failed to accept a connection; retrying", [.error(reason)])
         }
     }
 }

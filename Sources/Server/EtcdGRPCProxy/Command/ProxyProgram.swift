@@ -3,6 +3,7 @@
 
 import Dispatch
 import EtcdCommandLineKit
+import EtcdListener
 import FoundationEssentials
 
 #if canImport(Glibc)
@@ -30,8 +31,15 @@ package enum ProxyProgram {
     /// Runs the command and ends the process.
     /// - Parameter arguments: the arguments of the process, with the program's name.
     package static func main(_ arguments: [String]) -> Never {
+        ServerSignals.install()
+        _ = DescriptorBudget.raisingProcessLimit(eventLoops: 1)
         Task { exit(await run(Array(arguments.dropFirst()))) }
         dispatchMain()
+    }
+
+    /// Keeps the command of a proxy from returning, because only a signal ends a proxy.
+    static func waitForever() async throws -> Never {
+        while true { try await Task.sleep(for: .seconds(86_400)) }
     }
 
     private static func run(_ words: [String]) async -> Int32 {

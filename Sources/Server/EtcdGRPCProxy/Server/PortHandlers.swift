@@ -107,7 +107,8 @@ final class PageHandler: ChannelInboundHandler {
         _ head: HTTPRequestHead, _ body: Bytes, _ pages: ProxyPages, _ channel: any Channel
     ) -> Task<Void, Never> {
         Task {
-            guard let page = await pages.response(method: head.method.rawValue, path: head.uri, body: body) else { return }
+            guard let page = await pages.response(method: head.method.rawValue, path: head.uri, fields: Array(head.headers), body: body)
+            else { return }
             write(page, to: channel, head)
         }
     }

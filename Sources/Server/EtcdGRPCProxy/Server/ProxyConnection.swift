@@ -95,13 +95,13 @@ final class ProxyConnection: HTTP2ServerApplication {
     }
 
     func httpRequest(_ stream: ServerStream, body: Bytes) {
-        let (method, path) = (stream.head.method, stream.head.path)
+        let (method, path, fields) = (stream.head.method, stream.head.path, stream.head.fields)
         // Pages are made on other threads. Each page in progress counts as an unread response, which limits how many pages a client
         // can request at once.
         let bound = NIOLoopBound((stream: stream, done: stream.expectResponse(Self.pageBytes)), eventLoop: loop)
         let (pages, loop) = (pages, loop)
         let task = Task {
-            let page = await pages.response(method: method, path: path, body: body)
+            let page = await pages.response(method: method, path: path, fields: fields, body: body)
             loop.execute {
                 if let page { bound.value.stream.respond(status: page.status, headers: page.fields, body: Bytes(page.body)) }
                 bound.value.done()

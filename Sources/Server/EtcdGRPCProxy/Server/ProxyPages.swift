@@ -24,6 +24,14 @@ struct ProxyPage: Sendable {
         page.fields.append(("x-content-type-options", "nosniff"))
         return page
     }
+
+    func compressed() -> ProxyPage {
+        guard let body = gzip(body) else { return self }
+        var page = self
+        page.fields.append(("content-encoding", "gzip"))
+        page.body = body
+        return page
+    }
 }
 
 struct ProxyPages: Sendable {
@@ -39,7 +47,7 @@ struct ProxyPages: Sendable {
     private static let healthTimeout = Duration.seconds(1)
 
     /// - Returns: nil if the task was cancelled, because the client has disconnected.
-    func response(method: String, path uri: String, body: Bytes) async -> ProxyPage? {
+    func response(method: String, path uri: String, fields: [(name: String, value: String)], body: Bytes) async -> ProxyPage? {
         let path = String(uri.prefix { $0 != "?" })
         switch path {
         case _ where servesProfiles && ProfilePages.serve(path):
@@ -48,9 +56,11 @@ struct ProxyPages: Sendable {
             var page = ProxyPage(found.status, "", found.body.array)
             page.fields = found.fields
             return page
-        case "/metrics": return await forwardedMetrics()
-        case "/proxy/metrics":
-            return ProxyPage(200, "text/plain; version=0.0.4; charset=utf-8", Array(services.metricsPage().utf8))
+        case "/metrics", "/proxy/metrics":
+            let page =
+                path == "/metrics"
+                ? await forwardedMetrics() : ProxyPage(200, "text/plain; version=0.0.4; charset=utf-8", Array(services.metricsPage().utf8))
+            return page.status == 200 && acceptsGzip(fields) ? page.compressed() : page
         case "/health", "/proxy/health":
             guard method == "GET" else {
                 var page = ProxyPage.text(405, "Method Not Allowed\n")

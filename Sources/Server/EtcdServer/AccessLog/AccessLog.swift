@@ -64,9 +64,10 @@ final class AccessLog: Sendable {
 
 extension AccessLog {
     /// Starts the access log; nil if `--access-log` is not set.
-    static func start(_ configuration: AccessLogConfiguration, _ logger: ServerLogger) -> AccessLog? {
+    static func start(_ server: ServerConfiguration, _ logger: ServerLogger) -> AccessLog? {
+        let configuration = server.accessLog
         guard configuration.isEnabled else { return nil }
-        let file = AccessLogFile(path: configuration.path, configuration.rotation)
+        let file = AccessLogFile(path: configuration.path, configuration.rotation, leaving: DiskReserve.accessLog(server))
         return AccessLog(path: configuration.path, logger) { file.write($0) }
     }
 }
@@ -74,8 +75,10 @@ extension AccessLog {
 /// The file, which only the thread of the access log uses.
 final class AccessLogFile: Sendable {
     private let file: Mutex<RotatingLogFile>
+    private let reserve: LogReserve
 
-    init(path: String, _ rotation: LogRotation) {
+    init(path: String, _ rotation: LogRotation, leaving reserve: LogReserve = LogReserve()) {
+        self.reserve = reserve
         file = Mutex(RotatingLogFile(path: path, rotation: rotation))
     }
 
@@ -84,7 +87,7 @@ final class AccessLogFile: Sendable {
     func write(_ bytes: [UInt8]) -> LogWriteFailure? {
         file.withLock { file in
             file.closeIfMoved()
-            return file.write(bytes, clock: .system)
+            return file.write(bytes, clock: .system, leaving: reserve)
         }
     }
 }

@@ -74,7 +74,7 @@ private final class BackupWork {
         _ member: BackedUpMember, _ configuration: BackupConfiguration, _ key: BackupKey?, _ reserve: DiskReserve,
         _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
     ) {
-        let fileSystem = POSIXFileSystem()
+        let fileSystem = ReservingFileSystem(POSIXFileSystem(), reserve: reserve)
         planner = BackupPlanner(snapshotInterval: configuration.interval.duration)
         directory = BackupDirectory(configuration.directory, fileSystem: fileSystem, key: key)
         writer = BackupWriter(member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept))
@@ -144,6 +144,7 @@ private final class BackupWork {
 
     private func failed(_ step: BackupPlanner.Step, _ error: any Error) {
         planner.failed(step, now: MemberHost.now())
+        writer.abandonSnapshot()
         if error is BackupGap {
             return logger.warn(
                 "the log cannot continue the backup; a full backup follows", [.string("backup-dir", directory.path), .error(error)])

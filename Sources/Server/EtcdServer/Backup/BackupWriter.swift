@@ -127,6 +127,13 @@ final class BackupWriter {
         snapshot = try BackupSnapshotCopier(reader, into: directory, of: member.source, time: max(position.mark.time, lastTime))
     }
 
+    /// Removes an unfinished snapshot at once, because the member may need its space before the next attempt.
+    func abandonSnapshot() {
+        snapshot = nil
+        // Without the lock, the file would belong to another process.
+        if lock != nil { try? directory.removePartialSnapshots(of: member.source) }
+    }
+
     /// - Throws: if the member is known to be corrupt. Its full snapshots would replace sound ones.
     private func soundPosition() throws -> MemberPosition {
         guard let position = member.position() else { throw BackupInterruption.memberStopped }

@@ -57,7 +57,7 @@ final class ClientLoops: Sendable {
         let isAuthEnabled = AuthFlag()
         self.isAuthEnabled = isAuthEnabled
         let backlog = UnsentResponses(totalBytesMax: Int(clamping: configuration.requests.readMemoryBudget))
-        let accessLog = AccessLog.start(configuration.accessLog, logger)
+        let accessLog = AccessLog.start(configuration, logger)
         self.accessLog = accessLog
         group = MultiThreadedEventLoopGroup(numberOfThreads: Self.count)
         let conversions = conversions

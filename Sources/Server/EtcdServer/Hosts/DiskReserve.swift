@@ -1,8 +1,12 @@
-// Keeps backups and the key index from filling a disk that the member needs for its log and its database. Without space for these,
-// the member would stop.
+// Keeps other files from filling a disk that the member needs for its WAL and its database. Without space for these, the member would
+// stop. Files that can grow for ever leave a large reserve, and files that the member is waiting for leave a small one.
 
 import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdServerConfiguration
+import EtcdServerLog
+import EtcdWAL
+import Synchronization
 
 #if canImport(Glibc)
 import Glibc
@@ -14,11 +18,29 @@ struct InsufficientSpace: Error, CustomStringConvertible {
     let description: String
 }
 
-/// The space that stays free for the member's log and database when it writes files that it can do without.
-struct DiskReserve: Sendable {
+/// The size and the free bytes of a disk.
+struct DiskSpace {
+    let total: UInt64
+    let free: UInt64
+    /// The free bytes with those that the file system keeps for root, if this process runs as root.
+    let usable: UInt64
+
+    /// Nil if the file system does not report its size.
+    init?(_ path: String) {
+        var disk = statvfs()
+        guard statvfs(path, &disk) == 0, disk.f_blocks > 0 else { return nil }
+        (total, free) = (UInt64(disk.f_blocks) * UInt64(disk.f_frsize), UInt64(disk.f_bavail) * UInt64(disk.f_frsize))
+        usable = geteuid() == 0 ? UInt64(disk.f_bfree) * UInt64(disk.f_frsize) : free
+    }
+}
+
+/// The space that stays free for the member's WAL and database when it writes files that it can do without.
+struct DiskReserve: SpaceReserve {
     /// This much space stays free on a disk that the member needs, or a tenth of a small disk. So the WAL can grow until an
     /// operator reacts.
     private static let reservedBytes: UInt64 = 1 << 30
+    /// The member's own log leaves only this much, or a twentieth of a small disk, so that it can report why the others have stopped.
+    private static let memberLogBytes: UInt64 = 128 << 20
 
     /// The directory of the files that have to leave space.
     let directory: String
@@ -27,9 +49,8 @@ struct DiskReserve: Sendable {
 
     /// - Throws: if a file of `bytes` does not fit on the disk, or leaves too little space on a disk that the member uses as well.
     func check(_ bytes: UInt64) throws(InsufficientSpace) {
-        var disk = statvfs()
-        guard statvfs(directory, &disk) == 0 else { return }
-        let (free, total) = (UInt64(disk.f_bavail) * UInt64(disk.f_frsize), UInt64(disk.f_blocks) * UInt64(disk.f_frsize))
+        guard let disk = DiskSpace(directory) else { return }
+        let (free, total) = (disk.free, disk.total)
         let fileSystem = POSIXFileSystem()
         let device = fileSystem.device(directory)
         let isShared = memberDirectories.contains { fileSystem.device($0) == device }
@@ -45,5 +66,60 @@ struct DiskReserve: Sendable {
     static func fits(_ bytes: UInt64, free: UInt64, total: UInt64, isShared: Bool) -> Bool {
         let reserved = isShared ? min(reservedBytes, total / 10) : 0
         return free >= reserved && free - reserved >= bytes
+    }
+
+    func check(forFile path: String) -> SpaceCheck? { { (bytes) throws(InsufficientSpace) in try check(bytes) } }
+
+    static func accessLog(_ configuration: ServerConfiguration) -> LogReserve {
+        logReserve(configuration) { min(reservedBytes, $0 / 10) }
+    }
+
+    static func memberLog(_ configuration: ServerConfiguration) -> LogReserve {
+        logReserve(configuration) { min(memberLogBytes, $0 / 20) }
+    }
+
+    /// - Parameter bytes: the reserve for a disk of a given size.
+    private static func logReserve(_ configuration: ServerConfiguration, bytes: (UInt64) -> UInt64) -> LogReserve {
+        var bytesByDevice: [UInt64: UInt64] = [:]
+        let wal = configuration.effectiveWALDirectory
+        for directory in [configuration.dataDirectory, wal] {
+            // The directory of a new member's WAL does not exist yet.
+            let path = POSIXFileSystem().device(directory) == nil ? parentDirectory(of: directory) : directory
+            if let device = POSIXFileSystem().device(path), let disk = DiskSpace(path) { bytesByDevice[device] = bytes(disk.total) }
+        }
+        return LogReserve(bytesByDevice: bytesByDevice)
+    }
+}
+
+/// The space that the writes of clients need while the member writes a large file: the copy of a defragmentation, a leader's database,
+/// or the key index. It is as small as possible, because a defragmentation is needed most when the disk is nearly full.
+struct WriteReserve: SpaceReserve {
+    /// For the writes between two checks, for the pages above changed rows, and for Raft's snapshot files.
+    private static let baseBytes: UInt64 = 8 << 20
+    /// How the names of the large files begin. Raft's snapshot files may use the reserve.
+    private static let prefixes = ["db.tmp", "tmp", "key-index"]
+
+    let walDirectory: String
+    let meter: DiskMeter
+
+    func check(forFile path: String) -> SpaceCheck? {
+        guard let name = path.split(separator: "/").last, Self.prefixes.contains(where: name.hasPrefix), !name.hasSuffix(".snap") else {
+            return nil
+        }
+        let (directory, files) = (parentDirectory(of: path), POSIXFileSystem())
+        let segmentBytes = WriteAheadLog.Options().segmentSizeBytes
+        // If the next segment does not fit now, this file takes nothing from the WAL.
+        let competesWithWAL = files.device(directory) == files.device(walDirectory) && (DiskSpace(directory)?.usable ?? 0) >= segmentBytes
+        return { (bytes) throws(InsufficientSpace) in
+            guard let free = DiskSpace(directory)?.usable else { return }
+            // Rows may fill only half of their pages.
+            var reserved = Self.baseBytes + 2 * UInt64(clamping: meter.uncommittedBytes.load(ordering: .relaxed))
+            if competesWithWAL, free < bytes + reserved + segmentBytes, !WALDirectory.hasPreparedSegment(files, walDirectory) {
+                reserved += segmentBytes
+            }
+            if free >= bytes + reserved { return }
+            throw InsufficientSpace(
+                description: "the disk has \(humanizedBytes(free)) free, and the member needs \(humanizedBytes(reserved)) for its writes")
+        }
     }
 }

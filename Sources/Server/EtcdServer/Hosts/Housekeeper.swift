@@ -4,6 +4,7 @@
 
 import EtcdBase
 import EtcdFileIO
+import EtcdListener
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdThreads
@@ -57,7 +58,7 @@ final class Housekeeper {
                 for purge in purges { Self.run(purge, logger) }
                 Self.removeUnusedDatabases(snapshots, applied: applied, logger)
             }
-            if countsFiles, let used = OpenFiles.count, let limit = OpenFiles.limit {
+            if countsFiles, let used = OpenFiles.count, let limit = DescriptorBudget.processLimit {
                 OpenFiles.warnIfNearLimit(used: used, limit: limit, logger)
             }
             FreeMemory.giveBack(isIdle: isIdle)

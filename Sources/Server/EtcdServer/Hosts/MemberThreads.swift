@@ -8,6 +8,7 @@ import EtcdMember
 import EtcdReplica
 import EtcdThreads
 import NIOCore
+import Synchronization
 
 /// Messages of other threads to the member's event loop.
 enum LoopMessage: Sendable {
@@ -74,6 +75,7 @@ final class MemberThreads: Sendable {
                     let replies = try backendWriter.use { (writer: inout BackendWriter) in
                         try writer.receive(part, reached: stopwatch.reached)
                     }
+                    diskMeter.uncommittedBytes.subtract(Self.rowBytes(part), ordering: .relaxed)
                     inbox.post(.committed(replies ?? [], stopwatch.commits, seconds: secondsSince(begun)))
                 }
                 return true
@@ -97,7 +99,16 @@ final class MemberThreads: Sendable {
 
     func post(_ requests: [LogRequest]) { logThread.post(contentsOf: requests) }
 
-    func post(_ requests: [CommitRequest]) { commitThread.post(contentsOf: requests) }
+    func post(_ requests: [CommitRequest]) {
+        diskMeter.uncommittedBytes.add(Self.rowBytes(requests), ordering: .relaxed)
+        commitThread.post(contentsOf: requests)
+    }
+
+    private static func rowBytes(_ requests: [CommitRequest]) -> Int {
+        requests.reduce(0) { bytes, request in
+            if case .commit(let batch) = request { bytes + batch.rowBytes } else { bytes }
+        }
+    }
 
     /// - Parameter token: returned with the job's result.
     func post(_ job: Job, token: UInt64) { workers[job.kind]?.post((token, job)) }

@@ -26,6 +26,9 @@ final class DiskMeter: Sendable {
 
     private let measurements = Mutex(Measurements())
 
+    /// The size of the rows that wait for the database, in bytes.
+    let uncommittedBytes = Atomic(0)
+
     /// All that was measured so far.
     var all: Measurements { measurements.withLock { $0 } }
 
@@ -88,9 +91,7 @@ struct MeteredFileSystem: FileSystem {
         let file = try base.open(path, options)
         guard options.write else { return file }
         if path.hasSuffix(".snap") { return MeteredFile(file, .snapshot, meter) }
-        // A new WAL is created in a temporary directory, which is then renamed.
-        let directory = parentDirectory(of: path)
-        return directory == walDirectory || directory == walDirectory + ".tmp" ? MeteredFile(file, .log, meter) : file
+        return path.hasPrefix(walDirectory + "/") ? MeteredFile(file, .log, meter) : file
     }
 
     func createDirectory(_ path: String, mode: UInt16) throws(FileError) { try base.createDirectory(path, mode: mode) }

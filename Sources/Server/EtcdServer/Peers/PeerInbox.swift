@@ -67,8 +67,10 @@ final class PeerInbox: PeerTransportDelegate {
         let (index, serial, directory) = (
             message.snapshot?.metadata.index ?? 0, snapshotsReceived, member.configuration.snapshotDirectory
         )
+        let reserve = WriteReserve(walDirectory: member.configuration.effectiveWALDirectory, meter: member.threads.diskMeter)
+        let files = ReservingFileSystem(POSIXFileSystem(), reserve: reserve)
         return SnapshotFileSink(pool: pool, eventLoop: member.eventLoop, meter: member.threads.diskMeter) {
-            try SnapshotReceiver(POSIXFileSystem(), directory: directory, index: index, number: serial)
+            try SnapshotReceiver(files, directory: directory, index: index, number: serial)
         }
     }
 

@@ -2,6 +2,7 @@
 // choose, remain text.
 
 import EtcdGoCompatibility
+import EtcdServerLog
 
 /// A part of a page.
 struct HTML: Sendable, ExpressibleByStringInterpolation {
@@ -26,9 +27,7 @@ struct HTML: Sendable, ExpressibleByStringInterpolation {
     private static func escaped(_ text: String) -> String {
         var valid = ""
         for scalar in text.unicodeScalars {
-            // Control characters are invalid in HTML.
-            let isInvalid = scalar.properties.generalCategory == .control && scalar != "\n"
-            valid.unicodeScalars.append(isInvalid ? "\u{fffd}" : scalar)
+            if scalar.isDisplayControl, scalar != "\n" { valid += scalar.unicodeEscape } else { valid.unicodeScalars.append(scalar) }
         }
         return htmlEscaped(valid, quote: "&quot;")
     }

@@ -14,7 +14,10 @@ package struct AccessLogSearch: Sendable {
         self.key = key
         var text: [UInt8] = []
         KeyText.appendContent(of: LoggedKey(key).beginning, to: &text)
-        needles = [text] + ["\"end\":", "\"omitted_keys\":", "/LeaseRevoke"].map { Array($0.utf8) }
+        // Logs of earlier releases have unescaped display controls.
+        var escaped = text
+        escaped.escapeDisplayControls(from: 0)
+        needles = (escaped == text ? [text] : [text, escaped]) + ["\"end\":", "\"omitted_keys\":", "/LeaseRevoke"].map { Array($0.utf8) }
     }
 
     /// The line, if its call has changed keys, or may have done so, and the key may be one of them: it is named, or in a range, or

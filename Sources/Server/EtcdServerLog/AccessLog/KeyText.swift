@@ -14,11 +14,13 @@ package enum KeyText {
     /// Appends the key as a JSON string.
     static func append(_ key: Bytes, to buffer: inout [UInt8]) {
         buffer.append(UInt8(ascii: "\""))
+        let start = buffer.count
         appendContent(of: key, to: &buffer)
+        buffer.escapeDisplayControls(from: start)
         buffer.append(UInt8(ascii: "\""))
     }
 
-    /// Appends the key as in a JSON string, but without the quotes.
+    /// Appends the key as in a JSON string, but without the quotes, and with the display controls that JSON allows.
     static func appendContent(of key: Bytes, to buffer: inout [UInt8]) {
         key.withUnsafeBytes { bytes in
             var index = 0
