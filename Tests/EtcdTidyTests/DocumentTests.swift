@@ -118,6 +118,30 @@ struct DocumentTests {
         }
     }
 
+    /// The words of a diary in a page: dates of runs, goals, and numbers of issues. Code and the targets of links may have such texts.
+    private static func diary(_ text: String) throws -> [String] {
+        let months = "January|February|March|April|May|June|July|August|September|October|November|December"
+        let patterns = [
+            #"\b(\d\d? (\#(months))|(\#(months)) \d+|20\d\d-\d\d-\d\d)\b"#, #"\b[Ww]anted( is\b| are\b|:)"#, #"\b[Ii]ssues? #?\d+"#,
+            #"(?<![\w/])#\d+\b"#,
+        ]
+        let prose = text.replacing(/(?ms)^ *```.*?^ *```$/, with: "").replacing(/`[^`\n]+`|\]\([^)\s]+\)/, with: "")
+        let expression = try NSRegularExpression(pattern: patterns.joined(separator: "|"))
+        return expression.matches(in: prose, range: NSRange(prose.startIndex..., in: prose)).compactMap { match in
+            Range(match.range, in: prose).map { String(prose[$0]) }
+        }
+    }
+
+    @Test("no page keeps a diary")
+    func diaries() throws {
+        let sample = "On 3 May, in June 2026, wanted is 2 (issue 7, #8). But `2026-12-17`, [a](b.md#1) and etcd-io/etcd#22 may stay."
+        #expect(try Self.diary(sample) == ["3 May", "June 2026", "wanted is", "issue 7", "#8"])
+        for path in Self.files.sorted() where path.hasSuffix(".md") {
+            let found = try Self.diary(String(contentsOf: LayeringTests.root.appendingPathComponent(path), encoding: .utf8))
+            #expect(found.isEmpty, "\(path): \(found)")
+        }
+    }
+
     @Test("links lead from README.md to every page in Documentation")
     func reachability() throws {
         let documents = Dictionary(uniqueKeysWithValues: try Self.documents().map { ($0.path, $0) })
