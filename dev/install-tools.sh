@@ -1,13 +1,14 @@
 #!/bin/sh
-# Installs the missing Debian packages for one purpose: `install-tools.sh build`, `… test`, `… image` or `… page`.
+# Installs the missing Debian packages for one purpose: `install-tools.sh build`, `… lint`, `… test`, `… image` or `… page`.
 set -eu
 cd "$(dirname "$0")/.."
 case "${1:-build}" in
 build) list=dev/debian-packages-build.txt ;;
+lint) list=dev/debian-packages-lint.txt ;;
 test) list=dev/debian-packages-test.txt ;;
 image) list=dev/debian-packages-image.txt ;;
 page) list=dev/debian-packages-page.txt ;;
-*) echo "usage: $0 build|test|image|page" >&2; exit 2 ;;
+*) echo "usage: $0 build|lint|test|image|page" >&2; exit 2 ;;
 esac
 missing=""
 for package in $(grep -v '^#' "$list"); do
