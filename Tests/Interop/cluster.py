@@ -6,9 +6,10 @@ import time
 
 import harness
 from harness import b64
+from processes import Faults
 
 CEILING = harness.ceiling()
-# Errors of requests while a cluster elects a leader. On a busy machine it does this at any time, and clients try again.
+# Errors of requests while a cluster elects a leader.
 ELECTION = ("etcdserver: leader changed", "etcdserver: no leader", "etcdserver: request timed out", "context deadline exceeded")
 
 
@@ -42,7 +43,10 @@ class ClusterMember(harness.Member):
             self.kill()
 
     def post(self, path, body):
-        """Repeats a request that fails because of an election."""
+        """After a fault that the test has injected, repeats a request that fails because of an election."""
+        if not Faults.injected:
+            return super().post(path, body)
+
         def attempt():
             status, answer = super(ClusterMember, self).post(path, body)
             return None if status in (503, 504) and answer.get("message", "").startswith(ELECTION) else (status, answer)
@@ -50,9 +54,9 @@ class ClusterMember(harness.Member):
         return harness.wait_for(attempt, 60)
 
     def put(self, key, value, timeout=None):
-        """Repeats a write that fails, for example because of an election. With a `timeout` there is only one attempt."""
+        """After a fault that the test has injected, repeats a write that fails. With a `timeout` there is only one attempt."""
         if timeout is None:
-            return retry(lambda: self.put(key, value, timeout=3))
+            return retry(lambda: self.put(key, value, timeout=3)) if Faults.injected else self.put(key, value, timeout=30)
         status, body = self.request(
             "/v3/kv/put", json.dumps({"key": b64(key), "value": b64(value)}).encode(), timeout=timeout)
         assert status == 200, body
@@ -63,6 +67,7 @@ class Cluster:
     def __init__(self, folder, kinds=("ours", "ours", "ours"), extra=(), ceiling=True):
         """`extra` has flags for all members, or is a function that returns the flags for a kind. With `ceiling`, our members keep
         the cluster version at that of this run's Go etcd. Without it, it is the highest version that all members support."""
+        Faults.injected = False
         self.folder, self.extra, self.ceiling = folder, extra, ceiling
         self.members = []
         self.count = 0
@@ -149,7 +154,7 @@ class Cluster:
         retry(lambda: self.attempt("Peer URLs already exists", *arguments))
         # The new member asks any other one for the list of members, and ends if it is not in it.
         for other in self.members:
-            if other.process and other.process.poll() is None:
+            if other.process and other.process.is_running():
                 retry(lambda: self.check_listed(other, member))
         self.members.append(member)
         # The flag comes from the test's own list, because a member that has not started has no name in the cluster's list.
@@ -208,7 +213,8 @@ class Cluster:
 
 
 def retry(body, seconds=60):
-    """Calls `body` until it succeeds. For some seconds after a start, a cluster refuses changes of its members."""
+    """Calls `body` until it succeeds: to wait for a state, or for a cluster after a fault. For some seconds after a start, a cluster
+    also refuses changes of its members."""
     deadline = time.monotonic() + seconds
     while True:
         try:

@@ -7,6 +7,7 @@ import itertools
 import json
 import os
 import random
+import re
 import signal
 import socket
 import subprocess
@@ -15,6 +16,8 @@ import time
 import urllib.error
 import urllib.request
 from pathlib import Path
+
+from processes import Faults, Process
 
 OURS = os.environ.get("ETCD_UNDER_TEST", "")
 GOLDEN = os.environ.get("ETCD_GOLDEN", "")
@@ -75,6 +78,12 @@ def b64(text):
     return base64.b64encode(raw).decode()
 
 
+def note_changes(request):
+    """Counts a path or a command line that moves the leader or changes the members as a fault."""
+    if re.search(r"member[ /](add|promote|remove|replace|update)|move-leader|transfer-leadership", request):
+        Faults.injected = True
+
+
 def clean_environment():
     """The environment without the variables of these tests, about which a member would warn."""
     return {key: value for key, value in os.environ.items() if not key.startswith("ETCD_")}
@@ -110,10 +119,8 @@ class Member:
         ] + self.extra
 
     def start(self, wait=True):
-        log = open(self.log_path, "ab")
-        self.process = subprocess.Popen(
-            self.wrapper + self.arguments(), stdout=log, stderr=log, env={**clean_environment(), **self.environment})
-        log.close()
+        self.process = Process(
+            self.wrapper + self.arguments(), self.log_path, {**clean_environment(), **self.environment}, is_watched=self.program == OURS)
         if wait:
             self.wait_ready()
         return self
@@ -126,6 +133,7 @@ class Member:
             try:
                 status, body = self.get(self.health)
                 if status == 200 and body.get("health") == "true":
+                    self.process.has_served = True
                     return
             except (OSError, ValueError):
                 pass
@@ -139,7 +147,7 @@ class Member:
         return "\n".join(self.log().splitlines()[-25:])
 
     def kill(self):
-        if self.process and self.process.poll() is None:
+        if self.process and self.process.is_running():
             self.process.send_signal(signal.SIGKILL)
             self.process.wait(60)
 
@@ -158,7 +166,7 @@ class Member:
         wait_for(has_stopped)
 
     def stop(self, seconds=30):
-        if self.process and self.process.poll() is None:
+        if self.process and self.process.is_running():
             self.process.send_signal(signal.SIGTERM)
             try:
                 self.process.wait(seconds)
@@ -186,6 +194,7 @@ class Member:
         return self.request(path, json.dumps(body).encode())
 
     def request(self, path, body, headers=None, timeout=10):
+        note_changes(path)
         request = urllib.request.Request(f"http://{self.endpoint}{path}", data=body, headers=headers or {})
         try:
             with urllib.request.urlopen(request, timeout=timeout) as response:
@@ -258,6 +267,7 @@ def etcdctl(member, *arguments, stdin=None, check=True, timeout=60):
     # By default, a command may take 5 s and a login 2 s, which is too short on a busy machine. Snapshots have no limit without the
     # flag.
     limits = ["--dial-timeout=15s"] + ([] if "snapshot" in arguments else ["--command-timeout=15s"])
+    note_changes(" ".join(map(str, arguments)))
     result = subprocess.run(
         [go_program("etcdctl"), f"--endpoints={member.endpoint}", *limits, *arguments], capture_output=True, text=True, input=stdin,
         timeout=timeout, env={**os.environ, "ETCDCTL_API": "3"})

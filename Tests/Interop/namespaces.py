@@ -11,6 +11,7 @@ import shutil
 import subprocess
 
 from cluster import Cluster, ClusterMember, retry
+from processes import Faults
 
 _CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -97,6 +98,7 @@ class Hosts:
 
     def drop(self, target, source, percent=100):
         """Drops so many percent of the packets from the source to the target."""
+        Faults.injected = True
         rule = ["ip", "saddr", self.addresses[source]]
         if percent < 100:
             rule += ["numgen", "random", "mod", "100", "<", str(percent)]

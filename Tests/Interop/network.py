@@ -5,6 +5,7 @@ import threading
 
 import harness
 from cluster import Cluster, ClusterMember
+from processes import Faults
 
 
 class Relay:
@@ -80,6 +81,7 @@ class Relay:
 
     def block(self, senders):
         """Closes the connections of these senders and refuses new ones. The sender "*" stands for all."""
+        Faults.injected = True
         with self.lock:
             self.blocked = set(senders)
             for connection, (onward, sender) in list(self.connections.items()):

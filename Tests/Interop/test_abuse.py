@@ -24,6 +24,12 @@ from websocket import WebSocket
 RANGE, PUT, TXN, DELETE = (b"/etcdserverpb.KV/" + name for name in (b"Range", b"Put", b"Txn", b"DeleteRange"))
 WATCH = b"/etcdserverpb.Watch/Watch"
 MEGABYTE = 1 << 20
+# The processor time that one attack may cost the member, in seconds.
+ATTACK_SECONDS = 30
+
+pytestmark = [
+    pytest.mark.alone,
+    pytest.mark.depends_on_time("the other client also waits while the machine is busy", only=["DEADLINE_EXCEEDED", "has waited"])]
 
 
 @pytest.fixture(scope="module")
@@ -39,9 +45,10 @@ def member(tmp_path_factory):
 
 
 @contextlib.contextmanager
-def others_are_served(member, megabytes=64, seconds=20):
+def others_are_served(member, megabytes=64, seconds=5):
     """Puts and gets as another client during the attack. No request may fail or take longer than `seconds`, and the member's
-    memory may grow by at most `megabytes`."""
+    memory may grow by at most `megabytes`. The attack may cost it only `ATTACK_SECONDS`, and must not keep it busy afterwards."""
+    used = processor_seconds(member)
     before, over, slowest, failures, rounds = resident(member), threading.Event(), [0.0], [], [0]
 
     def work():
@@ -75,10 +82,18 @@ def others_are_served(member, megabytes=64, seconds=20):
         for thread in threads:
             thread.join(8 * seconds)
     assert member.process.poll() is None, member.log_tail()
-    assert not failures and rounds[0] >= 3, failures
-    assert slowest[0] < seconds
+    assert not failures and rounds[0] >= 3, "\n".join(map(str, failures))
+    assert slowest[0] < seconds, f"a client has waited {slowest[0]:.1f} s"
     grown = peak[0] - before
     assert grown < megabytes * MEGABYTE, f"{grown / MEGABYTE:.0f} MB more"
+    wait_for(lambda: is_idle(member))
+    assert processor_seconds(member) - used < ATTACK_SECONDS
+
+
+def is_idle(member):
+    before = processor_seconds(member)
+    time.sleep(0.1)
+    return processor_seconds(member) - before < 0.05
 
 
 def bytes_sent(member):
@@ -583,7 +598,8 @@ def test_idle_streams_take_no_processor_time(member):
             return processor_seconds(member) - before
 
         # At first, the member may still be busy with the beginning of the calls.
-        assert any(used() < 0.8 for _ in range(5))
+        wait_for(lambda: is_idle(member))
+        assert used() < 0.8
 
 
 def test_progress_requests_do_not_check_all_watchers(member):

@@ -96,19 +96,31 @@ def test_leadership_moves(tmp_path, kinds):
         cluster.wait_equal()
 
 
+@pytest.mark.depends_on_time("a transfer that takes longer than an election timeout ends in an election, which may drop writes")
 def test_writes_succeed_during_a_leadership_transfer(tmp_path):
     """Writes that arrive during a transfer of leadership wait for the next leader and are not refused."""
     with Cluster(tmp_path) as cluster:
         leader = cluster.leader()
         other = next(member for member in cluster.members if member is not leader)
         targets = (other, leader, other, leader)
-        for _ in range(5):
-            begun = term(cluster, leader)
-            failures = failed_writes(cluster, leader, targets)
-            # A busy machine can cause further elections. Without a transfer, these may lose writes.
-            if not failures or term(cluster, leader) == begun + len(targets):
-                break
+        failures = failed_writes(cluster, leader, targets)
         assert not failures, failures[:3]
+
+
+@pytest.mark.depends_on_time("a leader that gets no processor for a second loses its office")
+def test_an_undisturbed_cluster_keeps_its_leader(tmp_path):
+    """Writes, snapshots, compactions and defragmentations go on for longer than the longest election timeout."""
+    with Cluster(tmp_path, extra=["--snapshot-count", "100"]) as cluster:
+        before = [term(cluster, member) for member in cluster.members]
+        with ClusterWriters(cluster) as writers:
+            for member in cluster.members:
+                time.sleep(1)
+                assert member.post("/v3/kv/compaction", {"revision": member.put("k", "v"), "physical": True})[0] == 200
+                assert member.post("/v3/maintenance/defragment", {})[0] == 200
+        # Heartbeats alone keep the leader, too.
+        time.sleep(2.5)
+        assert [term(cluster, member) for member in cluster.members] == before
+        assert writers.acknowledged and not writers.failures
 
 
 def term(cluster, member):

@@ -35,7 +35,7 @@ def test_members_find_each_other_by_a_discovery_service(tmp_path, service):
         cluster.members = [DiscoveredMember(tmp_path / f"m{n}", f"m{n}", flags) for n in range(3)]
         with cluster:
             for member in cluster.members:
-                retry(lambda: member.put(f"from-{member.name}", "1"))
+                member.put(f"from-{member.name}", "1")
             cluster.wait_equal()
             late = DiscoveredMember(tmp_path / "m3", "m3", flags)
             late.start(wait=False)
@@ -175,7 +175,7 @@ def test_members_find_each_other_by_dns(tmp_path):
     try:
         with cluster:
             for member in members:
-                retry(lambda: member.put(f"from-{member.name}", "1"))
+                member.put(f"from-{member.name}", "1")
             cluster.wait_equal()
     finally:
         server.close()

@@ -14,6 +14,7 @@ import pytest
 
 import harness
 from cluster import Cluster, retry
+from processes import Faults
 from test_disk import Writers, check
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for loop devices")
@@ -51,6 +52,7 @@ class LoopDisk:
 
 
 @needs_root
+@pytest.mark.expects_crash("the member outlives its disk for a moment")
 def test_acknowledged_writes_survive_power_cuts(tmp_path):
     rounds = int(os.environ.get("ETCD_POWER_ROUNDS", "4"))
     disk = LoopDisk(tmp_path, 768)
@@ -132,6 +134,7 @@ def frozen(mount, seconds):
     """Freezes a file system for at most `seconds`: all writes to it wait. Not even SIGKILL ends a process that waits in this way,
     so if the test died, the process would stay for ever. A watchdog that thaws the file system therefore starts first, and ends
     only after the file system was thawed."""
+    Faults.injected = True
     watchdog = subprocess.Popen(
         ["sh", "-c", 'sleep "$0"; fsfreeze --unfreeze "$1"', str(seconds), str(mount)], start_new_session=True,
         stderr=subprocess.DEVNULL)

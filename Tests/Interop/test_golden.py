@@ -7,7 +7,6 @@ import os
 import shutil
 import subprocess
 import tarfile
-import time
 import urllib.request
 from pathlib import Path
 
@@ -37,29 +36,22 @@ def masked(value):
 
 
 @golden
+@pytest.mark.depends_on_time("the recording shows how much time the leases had left, in whole seconds", only=["/v3/lease/"])
 def test_responses_match_the_recording(tmp_path):
     """Repeats every recorded request, including those about users and tokens."""
     rows = [json.loads(line) for line in open(Path(harness.GOLDEN) / "3.7.1" / "transcript.jsonl")]
-    paths = [row.get("path") for row in rows]
-    granted, listed = paths.index("/v3/lease/grant"), paths.index("/v3/lease/leases")
-    for attempt in range(10):
-        different, judged, times = repeat(rows, tmp_path / f"data{attempt}")
-        # The recording shows how much time the leases had left, in whole seconds. A busy machine may need longer for these requests.
-        if not different or times[listed] - times[granted - 1] < 1:
-            break
+    different, judged = repeat(rows, tmp_path / "data")
     report = "\n".join(f"row {n} {p} {str(q)[:160]}\n  expected {str(e)[:300]}\n  got      {str(g)[:300]}" for n, p, q, e, g in different)
     assert judged > 100
     assert not different, f"{len(different)} of {judged} rows differ:\n{report}"
 
 
 def repeat(rows, directory):
-    """Sends the recorded requests to a new member. Returns the rows that differ, the number of compared rows, and when each row was
-    done."""
+    """Sends the recorded requests to a new member. Returns the rows that differ, and the number of compared rows."""
     member = harness.Member(directory, name="golden", extra=["--initial-cluster-token", "golden"])
-    different, judged, times, tokens = [], 0, {}, {"nobody": "qqqqqqqqqqqqqqqq.7"}
+    different, judged, tokens = [], 0, {"nobody": "qqqqqqqqqqqqqqqq.7"}
     with member:
         for number, row in enumerate(rows):
-            times[number - 1] = time.monotonic()
             if "path" not in row:
                 continue
             path, request = row["path"], row.get("request")
@@ -78,7 +70,7 @@ def repeat(rows, directory):
             left, right = masked(expected), masked(answer if not isinstance(expected, str) else answer.get("text", answer))
             if status != row["status"] or left != right:
                 different.append((number, path, request, (row["status"], left), (status, right)))
-    return different, judged, times
+    return different, judged
 
 
 def recorded_body(request):

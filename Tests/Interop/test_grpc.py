@@ -8,7 +8,7 @@ import grpc
 import pytest
 
 import harness
-from cluster import Cluster, retry
+from cluster import Cluster
 
 
 def varint(value):
@@ -226,14 +226,8 @@ def test_half_closed_streams_get_all_renewals(tmp_path, kind):
     """The client ends its side of the stream right after the requests. A follower still gets each response from the leader, and
     only then ends the stream."""
     with Cluster(tmp_path, (kind,) * 3) as cluster:
-        first = cluster.members[0]
-
-        def grant():
-            status, lease = first.post("/v3/lease/grant", {"TTL": "100"})
-            assert status == 200, lease
-            return lease
-
-        lease = retry(grant)
+        status, lease = cluster.members[0].post("/v3/lease/grant", {"TTL": "100"})
+        assert status == 200, lease
         renewal = field(1, int(lease["ID"]))
         for member in cluster.members:
             with grpc.insecure_channel(member.endpoint) as channel:

@@ -77,7 +77,7 @@ def test_wildcard_certificates_cover_peers(tmp_path, kinds, lines, passes):
         member.wrapper = wrapper
     if passes:
         with cluster:
-            retry(lambda: cluster.members[0].put("a", "1"))
+            cluster.members[0].put("a", "1")
     else:
         try:
             for member in cluster.members:

@@ -9,13 +9,14 @@ import grpc
 import pytest
 
 import harness
-from test_abuse import others_are_served
+from test_abuse import is_idle, others_are_served
 from test_grpc import dict_of, field, fields, unary
 
 KV, LEASE = "/etcdserverpb.KV/", "/etcdserverpb.Lease/"
 COUNT = 20_000
 # The threads for expensive requests.
 OTHERS = ("etcd-reads", "etcd-hashes", "etcd-passwords", "etcd-tokens", "etcd-requests", "etcd-entries")
+STOLEN_TIME = pytest.mark.depends_on_time("a virtual machine counts time that the host has taken away as a thread's own")
 
 
 def processor_seconds(member):
@@ -34,15 +35,12 @@ def processor_seconds(member):
 
 
 def is_done_elsewhere(member, requests, share=0.25):
-    """Fails if the member's own thread needs more than `share` of the time that the threads for expensive requests need. Measures this
-    again if it fails, because a virtual machine counts time that the host has taken away as a thread's own."""
-    for attempt in range(5):
-        before = processor_seconds(member)
-        requests()
-        elsewhere, rest = (after - begun for after, begun in zip(processor_seconds(member), before))
-        if rest <= 0.1 + share * elsewhere:
-            return
-    pytest.fail(f"{rest:.2f} s on the member's thread, {elsewhere:.2f} s on others")
+    """Fails if the member's own thread needs more than `share` of the time that the threads for expensive requests need."""
+    harness.wait_for(lambda: is_idle(member))
+    before = processor_seconds(member)
+    requests()
+    elsewhere, rest = (after - begun for after, begun in zip(processor_seconds(member), before))
+    assert rest <= 0.1 + share * elsewhere, f"{rest:.2f} s on the member's thread, {elsewhere:.2f} s on others"
 
 
 @pytest.fixture(scope="module")
@@ -62,6 +60,8 @@ EVERYTHING = field(1, b"\0") + field(2, b"\0")
 SORTED = field(1, b"k/") + field(2, b"k0") + field(3, 1) + field(5, 1) + field(6, 4)
 
 
+@STOLEN_TIME
+@pytest.mark.alone
 def test_large_reads_in_a_transaction_run_on_other_threads(filled):
     """A request of 1.6 KB reads all keys a hundred times. Meanwhile, other clients read large ranges."""
     responses = []
@@ -95,6 +95,7 @@ def comparison(target, union, value, result=0):
     # An election whose name is a prefix of other keys.
     ("/v3electionpb.Election/Leader", field(1, b"k")),
 ], ids=["sorted", "filtered", "old count", "comparisons", "writing", "hash", "election"])
+@STOLEN_TIME
 def test_expensive_requests_run_on_other_threads(filled, path, request_):
     with grpc.insecure_channel(filled.endpoint) as channel:
         is_done_elsewhere(filled, lambda: [unary(channel, path, request_, timeout=100) for _ in range(5)])
@@ -108,6 +109,7 @@ def test_keys_of_a_lease_are_returned_in_order(filled):
         assert len(keys) >= COUNT and keys == sorted(keys)
 
 
+@STOLEN_TIME
 def test_range_stream_runs_on_other_threads(filled):
     pieces = []
 

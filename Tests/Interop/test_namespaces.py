@@ -29,7 +29,7 @@ def others(cluster, member):
 @pytest.mark.parametrize("kinds", [("ours",) * 3, ("ours", "go", "ours")], ids="-".join)
 def test_an_isolated_leader_is_replaced_and_returns(hosts, tmp_path, kinds):
     with namespaces.HostCluster(hosts, tmp_path, kinds) as cluster:
-        retry(lambda: cluster.members[0].put("before", "1"))
+        cluster.members[0].put("before", "1")
         lost = cluster.leader()
         cluster.isolate(lost)
         for member in others(cluster, lost):

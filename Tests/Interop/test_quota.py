@@ -1,7 +1,7 @@
 """Tests that the alarm of a full database ends by itself when the database has room again."""
 
 import pytest
-from cluster import Cluster, retry
+from cluster import ELECTION, Cluster
 from harness import b64, wait_for
 
 QUOTA = 20_000_000
@@ -12,21 +12,16 @@ FULL = "etcdserver: mvcc: database space exceeded"
 
 
 def ask(member, path, body):
-    """Repeats the request if it fails, because there may be an election. All requests of this file may be repeated."""
-    def attempt():
-        status, answer = member.post(path, body)
-        assert status == 200 or "has been compacted" in answer.get("message", ""), answer
-        return answer
-    return retry(attempt)
+    status, answer = member.post(path, body)
+    assert status == 200, answer
+    return answer
 
 
 def is_refused(member, key, value=VALUE):
     """Puts a key, and returns whether the member refuses this because the database is full."""
-    def attempt():
-        status, answer = member.post("/v3/kv/put", {"key": b64(key), "value": value})
-        assert status == 200 or answer.get("message") == FULL, answer
-        return status != 200
-    return retry(attempt)
+    status, answer = member.post("/v3/kv/put", {"key": b64(key), "value": value})
+    assert status == 200 or answer.get("message") == FULL, answer
+    return status != 200
 
 
 def alarms(member):
@@ -42,6 +37,7 @@ def fill(member):
 
 
 @pytest.mark.parametrize("kinds", [("ours",), ("ours", "go", "ours")])
+@pytest.mark.depends_on_time("a leader of Go etcd sends no heartbeats while a slow disk takes its large values", only=ELECTION)
 def test_the_alarm_ends_when_there_is_room(tmp_path, kinds):
     with Cluster(tmp_path, kinds=kinds, extra=["--quota-backend-bytes", str(QUOTA)]) as cluster:
         ours = cluster.members[0]

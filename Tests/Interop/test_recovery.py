@@ -16,6 +16,7 @@ import harness
 import test_tls
 from cluster import Cluster, retry
 from harness import b64
+from processes import Faults
 from test_cluster_care import corrupt
 
 CTL, UTL = os.environ.get("CTL_UNDER_TEST", ""), os.environ.get("UTL_UNDER_TEST", "")
@@ -46,6 +47,7 @@ ELECTION = re.compile("etcdserver: (no leader|leader changed|request timed out)"
 
 def replace(cluster, old, kind):
     """Starts the new member after the command was killed, and repeats the command. An election may interrupt the command, too."""
+    Faults.injected = True
     new = cluster.make(kind)
     new.name, new.state = old.name, "existing"
     words = ["member", "replace", old.name, f"--peer-urls={new.peer_url}"]
@@ -171,7 +173,7 @@ def test_checks_and_replacements(tmp_path):
         def repairs(version):
             return failed(ctl(cluster, "check", "upgrade", "--to", version, "-w", "json", fails=True))
 
-        retry(lambda: cluster.members[0].put("a", "1"))
+        cluster.members[0].put("a", "1")
         retry(lambda: ctl(cluster, "check", "upgrade", "--to", "3.5"))
         assert "versions" in retry(lambda: repairs("3.9"))
 
@@ -209,7 +211,7 @@ def test_a_corrupt_member_serves_no_reads_until_it_is_replaced(tmp_path, kinds):
     """No flag is needed for this, and no alarm stops the writes of the whole cluster."""
     with Cluster(tmp_path, kinds, ceiling=False) as cluster:
         victim, others = cluster.members[0], cluster.members[1:]
-        retry(lambda: victim.put("key", "sound-value"))
+        victim.put("key", "sound-value")
         cluster.wait_equal()
         victim.stop()
         corrupt(victim)
@@ -249,7 +251,7 @@ def test_a_leader_with_a_damaged_database_can_be_replaced(tmp_path):
     with Cluster(tmp_path, extra=extra, ceiling=False) as cluster:
         victim = cluster.members[0]
         for number in range(100, 300):
-            retry(lambda: victim.put(f"k{number}", "x" * 500))
+            victim.put(f"k{number}", "x" * 500)
         cluster.wait_equal()
         victim.stop()
         boltfile.damage(victim.directory, b"k150")
@@ -271,7 +273,7 @@ def test_a_leader_sends_no_damaged_snapshot_before_its_first_check(tmp_path, kin
         victim, _, lagging = cluster.members
         lagging.stop()
         for number in range(100, 300):
-            retry(lambda: victim.put(f"k{number}", "x" * 500))
+            victim.put(f"k{number}", "x" * 500)
         size = int(cluster.status(victim)["dbSize"])
         victim.stop()
         boltfile.damage(victim.directory, b"k150")
@@ -292,14 +294,14 @@ def test_recovery_from_one_survivor(tmp_path, kinds):
     with Cluster(tmp_path, kinds=kinds) as cluster:
         survivor = cluster.members[0]
         for number in range(20):
-            retry(lambda: survivor.put(f"k{number}", str(number)))
+            survivor.put(f"k{number}", str(number))
         in_use = subprocess.run(
             [UTL, "--timeout=100ms", "check", "data-dir", str(survivor.directory)], capture_output=True, text=True)
         assert in_use.returncode == 1 and "a member uses" in in_use.stderr
         cluster.wait_equal()
         # A member that is killed now has the last writes only in its log.
         for number in range(20, 30):
-            revision = retry(lambda: survivor.put(f"k{number}", str(number)))
+            revision = survivor.put(f"k{number}", str(number))
         for member in cluster.members:
             member.fail()
     assert failed(run(UTL, "check", "data-dir", survivor.directory, "-w", "json")) == {}

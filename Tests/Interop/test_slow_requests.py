@@ -127,16 +127,7 @@ def test_only_requests_over_the_threshold_are_logged(tmp_path, threshold, is_tol
 # Traces
 
 
-def in_a_quiet_moment(folder, compare):
-    """Repeats a comparison of slow steps if it fails. On a busy machine, other steps are slow, too, and the cluster may elect a
-    leader in between."""
-    for number in range(5):
-        (folder / str(number)).mkdir()
-        try:
-            return compare(folder / str(number))
-        except (AssertionError, grpc.RpcError, pytest.fail.Exception):
-            if number == 4:
-                raise
+NO_OTHER_DELAY = pytest.mark.depends_on_time("any other delay adds slow steps to the log, or lets the cluster elect a leader")
 
 
 @contextlib.contextmanager
@@ -174,12 +165,9 @@ def traces(member):
     return found
 
 
+@NO_OTHER_DELAY
 def test_steps_of_slow_requests_are_logged_as_by_go(tmp_path):
     """The other member of the cluster is paused for 350 ms. Requests that need it take as long, and are logged as by Go."""
-    in_a_quiet_moment(tmp_path, compare_slow_requests)
-
-
-def compare_slow_requests(tmp_path):
     found = {}
     with_revision = re.compile(r"response_revision:(\d+)")
     for kind in ("ours", "go"):
@@ -223,13 +211,10 @@ def compare_slow_requests(tmp_path):
 
 
 @pytest.mark.parametrize("timeout", [30, 2])
+@NO_OTHER_DELAY
 def test_failed_reads_are_logged_as_by_go(tmp_path, timeout):
     """The read times out because the follower is paused, or its client does not wait that long. The log lines have the reason, as
     Go's. With the default election timeout, our member would refuse the read before, because there is no leader."""
-    in_a_quiet_moment(tmp_path, lambda folder: compare_failed_reads(folder, timeout))
-
-
-def compare_failed_reads(tmp_path, timeout):
     found = {}
     for kind in ("ours", "go"):
         (tmp_path / kind).mkdir()

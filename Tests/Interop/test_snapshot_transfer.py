@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from cluster import retry
+from cluster import ELECTION, retry
 from network import PartitionedCluster, Relay
 
 
@@ -41,14 +41,15 @@ class GrowingCluster(PartitionedCluster):
 
 
 @pytest.mark.parametrize("kind", ["ours", "go"])
+@pytest.mark.depends_on_time("a leader that is elected meanwhile sends a snapshot of its own", only=["another leader", *ELECTION])
 def test_a_snapshot_survives_a_broken_connection(tmp_path, kind):
     """Our members get the rest over another connection. Go's get a new snapshot."""
     with GrowingCluster(tmp_path, ("ours", "ours"), extra=["--snapshot-count", "5"]) as cluster:
         first = cluster.members[0]
         for number in range(12):
-            retry(lambda: first.put(f"large-{number}", str(number % 10) * 1_000_000, timeout=20))
+            first.put(f"large-{number}", str(number % 10) * 1_000_000)
         for number in range(10):
-            retry(lambda: first.put("small", str(number)))
+            first.put("small", str(number))
 
         def state():
             """The term, and how often the first two members have begun and continued to send a snapshot."""
@@ -56,15 +57,11 @@ def test_a_snapshot_survives_a_broken_connection(tmp_path, kind):
             return cluster.status(first)["raftTerm"], *(
                 sent.count(f'"{how} database snapshot"') for how in ("sending", "continuing to send"))
 
-        while True:
-            term, *before = retry(state)
-            joined = cluster.add(kind)
-            cluster.wait_equal(60)
-            assert joined.relay.has_cut
-            last, *after = retry(state)
-            if last == term:
-                break
-            # A leader that was elected meanwhile sends a snapshot of its own.
-            cluster.remove(joined)
+        term, *before = state()
+        joined = cluster.add(kind)
+        cluster.wait_equal(60)
+        assert joined.relay.has_cut
+        last, *after = retry(state)
+        assert last == term, "another leader was elected"
         begun, continued = (new - old for new, old in zip(after, before))
         assert (begun, continued > 0) == ((1, True) if kind == "ours" else (2, False))

@@ -10,7 +10,7 @@ import urllib.request
 import pytest
 
 import harness
-from cluster import Cluster, retry
+from cluster import Cluster
 from test_auth import CHEAP, expect, log_in
 from test_tls import Authority, SecureMember, etcdctl
 
@@ -125,7 +125,7 @@ def rows(text):
 def test_every_member_knows_the_state_of_the_others(tmp_path):
     with Cluster(tmp_path, extra=lambda kind: FLAG) as cluster:
         leader = cluster.leader()
-        retry(lambda: leader.put("a", "1"))
+        leader.put("a", "1")
         cluster.wait_equal()
         expected = {member.name: ("3.7.1", "up to date") for member in cluster.members}
 

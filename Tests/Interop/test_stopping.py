@@ -48,10 +48,10 @@ class Calls(harness.Putters):
         harness.wait_for(lambda: len(self.acknowledged) > 100, 60)
         self.finish()
         stored = {harness.base64.b64decode(pair["key"]).decode() for pair in member.all_keys()}
-        written = {key: text for key, text in self.failures.items() if key in stored and key not in self.acknowledged}
-        assert not written, f"{len(written)} failed writes are stored: {list(written.items())[:3]}"
         lost = self.acknowledged.keys() - stored
         assert not lost, f"{len(lost)} writes are lost"
+        written = {key: text for key, text in self.failures.items() if key in stored and key not in self.acknowledged}
+        assert not written, f"{len(written)} failed writes are stored: {list(written.items())[:3]}"
         others = [text for text in self.failures.values() if not any(one in text for one in tolerated)]
         assert not others, f"{len(others)} calls failed: {sorted(set(others))[:3]}"
 
@@ -86,20 +86,9 @@ def test_calls_succeed_during_leadership_transfers(tmp_path):
 
 
 @pytest.mark.parametrize("leads", [False, True])
+@pytest.mark.depends_on_time("a removed member learns the results of its clients' writes only for another second", only=INTERRUPTED)
 def test_a_removed_member_finishes_its_calls(tmp_path, leads):
-    """A removed member learns the results of its clients' writes only for another second. If the machine is too busy for that, the test
-    begins anew."""
-    for attempt in range(3):
-        (tmp_path / f"{attempt}").mkdir()
-        try:
-            return remove_a_member(tmp_path / f"{attempt}", leads)
-        except AssertionError as error:
-            if attempt == 2 or not any(text in str(error) for text in INTERRUPTED):
-                raise
-
-
-def remove_a_member(folder, leads):
-    with Cluster(folder) as cluster:
+    with Cluster(tmp_path) as cluster:
         leader = cluster.leader()
         gone = leader if leads else next(member for member in cluster.members if member is not leader)
         number = format(cluster.id(gone), "x")
