@@ -7,8 +7,9 @@ import signal
 import socket
 import subprocess
 
-import harness
 import pytest
+
+import harness
 
 
 def test_signals_act_as_on_go(member):
