@@ -153,3 +153,5 @@ image-test: image-tools ## Build and test the images and the Debian package
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) build $(VARIANTS)
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) deb
 	IMAGE_ALLOW_NEWER=1 .venv/bin/python -m pytest -q Tests/Image
+
+include container/release.mk
