@@ -88,13 +88,10 @@ simulate: ## Simulate clusters under faults: SEEDS=number of runs (default 100)
 planted-bugs: ## Plant bugs in a copy of the services, and check that the simulator finds each
 	SWIFT="$(SWIFT)" dev/planted-bugs.py
 
-bench: build ## Compare the performance with Go etcd's
-	@dev/install-tools.sh test
-	dev/test-environment.sh
-	.venv/bin/python Benchmarks/bench.py --ours $(CURDIR)/$(RELEASE)/etcd
-	.venv/bin/python Benchmarks/client_api.py --ours $(CURDIR)/$(RELEASE)/etcd
-	.venv/bin/python Benchmarks/three_members.py --ours $(CURDIR)/$(RELEASE)/etcd
-	.venv/bin/python Benchmarks/proxy.py --ours $(CURDIR)/$(RELEASE)/etcd
+bench: ## Compare with Go etcd 3.7 in the folder ETCD_GO_PROGRAMS, and write the figures into the pages
+	@test -x "$(ETCD_GO_PROGRAMS)/etcd" || { echo "Set ETCD_GO_PROGRAMS to the folder with the programs of Go etcd 3.7." >&2; exit 2; }
+	$(MAKE) build load
+	python3 -B Benchmarks/compare.py --ours $(RELEASE)/etcd --load $(RELEASE)/load
 
 microbench: tools ## Measure the time and allocations of single frequent operations
 	SWIFT_ETCD_MICROBENCH=1 $(SWIFT) run -c release EtcdMicrobenchmarks
