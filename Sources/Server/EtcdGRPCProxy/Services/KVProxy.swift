@@ -190,8 +190,10 @@ final class KVProxy: Sendable {
             { [self] in try await $0.commit($1, usesMemory: await canReadFromMemory(caller), timeout: $2) }
         )
         let written = Self.written(request)
-        return invalidating(written.count > Self.invalidationsMax ? [([0], [0])] : written, source)
+        return invalidating(written.count > Self.invalidationsMax ? Self.allKeys : written, source)
     }
+
+    static let allKeys: [(Bytes, Bytes)] = [([0], [0])]
 
     /// A transaction with more writes invalidates all keys, because each write is compared with each cached range.
     private static let invalidationsMax = 256
@@ -240,7 +242,7 @@ final class KVProxy: Sendable {
 
     /// Removes cached responses both before and after the write: a response that was read during the write may contain the old
     /// or the new value.
-    private func invalidating(_ written: [(Bytes, Bytes)], _ source: ResponseSource) -> ResponseSource {
+    func invalidating(_ written: [(Bytes, Bytes)], _ source: ResponseSource) -> ResponseSource {
         invalidate(written)
         return source.then { [self] result in
             invalidate(written)

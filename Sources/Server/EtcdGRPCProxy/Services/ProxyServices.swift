@@ -69,7 +69,8 @@ final class ProxyServices: Sendable {
         case .txn: try keys.txn(request, caller)
         case .compact: try keys.compact(request)
         case .leaseKeepAlive: try leases.keepAlive(request, caller)
-        case .leaseRevoke: try leases.revoke(request)
+        // The proxy does not know the keys of the lease.
+        case .leaseRevoke: keys.invalidating(KVProxy.allKeys, try leases.revoke(request))
         case .leaseTimeToLive where !namespace.isEmpty:
             .member(request).changing(Etcdserverpb_LeaseTimeToLiveResponse.self) { [namespace] in
                 namespace.removePrefix(from: &$0)
@@ -81,10 +82,24 @@ final class ProxyServices: Sendable {
                 return $0
             }
         case .lock, .unlock, .electionCampaign, .electionProclaim, .electionLeader, .electionResign:
-            namespace.isEmpty ? .member(request) : try queue(rpc, request)
+            keys.invalidating(try Self.written(rpc, request), namespace.isEmpty ? .member(request) : try queue(rpc, request))
         // The response would name clients and keys outside the namespace.
         case .clientUsage where !namespace.isEmpty, .prefixUsage where !namespace.isEmpty: throw .permissionDenied
         default: .member(request)
+        }
+    }
+
+    /// The keys and ranges that a call for a lock or an election may change.
+    private static func written(_ rpc: RPC, _ request: [UInt8]) throws(EtcdError) -> [(Bytes, Bytes)] {
+        func queue(_ name: Data) -> [(Bytes, Bytes)] { [(Bytes(Array(name) + Array("/".utf8)), Bytes(Array(name) + Array("0".utf8)))] }
+        func single(_ key: Data) -> [(Bytes, Bytes)] { [(Bytes(Array(key)), Bytes())] }
+        switch rpc {
+        case .lock: return queue(try Upstream.decode(V3lockpb_LockRequest.self, request).name)
+        case .electionCampaign: return queue(try Upstream.decode(V3electionpb_CampaignRequest.self, request).name)
+        case .unlock: return single(try Upstream.decode(V3lockpb_UnlockRequest.self, request).key)
+        case .electionProclaim: return single(try Upstream.decode(V3electionpb_ProclaimRequest.self, request).leader.key)
+        case .electionResign: return single(try Upstream.decode(V3electionpb_ResignRequest.self, request).leader.key)
+        default: return []
         }
     }
 

@@ -1,6 +1,6 @@
-// Caches range responses for serializable reads of callers without a token, who all have the same permissions. A put, delete or
-// transaction through this proxy removes the responses that it affects. After other changes, also those by leases, locks and elections,
-// outdated responses stay in the cache until they are evicted, as in etcd's proxy.
+// Caches range responses for serializable reads of callers without a token, who all have the same permissions. Every call through this
+// proxy that changes keys removes the responses that it may affect. The proxy does not learn of other changes, such as the expiry of a
+// lease, so responses have a greatest age.
 //
 // A response is not cached if an overlapping write began during the read, because the response may be outdated.
 
@@ -25,6 +25,7 @@ struct RangeCache: Sendable {
         fileprivate let cacheKey: CacheKey
         /// The value of `Reads.writes` for this key or range when the read began.
         fileprivate let writes: Int
+        fileprivate let begun: ContinuousClock.Instant
     }
 
     /// The reads in progress of one key or one range.
@@ -42,6 +43,8 @@ struct RangeCache: Sendable {
 
     private struct Entry {
         let response: [UInt8]
+        /// When the read began.
+        let begun: ContinuousClock.Instant
         var used: UInt64
     }
 
@@ -62,6 +65,8 @@ struct RangeCache: Sendable {
     static let defaultCountMax = 2048
     /// The largest total size of the cached responses, so that a few thousand large ones don't use up the memory.
     static let defaultBytesMax = 64 << 20
+    /// The greatest age of a response. The members still get only one read in this time for a range, however many clients poll it.
+    static let ageMax = Duration.seconds(5)
     /// A response is only cached if it is at most this fraction (one eighth) of the cache's size limit.
     private static let sharesMin = 8
 
@@ -73,11 +78,12 @@ struct RangeCache: Sendable {
     var count: Int { entries.count }
 
     /// The cached response, or nil.
-    mutating func find(_ cacheKey: CacheKey) -> Found? {
+    mutating func find(_ cacheKey: CacheKey, now: ContinuousClock.Instant = .now) -> Found? {
         if cacheKey.revision > 0, cacheKey.revision < compactRevision {
             hits += 1
             return .compacted
         }
+        if let begun = entries[cacheKey]?.begun, now - begun >= Self.ageMax { remove(cacheKey) }
         guard var entry = entries[cacheKey] else {
             misses += 1
             return nil
@@ -90,10 +96,10 @@ struct RangeCache: Sendable {
     }
 
     /// Records that a read begins. Call this before the request is sent to a member.
-    mutating func begin(_ cacheKey: CacheKey) -> Fill {
+    mutating func begin(_ cacheKey: CacheKey, now: ContinuousClock.Instant = .now) -> Fill {
         func add(_ reads: inout Reads) -> Fill {
             reads.count += 1
-            return Fill(cacheKey: cacheKey, writes: reads.writes)
+            return Fill(cacheKey: cacheKey, writes: reads.writes, begun: now)
         }
         if cacheKey.end.isEmpty { return add(&keyReads[cacheKey.key, default: Reads()]) }
         return add(&rangeReads[cacheKey, default: Reads()])
@@ -118,7 +124,7 @@ struct RangeCache: Sendable {
         let cacheKey = fill.cacheKey
         clock += 1
         byteCount += response.count
-        if let old = entries.updateValue(Entry(response: response, used: clock), forKey: cacheKey) {
+        if let old = entries.updateValue(Entry(response: response, begun: fill.begun, used: clock), forKey: cacheKey) {
             byteCount -= old.response.count
         } else if cacheKey.revision == 0 {
             if cacheKey.end.isEmpty {
