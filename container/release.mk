@@ -6,7 +6,7 @@ image-audit: ## Fail if Debian has newer versions of pinned packages, or of thos
 	$(IMAGETOOL) audit
 
 release-files: image-tools ## Build and audit images, Debian package and tar archive, without signing them
-	$(IMAGETOOL) build $(VARIANTS)
+	IMAGE_EXACT=1 $(IMAGETOOL) build $(VARIANTS)
 	$(IMAGETOOL) deb
 	$(IMAGETOOL) audit
 

@@ -88,4 +88,4 @@ def test_the_provenance_lists_the_sources(layout):
     assert f"sha256:{statement['subject'][0]['digest']['sha256']}" == layout.image()["digest"]
     dependencies = statement["predicate"]["buildDefinition"]["resolvedDependencies"]
     commits = {entry["digest"]["gitCommit"] for entry in dependencies if "gitCommit" in entry.get("digest", {})}
-    assert {pin["revision"] for pin in programs.linked()} <= commits
+    assert {programs.commit(pin["identity"]) for pin in programs.linked()} <= commits

@@ -35,7 +35,7 @@ def collect(tree, debian):
         where = pin["location"].removeprefix("https://").removesuffix(".git")
         found.append(Component(
             pin["identity"], pin["version"], pin["license"], f"pkg:swift/{where}@{pin['version']}", "swift",
-            revision=pin["revision"], location=pin["location"]))
+            revision=programs.commit(pin["identity"]), location=pin["location"]))
     for name, version, license, purl in programs.bundled():
         found.append(Component(name, version, license, purl, "bundled"))
     version = programs.swift_version()

@@ -5,8 +5,9 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 
-from . import packages, recipe
+from . import packages, recipe, swift_pins
 from .recipe import ROOT, WORK
 
 SOURCES = WORK / "source"
@@ -15,6 +16,7 @@ PROGRAMS = WORK / "programs"
 ARCHIVES = WORK / "archives"
 
 LOCK = recipe.CONTAINER / "swift-packages.lock.json"
+RESOLVED = SOURCES / "Package.resolved"
 
 # This section differs between builds of the same code, and is therefore removed.
 UNSTABLE_SECTION = ".swift_modhash"
@@ -35,15 +37,15 @@ def source_date():
 
 
 def build(debian):
-    """Builds and strips the programs into PROGRAMS, linked with archives of the fetched `debian` packages. Fails if the
-    revisions of Swift packages differ from the lock file. The programs are one file with three names."""
+    """Builds and strips the programs into PROGRAMS, linked with archives of the fetched `debian` packages. The programs
+    are one file with three names."""
     copy_sources()
     relink = take_archives(debian)
     product = SCRATCH / "release" / recipe.PRODUCT
     if relink:
         product.unlink(missing_ok=True)
     subprocess.run([*swift(), "build", *flags(), "--product", recipe.PRODUCT], check=True, cwd=SOURCES, env=environment())
-    check_revisions()
+    check_pins()
     shutil.rmtree(PROGRAMS, ignore_errors=True)
     PROGRAMS.mkdir(parents=True)
     first, *others = recipe.PROGRAMS
@@ -95,12 +97,12 @@ def environment():
 
 
 def copy_sources():
-    """Copies the files that git does not ignore, and adds the locked revisions of the Swift packages. Unchanged files keep
+    """Copies the files that git does not ignore, and adds the locked versions of the Swift packages. Unchanged files keep
     their times, so that they are not compiled again."""
     tracked = subprocess.run(
         ["git", "-C", str(ROOT), "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
         check=True, capture_output=True).stdout.decode().split("\0")
-    wanted = set()
+    wanted = {RESOLVED}
     for name in filter(None, tracked):
         source, target = ROOT / name, SOURCES / name
         if not source.is_file():
@@ -111,14 +113,7 @@ def copy_sources():
             shutil.copy2(source, target)
     for old in [path for path in SOURCES.rglob("*") if path.is_file() and path not in wanted]:
         old.unlink()
-    pins = [
-        {
-            "identity": pin["identity"], "kind": "remoteSourceControl", "location": pin["location"],
-            "state": {"revision": pin["revision"], "version": pin["version"]},
-        }
-        for pin in locked()
-    ]
-    (SOURCES / "Package.resolved").write_text(json.dumps({"pins": pins, "version": 2}, indent=2))
+    swift_pins.write_resolved(RESOLVED, locked())
 
 
 def locked():
@@ -130,13 +125,18 @@ def linked():
     return [pin for pin in locked() if pin["identity"] not in recipe.UNLINKED]
 
 
-def check_revisions():
-    resolved = json.loads((SOURCES / "Package.resolved").read_text())["pins"]
-    found = {pin["identity"]: pin["state"]["revision"] for pin in resolved}
-    expected = {pin["identity"]: pin["revision"] for pin in locked()}
-    if found != expected:
-        changed = sorted(set(found.items()) ^ set(expected.items()))
-        raise SystemExit(f"Swift packages are not those of {LOCK.name}; `make image-update-lock` refreshes it: {changed}")
+def commit(identity: str) -> str:
+    """The commit of a Swift package that the programs were built from."""
+    return swift_pins.read_resolved(RESOLVED)[identity]["revision"]
+
+
+def check_pins() -> None:
+    """Warns of Swift packages that differ from the lock file. With IMAGE_EXACT=1, as for a release, it fails instead."""
+    if found := swift_pins.differences(locked(), swift_pins.read_resolved(RESOLVED), checkout):
+        message = f"{'; '.join(found)}. `make image-update-lock` rewrites {LOCK.name}"
+        if os.environ.get("IMAGE_EXACT") == "1":
+            raise SystemExit(message)
+        print(f"warning: {message}", file=sys.stderr)
 
 
 def take_archives(debian):
@@ -201,16 +201,16 @@ def swift_version():
 
 
 def update_lock():
-    """Rewrites the lock file of the Swift packages with the newest revisions that Package.swift allows."""
+    """Rewrites the lock file of the Swift packages with the newest versions that Package.swift allows."""
     copy_sources()
-    (SOURCES / "Package.resolved").unlink()
+    RESOLVED.unlink()
     subprocess.run([*swift(), "package", "--scratch-path", str(SCRATCH), "update"], check=True, cwd=SOURCES)
     known = {pin["identity"]: pin["license"] for pin in locked()}
     pins = [
         {
-            "identity": pin["identity"], "location": pin["location"], "version": pin["state"]["version"],
-            "revision": pin["state"]["revision"], "license": known.get(pin["identity"], "NOASSERTION"),
+            "identity": identity, "location": pin["location"], "version": pin["version"],
+            "sha256": swift_pins.files_hash(checkout(identity)), "license": known.get(identity, "NOASSERTION"),
         }
-        for pin in json.loads((SOURCES / "Package.resolved").read_text())["pins"]
+        for identity, pin in swift_pins.read_resolved(RESOLVED).items()
     ]
     LOCK.write_text(json.dumps({"pins": pins}, indent=2) + "\n")
