@@ -6,8 +6,10 @@ INSTALL ?= install
 RELEASE = .build/release
 # Only debug builds, which the tests use, check for overlapping access to memory: the checks would slow the programs down.
 OPTIMISED = -c release -Xswiftc -enforce-exclusivity=unchecked
+# Further flags for all debug builds. .ci/run sets some that make them faster.
+DEBUG_FLAGS ?=
 # The same variables each time, because SwiftPM links everything again when they change.
-SWIFT_TEST = env SWIFT_ETCD_LOAD=1 $(SWIFT) test
+SWIFT_TEST = env SWIFT_ETCD_LOAD=1 $(SWIFT) test $(DEBUG_FLAGS)
 CLIENT_TESTS = timeout 600 $(SWIFT_TEST) --filter EtcdClientTests
 PROGRAMS = $(CURDIR)/.build-image/programs
 # The recordings of Go etcd, for Swift and Python tests.
@@ -15,7 +17,8 @@ export ETCD_GOLDEN ?= $(CURDIR)/Tests/Golden
 FORMATTED = Package.swift Sources Tests Examples Benchmarks Fuzz
 IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
-.PHONY: record-release help tools build run install test test-quick test-page unit interop crash power faults simulate planted-bugs bench microbench load \
+.PHONY: record-release help tools build run install test test-release test-long test-quick test-page unit interop extra-builds \
+	crash power faults simulate planted-bugs bench microbench load \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
 
 help: ## Show this list
@@ -38,12 +41,16 @@ run: tools ## Build etcd and etcdctl, and start a member with etcd's defaults
 install: build ## Copy etcd, etcdctl and etcdutl to PREFIX/bin (default /usr/local); INSTALL="sudo install" copies as root
 	$(INSTALL) -D -m 755 -t "$(DESTDIR)$(PREFIX)/bin" $(RELEASE)/etcd $(RELEASE)/etcdctl $(RELEASE)/etcdutl
 
-unit: tools ## Run unit, scenario and property tests, and compile the fuzz targets and microbenchmarks
+unit: tools ## Run unit, scenario and property tests
 	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests
 	@# Simulations would keep all threads busy, so that timeouts in the other tests expire.
 	$(SWIFT_TEST) --skip-build --parallel --filter EtcdSimulationTests
-	SWIFT_ETCD_FUZZ=1 $(SWIFT) build --target EtcdFuzz
-	SWIFT_ETCD_MICROBENCH=1 $(SWIFT) build --target EtcdMicrobenchmarks
+
+extra-builds: export SWIFT_ETCD_FUZZ = 1
+extra-builds: export SWIFT_ETCD_MICROBENCH = 1
+extra-builds: tools ## Compile the fuzz targets and the microbenchmarks
+	$(SWIFT) build $(DEBUG_FLAGS) --target EtcdFuzz
+	$(SWIFT) build $(DEBUG_FLAGS) --target EtcdMicrobenchmarks
 
 programs: tools ## Build the programs for images, packages and interop tests, in .build-image/programs
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) programs
@@ -64,12 +71,20 @@ test-quick: lint tools ## Run what a change most likely breaks, before a commit:
 	dev/test-environment.sh
 	ETCD_UNDER_TEST=$(CURDIR)/.build/debug/etcd .venv/bin/python -m pytest -q --timeout 120 Tests/Interop/test_cluster.py -k "leadership_moves or promoted_learners"
 
-test: lint unit interop image-test ## Check the format and run all tests
+test: ## Check the format, and run the tests of the libraries and programs
+	@MAKE="$(MAKE)" dev/steps.sh lint unit programs interop
 
-test-page: build ## Test the status page in Chromium, and save screenshots in .build/status-page
+test-release: ## Test images, package and status page, compile the fuzz targets and benchmarks, and report the audit
+	@MAKE="$(MAKE)" dev/steps.sh image-test test-page extra-builds
+	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
+
+test-long: ## Plant bugs, simulate 5,000 clusters and fuzz; takes hours
+	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh planted-bugs simulate fuzz
+
+test-page: programs ## Test the status page in Chromium, and save screenshots in .build/status-page
 	@dev/install-tools.sh page
 	dev/test-environment.sh page
-	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd PAGE_SCREENSHOTS=.build/status-page .venv/bin/python -m pytest -q Tests/Page
+	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PAGE_SCREENSHOTS=.build/status-page .venv/bin/python -m pytest -q Tests/Page
 
 crash: build ## Kill a member with SIGKILL, 200 times at random and 210 times at named steps
 	@dev/install-tools.sh test

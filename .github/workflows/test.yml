@@ -24,4 +24,4 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - run: make ${{ github.event_name == 'schedule' && 'test-long' || 'test' }}
+      - run: make ${{ github.event_name == 'schedule' && 'test-long' || 'test test-release' }}

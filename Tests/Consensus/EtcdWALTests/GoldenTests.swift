@@ -1,4 +1,4 @@
-// Reads logs that Go etcd wrote. The logs are not part of the repository; ETCD_GOLDEN names the directory with them.
+// Reads logs that Go etcd wrote. ETCD_GOLDEN names the directory with them, which is Tests/Golden.
 
 import EtcdBase
 import EtcdFileIO

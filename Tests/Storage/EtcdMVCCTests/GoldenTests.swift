@@ -1,4 +1,4 @@
-// Restores data directories that Go's etcd wrote. They are not part of the repository: the environment variable ETCD_GOLDEN
+// Restores data directories that Go's etcd wrote. They are in Tests/Golden, and the environment variable ETCD_GOLDEN
 // contains their path.
 
 import EtcdBBolt
