@@ -137,7 +137,8 @@ extension Simulation {
         let first = error == .permissionDenied && operation.kind.isLinearizable ? call.knownIndex : call.memberIndex
         try checkers.access.ended(
             AccessControl.Call(
-                client: client, caller: call.caller, rights: operation.kind.rights, first: first, last: applied, refusal: error))
+                client: client, caller: call.caller, rights: operation.kind.rights, first: first, last: applied, refusal: error,
+                isFlood: operation.isFlood))
     }
 
     // MARK: Watches

@@ -30,7 +30,7 @@ extension Simulation {
         guard now < faultsEnd else { return }
         scheduler.schedule(.flood, after: .milliseconds(.random(in: 100...500, using: &clientRNG)))
         guard let member = servingMembers.randomElement(using: &clientRNG) else { return }
-        for _ in 0..<20 { try send(.put(PutRequest(key: randomKey(), value: newValue(padding: 20_000))), of: member) }
+        for _ in 0..<20 { try send(.put(PutRequest(key: randomKey(), value: newValue(padding: 20_000))), of: member, isFlood: true) }
     }
 
     private var servingMembers: [SimulatedMember] { members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now } }
@@ -99,9 +99,9 @@ extension Simulation {
 
     /// - Parameter client: −1 for an operator, and lower numbers for watch clients that log in. Neither sends another request after
     ///   the response.
-    func send(_ kind: ClientOperation.Kind, _ client: Int = -1, of member: SimulatedMember) throws(Violation) {
+    func send(_ kind: ClientOperation.Kind, _ client: Int = -1, of member: SimulatedMember, isFlood: Bool = false) throws(Violation) {
         var operation = ClientOperation(
-            client: client, slot: member.slot, kind: kind, requestedAt: now, floor: checkers.responses.floor)
+            client: client, slot: member.slot, kind: kind, requestedAt: now, floor: checkers.responses.floor, isFlood: isFlood)
         if case .timeToLive(let lease) = kind, checkers.leases.isHeld(lease, now: now) { operation.leaderTerm = member.leaderTerm }
         let metadata = identify(&operation, at: member)
         // A grant needs no number of its own: the lease's ID identifies it in the log.
@@ -337,10 +337,10 @@ extension Simulation {
         guard mayRepeat(operation), Int.random(in: 0..<16, using: &clientRNG) > 0 else { return finish(number) }
         counts.repeatedCalls += 1
         operations[number] = nil
-        try send(operation.kind, operation.client, of: members[operation.slot])
+        try send(operation.kind, operation.client, of: servingMembers.randomElement(using: &clientRNG) ?? members[operation.slot])
     }
 
-    /// Whether the client cancels the call soon, and may send it again at once with the same lease.
+    /// Whether the client cancels the call soon, and may send it again at once with the same lease, to any member.
     private func mayRepeat(_ operation: ClientOperation) -> Bool {
         guard settings.hasFlood, now < faultsEnd, operation.client >= 0 else { return false }
         switch operation.kind {

@@ -83,20 +83,19 @@ struct KeyQueueTests {
         if isWaiting { try host.run([]) }
         first.leave(host)
         try host.run([])
-        #expect(second.isOpen && host.state?.view.contains("l/7") == true && host.services?.hasPendingProposals == true)
+        #expect(second.isOpen && host.state?.view.contains("l/7") == true)
         second.leave(host)
         try host.run([])
         #expect(host.state?.view.contains("l/7") == false)
     }
 
-    @Test("a call puts its key only after an earlier deletion of it was applied", arguments: [RPC.lock, .electionCampaign])
+    @Test("the deletion for a cancelled call spares the key of the next one", arguments: [RPC.lock, .electionCampaign])
     func callAfterDeletion(rpc: RPC) throws {
         let host = try hostWithOwner()
         let first = call(rpc, host)
         try host.run([])
         first.leave(host)
         let second = call(rpc, host)
-        #expect(host.services?.shared.proposals.pendingCount == 1)
         try host.run([])
         #expect(second.isOpen && host.state?.view.contains("l/7") == true)
     }
@@ -140,6 +139,67 @@ struct KeyQueueTests {
         _ = try host.response(to: .unlock, request(name: "l/holder"))
         try host.run([])
         #expect(waiting.error?.message == EtcdError.mutexSessionExpired.message)
+    }
+
+    /// Does what a call with the lease 7 does on another member.
+    private func putElsewhere(_ host: HostedMember) throws {
+        _ = try host.response(to: .put, PutRequest(key: "l/7", lease: 7).encoded())
+    }
+
+    @Test("a cancelled call spares a key that its repetition on another member has put", arguments: [RPC.lock, .electionCampaign])
+    func repeatedElsewhere(rpc: RPC) throws {
+        let host = try hostWithOwner()
+        let first = call(rpc, host)
+        try host.run([])
+        try putElsewhere(host)
+        first.leave(host)
+        try host.run([.tick(connections: [:])])
+        #expect(host.state?.view.contains("l/7") == true)
+    }
+
+    @Test(
+        "a cancelled repetition deletes the key only if no earlier call can have won or has overtaken it",
+        arguments: [RPC.lock, .electionCampaign], ["waiting", "oldest", "late"])
+    func cancelledRepetition(rpc: RPC, state: String) throws {
+        let host = try hostWithOwner()
+        try putElsewhere(host)
+        let client = call(rpc, host)
+        if state != "late" { try host.run([]) }
+        if state == "oldest" { host.services?.proposeInternally(.deleteRange(DeleteRangeRequest(key: "l/holder"))) }
+        client.leave(host)
+        try host.run([])
+        try host.run([.tick(connections: [:])])
+        #expect(host.state?.view.contains("l/7") == (state != "waiting"))
+    }
+
+    @Test("a call that ends before its key is put leaves no key", arguments: [RPC.lock, .electionCampaign], [false, true])
+    func endedEarly(rpc: RPC, timesOut: Bool) throws {
+        let host = try HostedMember()
+        _ = try host.response(to: .leaseGrant, LeaseGrantRequest(ttl: 60, id: 7).encoded())
+        host.isLogPaused = true
+        let client = call(rpc, host)
+        try host.run([])
+        if timesOut {
+            host.time += 8_000_000_000
+            host.services?.expire(now: Instant(nanoseconds: host.time))
+        } else {
+            client.leave(host)
+        }
+        #expect(!client.isOpen)
+        host.isLogPaused = false
+        try host.run([])
+        #expect(host.state?.view.latestRevision == 3 && host.state?.view.contains("l/7") == false)
+    }
+
+    @Test("a candidate whose lease has ended is not elected")
+    func campaignWithoutKey() throws {
+        let host = try hostWithOwner()
+        let client = call(.electionCampaign, host)
+        try host.run([])
+        _ = try host.response(to: .leaseRevoke, LeaseRevokeRequest(id: 7).encoded())
+        _ = try host.response(to: .unlock, request(name: "l/holder"))
+        try host.run([])
+        #expect(client.messages.isEmpty && client.error?.message == EtcdError.electionNotLeader.message)
     }
 
     @Test("a lock does not pass to a key whose calls were all cancelled")
@@ -202,7 +262,7 @@ struct KeyQueueTests {
             if client === again { client.leave(host) }
             try host.run([])
         }
-        #expect(holder.messages.count == 1 && again.messages.count == 1)
+        #expect(holder.messages.count == 1 && host.state?.view.contains("l/7") == true)
         #expect(other.isOpen && other.messages.isEmpty)
     }
 

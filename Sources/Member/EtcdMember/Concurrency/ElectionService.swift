@@ -106,39 +106,6 @@ final class ElectionService {
         return (hasLeader ? try LeaderKey(leader.bytes) : nil, value)
     }
 
-    /// The transaction that puts the candidate's key into the queue.
-    static func entry(_ operation: KeyQueueOperation, _ lease: LeaseID, _ value: Bytes) -> TxnRequest {
-        let key = operation.key(of: lease)
-        return TxnRequest(
-            compare: [Compare(key: key, createRevision: 0)],
-            success: [.put(PutRequest(key: key, value: value, lease: lease))], failure: [.range(RangeRequest(key: key))])
-    }
-
-    static func entered(_ operation: KeyQueueOperation, _ lease: LeaseID, _ value: Bytes, _ response: TxnResponse, _ revision: Int64) {
-        let present = response.succeeded ? nil : response.pair(0)
-        let leader = LeaderKey(
-            name: operation.name, key: operation.key(of: lease), revision: present?.createRevision ?? revision, lease: lease)
-        guard let present else { return waitForLeadership(operation, leader, revision) }
-        if present.value == value { return enteredAgain(operation, leader, revision) }
-        operation.transact(proclamation(leader, value), then: .valueReplaced(leader, revision: revision))
-    }
-
-    /// An earlier call with this lease may have won. Then the key must stay in the queue even if this call's client leaves.
-    static func enteredAgain(_ operation: KeyQueueOperation, _ leader: LeaderKey, _ revision: Int64) {
-        operation.read(operation.ownerRequest, then: .electionOwner(leader, revision: revision))
-    }
-
-    static func ownerRead(_ operation: KeyQueueOperation, _ owner: KeyValue?, _ leader: LeaderKey, _ revision: Int64) {
-        guard owner?.key == leader.key, owner?.createRevision == leader.revision else {
-            return waitForLeadership(operation, leader, revision)
-        }
-        respond(operation, elected: leader, revision)
-    }
-
-    private static func waitForLeadership(_ operation: KeyQueueOperation, _ leader: LeaderKey, _ revision: Int64) {
-        operation.wait(for: .init(key: leader.key, revision: leader.revision - 1, leadership: (leader, revision)))
-    }
-
     static func respond(_ operation: KeyQueueOperation, elected leader: LeaderKey, _ revision: Int64) {
         var writer = WireWriter()
         writer.explicit(2, leader.encoded)

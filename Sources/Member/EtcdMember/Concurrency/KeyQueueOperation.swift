@@ -21,28 +21,21 @@ final class KeyQueueOperation {
     /// The wait until the caller's key is the oldest one.
     struct Ownership {
         let key: Bytes
-        /// The caller waits for all keys that were created at or before this revision.
-        let revision: Int64
-        /// For a campaign, the proof of leadership and the revision of the response; nil for a lock.
-        var leadership: (key: LeaderKey, revision: Int64)?
+        /// The caller waits for all keys that were created before this revision.
+        let createRevision: Int64
+        /// For a campaign, the lease and the revision of the response; nil for a lock.
+        var campaign: (lease: LeaseID, revision: Int64)?
     }
 
     enum AfterTxn {
-        case lockEntered(key: Bytes)
-        case candidateEntered(LeaseID, value: Bytes)
-        /// A candidate had a key already, and its value was replaced.
-        case valueReplaced(LeaderKey, revision: Int64)
+        case entered(LeaseID, isCampaign: Bool)
         case proclaimed
         case resigned
     }
 
     enum AfterRead {
-        /// The oldest key was read, because the caller's key existed already.
-        case lockOwner(key: Bytes, createRevision: Int64)
-        /// The same for a campaign, whose response has this revision.
-        case electionOwner(LeaderKey, revision: Int64)
-        /// The caller's key was read, because it may have expired during the wait.
-        case lockKey(Ownership)
+        /// The caller's key was read, because it may have been deleted during the wait.
+        case ownKey(Ownership)
         case leader
         case observedLeader
         /// The key of the previous call on this member was read.
@@ -72,10 +65,6 @@ final class KeyQueueOperation {
     private var ownLease: LeaseID?
     /// Nil before the call puts its key, after its end, and if it has `ownLease`.
     private var keyUse: QueueKeys.Use?
-    /// Whether the caller's key must not stay in the queue when the call fails.
-    var abandonsKeyOnFailure = false
-    /// The same for a client that leaves. This is so once the call has to wait for other keys.
-    private var abandonsKeyOnLeaving = false
     /// The caller's key while older ones may exist.
     private(set) var queuedKey: Bytes?
 
@@ -90,11 +79,7 @@ final class KeyQueueOperation {
     private var member: MemberState { queues.member }
 
     /// Ends the call with its only response.
-    func succeed(_ revision: Int64?, _ body: Bytes) {
-        if writer.isOpen { keyUse?.won() }
-        queues.keys.end(&keyUse)
-        writer.succeed(member.message(revision, body))
-    }
+    func succeed(_ revision: Int64?, _ body: Bytes) { writer.succeed(member.message(revision, body)) }
 
     /// Sends one response of a stream.
     func send(_ revision: Int64?, _ body: Bytes) { writer.send(member.message(revision, body)) }
@@ -137,43 +122,62 @@ final class KeyQueueOperation {
     func granted(_ lease: LeaseID, for entry: Entry, _ outcome: Result<Reply, EtcdError>) {
         if case .failure(let error) = outcome { return writer.finish(error) }
         ownLease = lease
-        if writer.isOpen { putKey(entry, lease) } else { _ = revokeOwnLease() }
+        if writer.isOpen { putKey(entry, lease) } else { releaseKey() }
     }
 
+    /// The transaction that puts the caller's key into the queue. It puts an existing key again, see `QueueKeys`, which keeps its place.
+    /// It also counts the keys: a caller whose key is the only one has won. The count comes from the index, whereas finding the oldest
+    /// key would mean reading the whole queue.
     private func request(for entry: Entry, _ lease: LeaseID) -> TxnRequest {
+        let key = key(of: lease)
+        var put = PutRequest(key: key, lease: lease)
+        var again = put
         switch entry {
-        case .lock: LockService.entry(self, lease)
-        case .campaign(let value): ElectionService.entry(self, lease, value)
+        // The holder of a lock may have stored a value in its key.
+        case .lock: again.ignoreValue = true
+        case .campaign(let value): (put.value, again.value) = (value, value)
         }
+        let length = RequestOp.range(RangeRequest(key: range.key, rangeEnd: range.end, countOnly: true))
+        return TxnRequest(
+            compare: [Compare(key: key, createRevision: 0)], success: [.put(put), length],
+            failure: [.range(RangeRequest(key: key, keysOnly: true)), .put(again), length])
     }
 
-    func putKey(_ entry: Entry, _ lease: LeaseID) {
-        if ownLease == nil {
-            keyUse = queues.keys.use(key(of: lease), for: self, entry, lease)
-            if keyUse == nil { return }
-        }
-        switch entry {
-        case .lock: transact(request(for: entry, lease), then: .lockEntered(key: key(of: lease)))
-        case .campaign(let value): transact(request(for: entry, lease), then: .candidateEntered(lease, value: value))
-        }
+    private func putKey(_ entry: Entry, _ lease: LeaseID) {
+        if ownLease == nil { keyUse = queues.keys.use(key(of: lease), in: range) }
+        let isCampaign = if case .campaign = entry { true } else { false }
+        transact(request(for: entry, lease), then: .entered(lease, isCampaign: isCampaign))
     }
 
-    /// Ends the call with an error. Revokes the lease that was granted for the call, because nobody else knows it. May also remove
-    /// the key: a lock would otherwise pass to a caller that no longer waits for it.
-    func fail(_ error: EtcdError) {
-        stopListening()
-        if abandonsKeyOnFailure { keyUse?.abandon() }
-        releaseKey()
-        writer.finish(error)
+    /// Also called if the transaction is applied after its timeout has ended the call.
+    private func entered(_ lease: LeaseID, isCampaign: Bool, _ response: TxnResponse, _ revision: Int64) {
+        let (key, previous) = (key(of: lease), response.succeeded ? nil : response.pair(0))
+        let put = QueueKeys.Put(
+            createRevision: previous?.createRevision ?? revision, modRevision: revision, previousRevision: previous?.modRevision)
+        if ownLease == nil, keyUse == nil { keyUse = queues.keys.use(key, in: range) }
+        keyUse?.record(put, isAwaited: writer.isOpen)
+        guard writer.isOpen else { return releaseKey() }
+        let ownership = Ownership(key: key, createRevision: put.createRevision, campaign: isCampaign ? (lease, revision) : nil)
+        if case .range(let queue)? = response.responses.last, queue.count <= 1 { return win(ownership, revision) }
+        wait(for: ownership)
     }
 
-    /// Revokes the lease that was granted for this call.
-    /// - Returns: false if there is none, because the caller has its own lease.
-    private func revokeOwnLease() -> Bool {
-        guard let lease = ownLease else { return false }
+    /// Tells the client that its key is the oldest one at this revision.
+    private func win(_ ownership: Ownership, _ revision: Int64) {
+        guard writer.isOpen else { return releaseKey() }
+        keyUse?.won(ownership.createRevision)
+        queues.keys.end(&keyUse)
+        // The client knows the key, and is responsible for it from now on.
         ownLease = nil
-        queues.proposer.proposeInternally(.leaseRevoke(LeaseRevokeRequest(id: lease)), then: .nothing)
-        return true
+        guard let campaign = ownership.campaign else { return LockService.respond(self, locked: ownership.key, revision) }
+        let leader = LeaderKey(name: name, key: ownership.key, revision: ownership.createRevision, lease: campaign.lease)
+        ElectionService.respond(self, elected: leader, campaign.revision)
+    }
+
+    /// Ends the call with an error, and gives up its key: the queue would otherwise pass to a caller that no longer waits.
+    func fail(_ error: EtcdError) {
+        leaveQueue()
+        writer.finish(error)
     }
 
     /// Runs a transaction. An error ends the call.
@@ -187,18 +191,10 @@ final class KeyQueueOperation {
         guard let response = try? TxnResponse(decoding: reply.body) else {
             return fail(EtcdError(code: .internalError, message: "malformed transaction response"))
         }
-        // The client has left. Revoking the lease also deletes the key that the transaction has put.
-        if !writer.isOpen, revokeOwnLease() { return }
         let revision = reply.revision ?? 0
         switch next {
-        case .lockEntered(let key):
-            if response.succeeded { keyUse?.keyCreated() }
-            LockService.entered(self, key, response, revision)
-        case .candidateEntered(let lease, let value):
-            if response.succeeded { keyUse?.keyCreated() }
-            ElectionService.entered(self, lease, value, response, revision)
-        case .valueReplaced where !response.succeeded, .proclaimed where !response.succeeded: fail(.electionNotLeader)
-        case .valueReplaced(let leader, let revision): ElectionService.enteredAgain(self, leader, revision)
+        case .entered(let lease, let isCampaign): entered(lease, isCampaign: isCampaign, response, revision)
+        case .proclaimed where !response.succeeded: fail(.electionNotLeader)
         case .proclaimed, .resigned: succeed(revision, Bytes())
         }
     }
@@ -221,15 +217,14 @@ final class KeyQueueOperation {
         let pair = (try? RangeResponse(decoding: result.body))?.kvs.first.flatMap { try? KeyValue(decoding: $0) }
         let revision = result.revision
         switch next {
-        case .lockOwner(let key, let createRevision): LockService.ownerRead(self, pair, key, createRevision: createRevision, revision)
-        case .electionOwner(let leader, let revision): ElectionService.ownerRead(self, pair, leader, revision)
-        case .lockKey(let ownership):
+        case .ownKey(let ownership):
             // A key that was deleted and put again has another place in the queue.
-            LockService.keyRead(self, ownership.key, exists: pair?.createRevision == ownership.revision + 1, revision)
+            if pair?.createRevision == ownership.createRevision { return win(ownership, revision) }
+            fail(ownership.campaign == nil ? .mutexSessionExpired : .electionNotLeader)
         case .leader: ElectionService.respond(self, leader: pair, revision)
         case .observedLeader: ElectionService.follow(self, leader: pair, revision)
         case .previousCall(let ownership):
-            guard let pair, pair.createRevision <= ownership.revision else { return findPredecessor(ownership) }
+            guard let pair, pair.createRevision < ownership.createRevision else { return findPredecessor(ownership) }
             listen(KeyRange(key: pair.key), from: revision, then: .predecessorDeleted(ownership))
         case .predecessor(let ownership):
             guard let pair else { return acquired(ownership) }
@@ -260,9 +255,8 @@ final class KeyQueueOperation {
     // MARK: Waiting for older keys
 
     /// Waits until the caller's key is the oldest. Abandons the key if the client ends the call or the member stops before.
-    func wait(for ownership: Ownership) {
-        (abandonsKeyOnLeaving, queuedKey) = (true, ownership.key)
-        guard writer.isOpen else { return clientLeft() }
+    private func wait(for ownership: Ownership) {
+        queuedKey = ownership.key
         if queues.isDraining { return giveUp() }
         queues.add(self)
         guard let previous = queues.entered(self) else { return findPredecessor(ownership) }
@@ -273,28 +267,23 @@ final class KeyQueueOperation {
 
     private func findPredecessor(_ ownership: Ownership) {
         let newest = RangeRequest(
-            key: range.key, rangeEnd: range.end, limit: 1, sortOrder: .descend, sortTarget: .create, maxCreateRevision: ownership.revision)
+            key: range.key, rangeEnd: range.end, limit: 1, sortOrder: .descend, sortTarget: .create,
+            maxCreateRevision: ownership.createRevision - 1)
         read(newest, then: .predecessor(ownership))
     }
 
     private func acquired(_ ownership: Ownership) {
         queuedKey = nil
-        guard let leadership = ownership.leadership else { return read(RangeRequest(key: ownership.key), then: .lockKey(ownership)) }
-        ElectionService.respond(self, elected: leadership.key, leadership.revision)
+        read(RangeRequest(key: ownership.key), then: .ownKey(ownership))
     }
 
     /// Ends the call if it waits for older keys, because the member is about to stop.
-    func giveUp() {
-        guard queuedKey != nil else { return }
-        clientLeft()
-        writer.finish(.stopped)
-    }
+    func giveUp() { if queuedKey != nil { fail(.stopped) } }
 
-    func clientLeft() {
+    /// To be called when the call ends without having won.
+    func leaveQueue() {
         stopListening()
         queuedKey = nil
-        guard abandonsKeyOnLeaving else { return }
-        keyUse?.abandon()
         releaseKey()
     }
 
@@ -330,9 +319,10 @@ final class KeyQueueOperation {
         queues.watches.ended(ObjectIdentifier(watch))
     }
 
-    /// Ends the call's use of its key. If the lease was granted for this call, revokes it, which also deletes the key.
+    /// Ends the call's use of its key. If the lease was granted for this call, revokes it, because nobody else knows it.
+    /// That also deletes the key.
     private func releaseKey() {
-        _ = revokeOwnLease()
+        if let lease = ownLease.take() { queues.proposer.proposeInternally(.leaseRevoke(LeaseRevokeRequest(id: lease)), then: .nothing) }
         queues.keys.end(&keyUse)
     }
 }

@@ -49,7 +49,7 @@ final class KeyQueues {
     func clientLeft(_ writer: any ResponseWriter) {
         guard let operation = calls.removeValue(forKey: writer.identity) else { return }
         if newestCalls[operation.prefix] == writer.identity { newestCalls[operation.prefix] = nil }
-        operation.clientLeft()
+        operation.leaveQueue()
     }
 
     /// Drops the calls, because they refer to this object.

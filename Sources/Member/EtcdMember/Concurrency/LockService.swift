@@ -37,41 +37,7 @@ final class LockService {
         KeyQueueOperation(queues, name: fields.name, metadata, writer).enter(.lock, lease: fields.lease)
     }
 
-    /// The transaction that puts the caller's key into the queue. It also counts the keys: a caller whose key is the only one holds
-    /// the lock. The count comes from the index, whereas finding the oldest key would mean reading the whole queue.
-    static func entry(_ operation: KeyQueueOperation, _ lease: LeaseID) -> TxnRequest {
-        let key = operation.key(of: lease)
-        let length = RangeRequest(key: operation.range.key, rangeEnd: operation.range.end, countOnly: true)
-        return TxnRequest(
-            compare: [Compare(key: key, createRevision: 0)], success: [.put(PutRequest(key: key, lease: lease)), .range(length)],
-            failure: [.range(RangeRequest(key: key)), .range(length)])
-    }
-
-    static func entered(_ operation: KeyQueueOperation, _ key: Bytes, _ response: TxnResponse, _ revision: Int64) {
-        if case .range(let queue)? = response.responses.last, queue.count <= 1 { return respondLocked(operation, key, revision) }
-        if response.succeeded { return wait(operation, key, createdAt: revision) }
-        // An earlier call with this lease may hold the lock. Then the key must stay in the queue even if this call's client leaves.
-        operation.read(operation.ownerRequest, then: .lockOwner(key: key, createRevision: response.pair(0)?.createRevision ?? 0))
-    }
-
-    static func ownerRead(_ operation: KeyQueueOperation, _ owner: KeyValue?, _ key: Bytes, createRevision: Int64, _ revision: Int64) {
-        if owner?.key == key { respondLocked(operation, key, revision) } else { wait(operation, key, createdAt: createRevision) }
-    }
-
-    private static func wait(_ operation: KeyQueueOperation, _ key: Bytes, createdAt revision: Int64) {
-        operation.abandonsKeyOnFailure = true
-        operation.wait(for: .init(key: key, revision: revision - 1))
-    }
-
-    /// Responds when all older keys are deleted.
-    static func keyRead(_ operation: KeyQueueOperation, _ key: Bytes, exists: Bool, _ revision: Int64) {
-        if exists { return respondLocked(operation, key, revision) }
-        // The lease has expired while the key was waiting.
-        operation.abandonsKeyOnFailure = false
-        operation.fail(.mutexSessionExpired)
-    }
-
-    private static func respondLocked(_ operation: KeyQueueOperation, _ key: Bytes, _ revision: Int64) {
+    static func respond(_ operation: KeyQueueOperation, locked key: Bytes, _ revision: Int64) {
         var writer = WireWriter()
         writer.field(2, key)
         operation.succeed(revision, writer.bytes)

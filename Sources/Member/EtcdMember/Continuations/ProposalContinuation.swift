@@ -19,7 +19,7 @@ indirect enum ProposalContinuation {
     case unlock(any ResponseWriter)
     case keyQueueLease(KeyQueueOperation, KeyQueueOperation.Entry, LeaseID)
     case keyQueueTxn(KeyQueueOperation, KeyQueueOperation.AfterTxn)
-    case queueKeyDeleted(QueueKeys.SharedKey)
+    case queueKeyDeleted(QueueKeys.SharedKey, modRevision: Int64)
     /// The entry raises or ends the NOSPACE alarm.
     /// - Parameter refused: the recipient of the request that has exceeded the quota.
     case alarm(refused: ProposalTracker.Recipient?)
@@ -36,6 +36,9 @@ indirect enum ProposalContinuation {
         default: .unknown
         }
     }
+
+    /// Whether the step also follows if the entry is applied after its timeout. The key of a failed call must then leave its queue.
+    var needsLateOutcome: Bool { if case .keyQueueTxn(_, .entered) = self { true } else { false } }
 }
 
 extension MemberServices {
@@ -50,7 +53,7 @@ extension MemberServices {
         case .unlock(let writer): locks.unlocked(writer, outcome)
         case .keyQueueLease(let operation, let entry, let lease): operation.granted(lease, for: entry, outcome)
         case .keyQueueTxn(let operation, let next): operation.transacted(outcome, then: next)
-        case .queueKeyDeleted(let key): queues.keys.deleted(key)
+        case .queueKeyDeleted(let key, let revision): queues.keys.deleted(key, modRevision: revision, outcome)
         case .alarm(let refused): shared.proposer.alarmChanged(refusing: refused)
         case .host(let token): member.respond(toHost: token, .applied(outcome))
         case .nothing: break

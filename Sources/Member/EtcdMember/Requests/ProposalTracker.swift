@@ -80,10 +80,16 @@ final class ProposalTracker {
     /// timeouts after the proposal began.
     private static let leaderLossTimeouts = 2
 
+    /// A proposal that has timed out is taken for lost after this time with one leader. Messages between members are not delayed for
+    /// so long, because their connections time out sooner.
+    private static let overdueTimeMax = Duration.seconds(60)
+
     private let timeoutNanoseconds: UInt64
     private let electionTimeout: Duration
     private var lastID: UInt64
     private var pending: [UInt64: Pending] = [:]
+    /// Proposals that have timed out, and whose recipient needs to know if they are applied after all.
+    private var overdue: [UInt64: Pending] = [:]
     /// Proposals that wait for a leader, in order of arrival.
     private var parked: [Parked] = []
     /// The identifiers of proposals that wait until the log or the database has written others.
@@ -221,7 +227,7 @@ final class ProposalTracker {
     func applied(_ id: UInt64, now: Instant) -> Pending? {
         let call = pending.removeValue(forKey: id)
         if let bytes = call?.logBytes { window.remove(id, bytes: bytes, now: now) }
-        return call
+        return call ?? overdue.removeValue(forKey: id)
     }
 
     /// Removes the time limit of physical compactions that were applied. Their responses wait until the rows are
@@ -247,6 +253,9 @@ final class ProposalTracker {
         for (id, call) in late {
             window.remove(id, bytes: call.logBytes, now: now)
             pending[id] = nil
+            if case .step(let step) = call.recipient, step.needsLateOutcome, call.waiting == nil, !parkedIDs.contains(id) {
+                overdue[id] = call
+            }
         }
         if !parked.isEmpty { parked.removeAll { pending[$0.id] == nil } }
         if waiting.count > 2 * pending.count { removeExpiredFromWaiting() }
@@ -254,6 +263,12 @@ final class ProposalTracker {
             if parkedIDs.contains(id) { return (call, .waitExceeded) }
             return (call, isLeaderLost(since: call.begun) ? .timeoutDueToLeaderFail : timeoutError(call.begun))
         }
+    }
+
+    /// To be called periodically while there is a leader. Without one, an entry can stay uncommitted for any time.
+    func forgetOverdue(now: Instant) {
+        if overdue.isEmpty { return }
+        overdue = overdue.filter { now < max($0.value.deadline, leaderElectedAt ?? $0.value.deadline) + Self.overdueTimeMax }
     }
 
     /// While the database hangs, nothing is taken from `waiting`, so the IDs of proposals that have timed out would pile up.
@@ -285,7 +300,7 @@ final class ProposalTracker {
     /// - Returns: the proposals whose outcome will not be known.
     func stop() -> [Pending] {
         isStopped = true
-        defer { (pending, parked, waiting, window) = ([:], [], FairQueue(), LogWindow()) }
+        defer { (pending, overdue, parked, waiting, window) = ([:], [:], [], FairQueue(), LogWindow()) }
         return Array(pending.values)
     }
 

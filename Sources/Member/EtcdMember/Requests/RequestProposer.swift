@@ -274,6 +274,7 @@ final class RequestProposer {
 
     func expire() {
         proposals.release(member.raftStatus)
+        if member.raftStatus.lead != 0 { proposals.forgetOverdue(now: member.now) }
         for (call, error) in proposals.expire(now: member.now, timeoutError: { member.timeoutError(begun: $0) }) {
             recorder.metrics.failedProposals += 1
             fail(call, error)

@@ -21,6 +21,8 @@ struct AccessControl {
         var refusal: EtcdError?
         /// For watch events, the newest revision among them. The member checks the permission after it has applied this revision.
         var revision: Int64?
+        /// Whether the call is one of a flood, which are all sent at once.
+        var isFlood = false
     }
 
     /// The maximal number of consecutive refusals for a client that has the permission. Some refusals are correct: a restarted
@@ -107,8 +109,8 @@ struct AccessControl {
                 "\(describe(call.caller)) was denied \(call.rights) between \(first) and \(call.last) and had the right all the time")
         }
         if refusal == .authOldRevision, seen.count > 1 || states[seen[0]].index > call.caller?.loginIndex ?? 0 { return }
-        // The operator sends many calls with one token, and does not log in again between them.
-        if call.client == -1 { return }
+        // A flood has one token for all of its calls, with no login between them.
+        if call.isFlood { return }
         refusals[call.client, default: 0] += 1
         if refusals[call.client, default: 0] > Self.refusalsMax {
             throw broken("\(describe(call.caller)) has the right to \(call.rights) and is refused again and again: \(refusal.message)")

@@ -117,26 +117,31 @@ struct ReferenceStore {
         }
     }
 
-    /// Supports only the transactions of the simulated clients and of locks: they require equal revisions or different values, and
-    /// then put keys, delete one or change nothing.
+    /// Supports only the transactions of the simulated clients and of locks: a branch puts keys, deletes one, is another transaction
+    /// or changes nothing.
     private mutating func txn(_ txn: TxnRequest) -> (Bool, Bool) {
         let holds = txn.compare.allSatisfy { compare in
             switch compare.targetUnion {
             case .modRevision(let wanted): (pairs[compare.key]?.modRevision ?? 0) == wanted
+            case .createRevision(let limit) where compare.result == .greater:
+                pairs.allSatisfy { !KeyRange(key: compare.key, end: compare.rangeEnd).contains($0.key) || $0.value.createRevision > limit }
             case .createRevision(let wanted): (pairs[compare.key]?.createRevision ?? 0) == wanted
             case .value(let other): pairs[compare.key].map { $0.value != other } ?? false
             default: false
             }
         }
-        guard holds else { return (true, false) }
-        if case .deleteRange(let delete)? = txn.success.first {
+        let branch = holds ? txn.success : txn.failure
+        if case .txn(let inner)? = branch.first { return (self.txn(inner).0, holds) }
+        if case .deleteRange(let delete)? = branch.first {
             remove([delete.key])
-            return (true, true)
+            return (true, holds)
         }
-        let puts = txn.success.compactMap { operation in
-            if case .put(let put) = operation { put } else { nil }
+        let puts = branch.compactMap { operation -> PutRequest? in
+            guard case .put(var put) = operation else { return nil }
+            if put.ignoreValue { put.value = pairs[put.key]?.value ?? Bytes() }
+            return put
         }
-        return (put(puts), true)
+        return (puts.isEmpty || put(puts), holds)
     }
 
     func modRevision(of key: Bytes) -> Int64 { pairs[key]?.modRevision ?? 0 }

@@ -46,6 +46,7 @@ struct ClientOperation {
     /// For the remaining time of a lease, the term in which the member led when the request was sent. Nil if it did not lead, or if
     /// no client could rely on the lease.
     var leaderTerm: UInt64?
+    var isFlood = false
 
     /// Whether the client's request itself becomes an entry of the log.
     var isWrite: Bool {
