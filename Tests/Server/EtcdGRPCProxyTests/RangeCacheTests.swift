@@ -84,6 +84,17 @@ struct RangeCacheTests {
         }
     }
 
+    @Test("a response has a greatest age, counted from the beginning of its read")
+    func age() {
+        var cache = RangeCache()
+        let begun = ContinuousClock.now
+        let fill = cache.begin(cacheKey("a"), now: begun)
+        cache.end(fill, [1])
+        let young = cache.find(cacheKey("a"), now: begun + RangeCache.ageMax / 2)
+        let old = cache.find(cacheKey("a"), now: begun + RangeCache.ageMax)
+        #expect(young != nil && old == nil && cache.count == 0)
+    }
+
     @Test("responses for old revisions stay after writes, until a compaction")
     func past() {
         var cache = RangeCache()
