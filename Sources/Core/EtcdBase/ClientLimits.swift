@@ -6,6 +6,7 @@ package struct ClientLimits: Sendable, Equatable {
     package struct Rule: Sendable, Equatable {
         /// `*` stands for any text, also for none. A caller without a user has the empty name.
         package var user = "*"
+        /// A pattern like `user`, or a network in CIDR notation.
         package var address = "*"
         /// How much more than others the caller gets when callers take turns.
         package var weight = 1
@@ -25,7 +26,17 @@ package struct ClientLimits: Sendable, Equatable {
     package init(_ rules: [Rule] = []) { self.rules = rules }
 
     package func rule(for caller: CallerName) -> Rule? {
-        rules.first { Self.matches(caller.user ?? "", $0.user) && Self.matches(caller.address, $0.address) }
+        func isInNetwork(_ pattern: String) -> Bool {
+            guard let slash = pattern.firstIndex(of: "/"), let bits = Int(pattern[slash...].dropFirst()),
+                let network = IPAddress(String(pattern[..<slash]))?.bytes, let address = IPAddress(caller.address)?.bytes
+            else { return false }
+            // The bits of a byte that lie beyond the prefix are shifted out.
+            return address.count == network.count
+                && address.indices.allSatisfy { (address[$0] ^ network[$0]) >> max(0, 8 * ($0 + 1) - bits) == 0 }
+        }
+        return rules.first {
+            Self.matches(caller.user ?? "", $0.user) && (Self.matches(caller.address, $0.address) || isInNetwork($0.address))
+        }
     }
 
     /// Whether the text matches a pattern with `*`. Takes time in proportion to the product of both lengths at most.

@@ -1,6 +1,6 @@
 // Reads a configuration file: YAML, or JSON as its subset, with one key per setting. etcd converts YAML to JSON and decodes
-// that into a Go struct. The effects are the same here: keys match in any case, unknown keys are skipped, lists of URLs are
-// comma-separated strings, durations are nanoseconds, and errors about wrong types are worded as in Go.
+// that into a Go struct. The effects are the same here: keys match in any case, lists of URLs are comma-separated
+// strings, durations are nanoseconds, and errors about wrong types are worded as in Go. Unknown and doubled keys get a warning.
 import EtcdGoCompatibility
 import EtcdServerLog
 
@@ -11,14 +11,25 @@ enum ConfigurationFile {
         case rejected(String)
     }
 
-    static func apply(_ content: [UInt8], to configuration: inout ServerConfiguration) throws(Problem) {
+    /// A key that has no effect.
+    struct Warning {
+        let message: String
+        let key: String
+        let line: Int
+    }
+
+    @discardableResult
+    static func apply(_ content: [UInt8], path: String = "configuration file", to configuration: inout ServerConfiguration) throws(Problem)
+        -> [Warning]
+    {
         let document: YAMLValue
         do throws(YAMLProblem) {
             document = try YAMLValue(parsing: content)
         } catch {
+            if let line = error.line { throw .rejected("\(path): line \(line): \(error.sentence)") }
             throw .rejected("error converting YAML to JSON: yaml: \(error.sentence)")
         }
-        let members: [(key: String, value: YAMLValue)]
+        let members: [YAMLMember]
         switch document {
         case .null: members = []
         case .object(let object): members = object
@@ -27,7 +38,7 @@ enum ConfigurationFile {
 
         let defaults = configuration
         // Removed settings are left out here. `Reader` adds those that take effect.
-        for (key, value) in members
+        for (key, value) in members.map({ ($0.key, $0.value) })
         where (flagsByFileKey[key.lowercased()] ?? FlagTable.byName[key])?.replacement == nil {
             configuration.explicitlySet.insert(key)
             if key == "peer-transport-security", case .object(let section) = value {
@@ -49,6 +60,7 @@ enum ConfigurationFile {
         if configuration.security.selfSignedCertValidityYears == 0 {
             configuration.security.selfSignedCertValidityYears = 1
         }
+        return reader.warnings.sorted { $0.line < $1.line }
     }
 
     private static func typeMismatch(_ value: YAMLValue, _ position: String) -> Problem {
@@ -79,18 +91,27 @@ enum ConfigurationFile {
 
     private struct Reader {
         var configuration: ServerConfiguration
+        var warnings: [Warning] = []
 
         /// Reads the members of one section, in the order of their names as in JSON made from a Go map. Keys that etcd 3.7
         /// removed come last, because each takes effect only if its replacement is not set.
-        mutating func read(_ members: [(key: String, value: YAMLValue)], section: String) throws(Problem) {
+        mutating func read(_ members: [YAMLMember], section: String) throws(Problem) {
             let sorted = members.sorted { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
             let isRemoved = { (key: String) in ConfigurationFile.flagsByFileKey[key.lowercased()]?.replacement != nil }
-            for (key, value) in sorted.filter({ !isRemoved($0.key) }) + sorted.filter({ isRemoved($0.key) }) {
-                if case .null = value { continue }
+            // The line of each key that was read. Keys that differ only in case are the same setting.
+            var lines: [String: Int] = [:]
+            for member in sorted.filter({ !isRemoved($0.key) }) + sorted.filter({ isRemoved($0.key) }) {
+                let (key, value) = (member.key, member.value)
                 let path = section.isEmpty ? key : "\(section).\(key)"
                 let knownPath =
                     ConfigurationFile.flagsByFileKey[path] != nil || ConfigurationFile.sectionTypes[path] != nil
                     ? path : path.lowercased()
+                if ConfigurationFile.flagsByFileKey[knownPath] == nil, ConfigurationFile.sectionTypes[knownPath] == nil {
+                    warnings.append(Warning(message: "ignored unknown key in configuration file", key: path, line: member.line))
+                } else if let line = lines.updateValue(member.line, forKey: knownPath) ?? member.replacedLine {
+                    warnings.append(Warning(message: "key in configuration file is replaced by an equal one", key: path, line: line))
+                }
+                if case .null = value { continue }
                 if let type = ConfigurationFile.sectionTypes[knownPath] {
                     guard case .object(let object) = value else {
                         throw typeMismatch(value, ConfigurationFile.position(knownPath, type))

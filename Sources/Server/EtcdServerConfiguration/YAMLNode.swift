@@ -7,10 +7,11 @@ indirect enum YAMLNode {
     /// - isText: true if quotes, a block indicator or a tag make it a string, even if it looks like a number.
     case scalar(String, isText: Bool)
     case sequence([YAMLNode])
-    case mapping([(key: YAMLNode, value: YAMLNode)])
+    /// - line: that of the key, counted from 1.
+    case mapping([(key: YAMLNode, value: YAMLNode, line: Int)])
 
-    /// The first document of a text; nil if there is none.
-    /// - Throws: ``YAMLProblem`` if the text is not valid YAML.
+    /// The document of a text in UTF-8; nil if there is none.
+    /// - Throws: ``YAMLProblem`` if the text is not valid YAML, or goes on after its document.
     static func document(_ text: [UInt8]) throws(YAMLProblem) -> YAMLNode? {
         let reader = try YAMLReader(text)
         return try reader.document()
@@ -41,14 +42,34 @@ private final class YAMLReader {
         text.deallocate()
     }
 
-    /// Reads the first document and ignores any others, as Go does.
+    /// Reads the first document. Go ignores the rest of the text, so that a member can start without most of its settings.
     func document() throws(YAMLProblem) -> YAMLNode? {
         try advance()  // past the stream's start
         try advance()
         if event.type == YAML_STREAM_END_EVENT { return nil }
         try advance()  // past the document's start
-        return try node()
+        let root = try node()
+        try checkRest()
+        return root
     }
+
+    /// Throws unless only comments and empty documents follow.
+    private func checkRest() throws(YAMLProblem) {
+        while event.type != YAML_STREAM_END_EVENT {
+            do throws(YAMLProblem) { try advance() } catch {
+                let cause = "the document has ended before this text; check the indentation here and in the first line"
+                throw YAMLProblem(sentence: cause, line: Int(parser.pointee.problem_mark.line) + 1)
+            }
+            switch event.type {
+            case YAML_DOCUMENT_START_EVENT, YAML_DOCUMENT_END_EVENT, YAML_STREAM_END_EVENT: continue
+            case YAML_SCALAR_EVENT where event.data.scalar.length == 0: continue
+            default: throw YAMLProblem(sentence: "a second document would be ignored; remove the --- before it", line: line)
+            }
+        }
+    }
+
+    /// The line of the current event, counted from 1.
+    private var line: Int { Int(event.start_mark.line) + 1 }
 
     private func advance() throws(YAMLProblem) {
         yaml_event_delete(&event)
@@ -104,12 +125,13 @@ private final class YAMLReader {
     }
 
     private func mapping() throws(YAMLProblem) -> YAMLNode {
-        var members: [(key: YAMLNode, value: YAMLNode)] = []
+        var members: [(key: YAMLNode, value: YAMLNode, line: Int)] = []
         try advance()
         while event.type != YAML_MAPPING_END_EVENT {
+            let keyLine = line
             let key = try node()
             try advance()
-            members.append((key, try node()))
+            members.append((key, try node(), keyLine))
             try advance()
         }
         return .mapping(members)

@@ -7,6 +7,21 @@ import EtcdGoCompatibility
 
 struct YAMLProblem: Error, Equatable {
     let sentence: String
+    /// Nil if the sentence is worded as in go-yaml, and has the line in it where go-yaml does.
+    var line: Int?
+}
+
+/// A key of a mapping, with its value.
+struct YAMLMember {
+    let key: String
+    let value: YAMLValue
+    /// The value as it is written, in which `007` and `no` are still texts.
+    let node: YAMLNode
+    let line: Int
+    /// Whether the key came from a `<<`, and is meant to be replaced.
+    var isMerged = false
+    /// The line of an equal key that this one has replaced.
+    var replacedLine: Int?
 }
 
 indirect enum YAMLValue {
@@ -16,7 +31,7 @@ indirect enum YAMLValue {
     case number(String)
     case string(String)
     case array([YAMLValue])
-    case object([(key: String, value: YAMLValue)])
+    case object([YAMLMember])
 
     /// JSON's word for the value's type.
     var kind: String {
@@ -43,9 +58,7 @@ indirect enum YAMLValue {
         guard content.count <= Self.sizeBytesMaximum else {
             throw YAMLProblem(sentence: "file is larger than \(Self.sizeBytesMaximum) bytes")
         }
-        guard String(validating: content, as: UTF8.self) != nil else {
-            throw YAMLProblem(sentence: "invalid UTF-8")
-        }
+        let content = try TextEncoding.utf8(content)
         try Self.checkNesting(content)
         guard let root = try YAMLNode.document(content) else {
             self = .null
@@ -99,27 +112,34 @@ indirect enum YAMLValue {
             }
             return .array(elements)
         case .mapping(let mapping):
-            var members: [(key: String, value: YAMLValue)] = []
+            var members: [YAMLMember] = []
+            var positions: [String: Int] = [:]
             // The last of several equal keys wins. Keys that `<<` merges count at the position of the `<<`, so they replace earlier
             // keys.
-            func set(_ key: String, _ value: YAMLValue) {
-                if let index = members.firstIndex(where: { $0.key == key }) {
-                    members[index].value = value
-                } else {
-                    members.append((key, value))
+            func set(_ member: YAMLMember) {
+                guard let index = positions[member.key] else {
+                    positions[member.key] = members.count
+                    return members.append(member)
                 }
+                let old = members[index]
+                members[index] = member
+                if !old.isMerged { members[index].replacedLine = old.line }
             }
-            for (key, member) in mapping {
+            for (key, member, line) in mapping {
                 guard case .scalar(let name, let isText) = key else {
                     throw YAMLProblem(sentence: "unsupported map key that is not a scalar")
                 }
                 guard name == "<<", !isText else {
-                    set(name, try value(of: member, depth: depth + 1, remaining: &remaining))
+                    let converted = try value(of: member, depth: depth + 1, remaining: &remaining)
+                    set(YAMLMember(key: name, value: converted, node: member, line: line))
                     continue
                 }
                 for source in try mergeSources(member) {
                     guard case .object(let merged) = try value(of: source, depth: depth + 1, remaining: &remaining) else { continue }
-                    for (key, value) in merged { set(key, value) }
+                    for var member in merged {
+                        member.isMerged = true
+                        set(member)
+                    }
                 }
             }
             return .object(members)

@@ -124,7 +124,7 @@ import Testing
         ),
         ("name: [1\n", "error converting YAML to JSON: yaml: line "),
         ("a: b: c\n", "error converting YAML to JSON: yaml: "),
-        ("heartbeat-interval: 0\n---\nheartbeat-interval: 1\n", "--heartbeat-interval must be >0 (set to 0ms)"),
+        ("heartbeat-interval: 0\n---\n", "--heartbeat-interval must be >0 (set to 0ms)"),
         ("name: *b\n", "error converting YAML to JSON: yaml: unknown anchor 'b' referenced"),
         ("name: @a\n", "error converting YAML to JSON: yaml: found character that cannot start any token"),
         ("name: a\nname: @a\n", "error converting YAML to JSON: yaml: line 2: found character that cannot start any token"),
