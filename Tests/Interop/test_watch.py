@@ -388,6 +388,8 @@ def lock_story(channel):
     leader = next(value for found, value in said[-1][:-1] if found == 2)
     said.append(number(next(observed), 2))
     ask(election + "Campaign", field(1, b"e") + field(2, 101) + field(3, b"two"))
+    # Go needs a second transaction for the new value, and responds with the revision of the first.
+    said[-1].pop()
     said.append(number(next(observed), 2))
     waiting = channel.unary_unary(election + "Campaign").future(field(1, b"e") + field(2, 102) + field(3, b"next"), timeout=60)
     wait_queued(b"e", 2)
