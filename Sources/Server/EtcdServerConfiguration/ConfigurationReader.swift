@@ -286,8 +286,9 @@ struct ConfigurationReader {
         } catch {
             throw .rejected(ConfigurationError(String(describing: error)))
         }
+        let warnings: [ConfigurationFile.Warning]
         do throws(ConfigurationFile.Problem) {
-            try ConfigurationFile.apply(content, to: &configuration)
+            warnings = try ConfigurationFile.apply(content, path: path, to: &configuration)
         } catch {
             switch error {
             case .plain(let sentence): throw .plain(sentence)
@@ -309,6 +310,9 @@ struct ConfigurationReader {
                     + "will be ignored if provided",
                 [.string("path", path)]
             )
+        }
+        for warning in warnings {
+            log(.warn, warning.message, [.string("path", path), .int("line", warning.line), .string("key", warning.key)])
         }
         if let failure { throw failure }
     }
