@@ -3,12 +3,12 @@
 
 import EtcdClient
 import EtcdHTTP2
+import EtcdListener
 import EtcdMessages
 import EtcdServerLog
 import EtcdTransportSecurity
 import FoundationEssentials
 import NIOCore
-import NIOPosix
 
 /// Listens until the process ends. One event loop handles the connections of clients and those to the members, so that most calls
 /// need no other thread.
@@ -37,9 +37,7 @@ final class GRPCProxyServer: Sendable {
     private let pages: ProxyPages
     private let logger: ServerLogger
     private let loop: any EventLoop
-
-    /// The number of connections that may wait to be accepted.
-    private static let backlog: Int32 = 1024
+    private let descriptors = DescriptorBudget.raisingProcessLimit(eventLoops: 1)
 
     /// - Parameter loop: the event loop of the client's connections.
     init(_ client: Client, _ settings: Settings, _ logger: ServerLogger, on loop: any EventLoop) {
@@ -99,16 +97,16 @@ final class GRPCProxyServer: Sendable {
     }
 
     /// Listens for gRPC calls and for requests of HTTP pages such as `/metrics`.
-    func listen(_ address: HostAndPort) async throws -> any Channel {
+    func listen(_ address: HostAndPort) async throws -> Listener {
         try await bind(address, isSecure: settings.clientTLS != nil, pagesOnly: false)
     }
 
     /// Listens for requests of HTTP pages such as `/metrics`, but not for gRPC calls.
-    func listenForMetrics(_ address: HostAndPort, isSecure: Bool) async throws -> any Channel {
+    func listenForMetrics(_ address: HostAndPort, isSecure: Bool) async throws -> Listener {
         try await bind(address, isSecure: isSecure && settings.clientTLS != nil, pagesOnly: true)
     }
 
-    private func bind(_ address: HostAndPort, isSecure: Bool, pagesOnly: Bool) async throws -> any Channel {
+    private func bind(_ address: HostAndPort, isSecure: Bool, pagesOnly: Bool) async throws -> Listener {
         let (services, logger, loop) = (services, logger, loop)
         var pages = pages
         pages.servesProfiles = settings.servesProfiles && !pagesOnly
@@ -117,34 +115,31 @@ final class GRPCProxyServer: Sendable {
         // The certificate files are read now, so that invalid ones are reported at the start and not at the first connection.
         let tls = try await loop.submit { NIOLoopBound(try clientTLS.map { try ServerTLS($0) }, eventLoop: loop) }.get()
         let shared = try await loop.submit { NIOLoopBound((OutputBuffer(), DecompressionTurns()), eventLoop: loop) }.get()
-        return try await ServerBootstrap(group: loop)
-            .serverChannelOption(.backlog, value: Self.backlog)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .detectingLostClients()
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelInitializer { [pages] channel in
-                channel.eventLoop.makeCompletedFuture {
-                    if let tls = tls.value {
-                        let remote = channel.remoteAddress?.hostAndPort ?? ""
-                        try tls.secure(
-                            channel,
-                            identified: { _ in },
-                            rejected: { reason in
-                                logger.warn("rejected connection", [.string("remote-addr", remote), .error(reason)])
-                            }
-                        )
+        let listener = try Listener(ListeningAddress.resolve(host: address.host, port: address.port))
+        listener.accept(
+            on: loop, limit: pagesOnly ? descriptors.metricsLimit() : descriptors.clientLimit(),
+            failed: { logger.warn("failed to accept a connection; retrying", [.error($0)]) }
+        ) { [pages] channel in
+            if let tls = tls.value {
+                let remote = channel.remoteAddress?.hostAndPort ?? ""
+                try tls.secure(
+                    channel,
+                    identified: { _ in },
+                    rejected: { reason in
+                        logger.warn("rejected connection", [.string("remote-addr", remote), .error(reason)])
                     }
-                    let makeHTTP2 = {
-                        HTTP2ServerHandler(
-                            application: ProxyConnection(services, pages, loop, servesCalls: !pagesOnly),
-                            settings: http2,
-                            output: shared.value.0,
-                            turns: shared.value.1
-                        )
-                    }
-                    try channel.pipeline.syncOperations.addHandler(ProtocolSniffer(pages: pages, makeHTTP2: makeHTTP2))
-                }
+                )
             }
-            .bind(to: ListeningAddress.resolve(host: address.host, port: address.port)).get()
+            let makeHTTP2 = {
+                HTTP2ServerHandler(
+                    application: ProxyConnection(services, pages, loop, servesCalls: !pagesOnly),
+                    settings: http2,
+                    output: shared.value.0,
+                    turns: shared.value.1
+                )
+            }
+            try channel.pipeline.syncOperations.addHandler(ProtocolSniffer(pages: pages, makeHTTP2: makeHTTP2))
+        }
+        return listener
     }
 }

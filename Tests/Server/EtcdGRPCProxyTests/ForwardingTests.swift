@@ -3,6 +3,7 @@
 import EtcdBase
 import EtcdClient
 import EtcdHTTP2
+import EtcdListener
 import EtcdMessages
 import EtcdServerLog
 import Foundation
@@ -24,12 +25,12 @@ struct ForwardingTests {
         let settings = GRPCProxyServer.Settings(http2: HTTP2ServerSettings(messageBytesMax: 4 << 20))
         let server = GRPCProxyServer(toMember, settings, .standard(), on: loop)
         let listener = try await server.listen(try #require(HostAndPort("127.0.0.1:0")))
-        let client = try Client(ClientConfiguration(endpoints: ["127.0.0.1:\(listener.localAddress?.port ?? 0)"]))
+        let client = try Client(ClientConfiguration(endpoints: ["127.0.0.1:\(listener.address.port ?? 0)"]))
         let result: Result<Void, any Error>
         do { result = .success(try await body(client)) } catch { result = .failure(error) }
         client.close()
         toMember.close()
-        try await listener.close()
+        listener.close()
         try result.get()
     }
 

@@ -2,6 +2,7 @@
 
 import EtcdClient
 import EtcdHTTP2
+import EtcdListener
 import EtcdServerLog
 import NIOCore
 import NIOPosix
@@ -21,8 +22,8 @@ struct PageTests {
         let server = GRPCProxyServer(client, settings, .standard(), on: loop)
         let listener = try await server.listenForMetrics(try #require(HostAndPort("127.0.0.1:0")), isSecure: false)
         let result: Result<Void, any Error>
-        do { result = .success(try await body(listener.localAddress?.port ?? 0)) } catch { result = .failure(error) }
-        try await listener.close()
+        do { result = .success(try await body(listener.address.port ?? 0)) } catch { result = .failure(error) }
+        listener.close()
         try result.get()
     }
 

@@ -5,6 +5,7 @@ import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdHTTP2
+import EtcdListener
 import EtcdProfiling
 import EtcdServerConfiguration
 import EtcdServerLog
@@ -49,17 +50,17 @@ enum GRPCProxyCommand {
         settings.servesProfiles = call.bool("enable-pprof")
         let server = GRPCProxyServer(client, settings, logger, on: loop)
         await server.waitForMembers()
-        let channel = try await bound(call.string("listen-addr")) { try await server.listen(listen) }
+        _ = try await bound(call.string("listen-addr")) { try await server.listen(listen) }
         logger.info("listening for gRPC proxy client requests", [.string("address", call.string("listen-addr"))])
         server.register()
         if settings.servesProfiles { logger.info("gRPC proxy enabled pprof", [.string("path", ProfilePages.path)]) }
         try await listenForMetrics(server, call, logger)
         logger.info("started gRPC proxy", [.string("address", call.string("listen-addr"))])
         logger.notifyInitDaemon()
-        try await channel.closeFuture.get()
+        try await ProxyProgram.waitForever()
     }
 
-    private static func bound(_ address: String, _ body: () async throws -> any Channel) async throws -> any Channel {
+    private static func bound(_ address: String, _ body: () async throws -> Listener) async throws -> Listener {
         do {
             return try await body()
         } catch let error as TLSError {

@@ -3,7 +3,6 @@
 
 import Dispatch
 import EtcdCommandLineKit
-import EtcdListener
 import FoundationEssentials
 
 #if canImport(Glibc)
@@ -32,7 +31,6 @@ package enum ProxyProgram {
     /// - Parameter arguments: the arguments of the process, with the program's name.
     package static func main(_ arguments: [String]) -> Never {
         ServerSignals.install()
-        _ = DescriptorBudget.raisingProcessLimit(eventLoops: 1)
         Task { exit(await run(Array(arguments.dropFirst()))) }
         dispatchMain()
     }
