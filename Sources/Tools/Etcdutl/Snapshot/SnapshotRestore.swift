@@ -94,6 +94,7 @@ struct SnapshotRestore {
     ///   - complete: called with the path of the copied database before the members in it are replaced; may change the copy.
     func run(from snapshot: BackupSnapshotReader? = nil, complete: (String) throws -> Void = { _ in }) throws {
         try checkPaths()
+        let namesInWALDirectory = try? disk.list(walDirectory)
         let fields: KeyValuePairs<String, ConsoleLog.Value> = [
             "path": .text(source), "wal-dir": .text(walDirectory), "data-dir": .text(dataDirectory.path),
             "snap-dir": .text(dataDirectory.snapshots), "initial-memory-map-size": .number(Int64(mapBytes)),
@@ -107,7 +108,7 @@ struct SnapshotRestore {
                 try writeLog()
             }
         } catch {
-            if snapshot != nil { removeOutput() }
+            if snapshot != nil { removeOutput(keeping: namesInWALDirectory) }
             throw error
         }
         ConsoleLog.info("restored snapshot", fields)
@@ -124,7 +125,8 @@ struct SnapshotRestore {
         } catch {
             throw failure("data-dir \"\(path)\" not empty or could not be read")
         }
-        if (try? disk.exists(walDirectory)) != false { throw failure("wal-dir \"\(walDirectory)\" exists") }
+        // An empty directory is accepted, because it may be a mount point, or a link to another disk.
+        if (try? WALDirectory.isVacant(disk, walDirectory)) != true { throw failure("wal-dir \"\(walDirectory)\" exists") }
     }
 
     // MARK: The database
@@ -146,10 +148,15 @@ struct SnapshotRestore {
         try disk.syncDirectory(dataDirectory.snapshots)
     }
 
-    /// Removes what the restore has written. `checkPaths` has made sure that nothing else was there.
-    private func removeOutput() {
+    /// Removes what the restore has written. `checkPaths` has made sure that nothing else was in the data directory.
+    /// - Parameter kept: the names that were in the log's directory; nil if it did not exist.
+    private func removeOutput(keeping kept: [String]?) {
         for name in (try? disk.list(dataDirectory.path)) ?? [] { try? disk.removeTree(join(dataDirectory.path, name)) }
-        try? disk.removeTree(walDirectory)
+        if let kept {
+            for name in (try? disk.list(walDirectory)) ?? [] where !kept.contains(name) { try? disk.removeTree(join(walDirectory, name)) }
+        } else if (try? disk.status(walDirectory))?.isDirectory == true {
+            try? disk.removeTree(walDirectory)
+        }
     }
 
     /// Copies the database without the digest, and verifies the digest.
