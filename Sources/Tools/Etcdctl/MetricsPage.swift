@@ -21,6 +21,8 @@ package struct MetricsPage: Sendable {
     /// The maximal size of a response in bytes. A metrics page has some hundred kilobytes.
     private static let bytesMax = 16 << 20
     private static let connectTimeout = TimeAmount.seconds(5)
+    /// How long the TLS handshake and the first part of the page may take, and the longest pause between two parts.
+    private static let silenceMax = TimeAmount.seconds(5)
 
     package init(text: String, clock: ClockReading? = nil, certificateEnd: Int64? = nil) {
         self.text = text
@@ -72,6 +74,7 @@ package struct MetricsPage: Sendable {
                     }
                     let certificate = channel.eventLoop.makePromise(of: Int64?.self)
                     try channel.pipeline.syncOperations.addHandler(CertificateReader(certificate))
+                    try channel.pipeline.syncOperations.addHandlers(IdleStateHandler(readTimeout: silenceMax), SilenceCloser())
                     return (
                         try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel), certificate.futureResult
                     )
@@ -97,6 +100,21 @@ package struct MetricsPage: Sendable {
         let text = String(decoding: received, as: UTF8.self)
         let clock = ClockReading(response: text, sent: sent, received: responded)
         return MetricsPage(text: text, clock: clock, certificateEnd: certificateEnd)
+    }
+}
+
+/// Fails the connection when an `IdleStateHandler` reports that the server is silent.
+private final class SilenceCloser: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    private struct Silence: Error, CustomStringConvertible {
+        let description = "the member does not respond"
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard event is IdleStateHandler.IdleStateEvent else { return context.fireUserInboundEventTriggered(event) }
+        context.fireErrorCaught(Silence())
+        context.close(promise: nil)
     }
 }
 
