@@ -33,7 +33,7 @@ final class Termination: Sendable {
 
     /// Starts a thread that waits for `signals`, which must be blocked in all threads, and sets up the other signals.
     func watch(_ signals: sigset_t) {
-        ServerSignals.install()
+        ProcessSignals.install()
         startThread { [self] in
             var signals = signals
             var received: Int32 = 0

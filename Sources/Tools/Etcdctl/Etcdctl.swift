@@ -103,6 +103,7 @@ package enum Etcdctl {
 
     /// - Returns: the exit code.
     package static func main(_ words: [String]) async -> Int32 {
+        ProcessSignals.install()
         if let folder = Program.manualFolder(words) { return writeManual(into: folder) }
         return await Program.run(root, words, helpFooter: footer)
     }

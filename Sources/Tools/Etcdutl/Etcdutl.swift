@@ -58,6 +58,7 @@ package enum Etcdutl {
 
     /// - Returns: the exit code.
     package static func main(_ words: [String]) async -> Int32 {
+        ProcessSignals.install()
         if words.first != "__complete", case .help(let path) = Parser.parse(root, words) {
             Terminal.out(help(path))
             return 0

@@ -30,7 +30,7 @@ package enum ProxyProgram {
     /// Runs the command and ends the process.
     /// - Parameter arguments: the arguments of the process, with the program's name.
     package static func main(_ arguments: [String]) -> Never {
-        ServerSignals.install()
+        ProcessSignals.install()
         Task { exit(await run(Array(arguments.dropFirst()))) }
         dispatchMain()
     }

@@ -1,4 +1,4 @@
-// Makes the member and the proxies react to signals as Go's programs do.
+// Makes the member, the proxies and the tools react to signals as Go's programs do.
 
 #if canImport(Glibc)
 import Glibc
@@ -6,7 +6,7 @@ import Glibc
 import Musl
 #endif
 
-package enum ServerSignals {
+package enum ProcessSignals {
     /// Signals that end a process by default, and that Go's runtime ignores. Scripts for log rotation send the first two.
     private static var ignored: [Int32] {
         [SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGPROF, SIGXCPU, SIGXFSZ, SIGIO, SIGPWR] + Array(realTime)
