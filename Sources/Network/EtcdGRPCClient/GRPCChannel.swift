@@ -26,6 +26,9 @@ package final class GRPCChannel: Sendable {
     /// Ends all calls and the connection. Must be called once the channel is no longer needed.
     package func close() { submit(.close) }
 
+    /// Connects without a call, and repeats failed attempts until there is a connection.
+    package func connect() { submit(.connect) }
+
     /// Begins a call.
     /// - Returns: the number that identifies the call in the other methods.
     package func start(_ request: CallRequest, _ receiver: any ResponseReceiver) -> Int {

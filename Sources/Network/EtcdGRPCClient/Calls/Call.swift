@@ -38,13 +38,14 @@ package protocol ResponseReceiver: AnyObject, Sendable {
     func callEnded(_ failure: CallFailure?)
 }
 
-/// The state of a call. Confined to the channel's event loop. It has more than 15 properties because every call makes one, and
-/// splitting it into several objects would double the time that a call takes here.
+/// The state of a call. Confined to the channel's event loop.
 package final class Call {
     package let number: Int
     let request: CallRequest
     let receiver: (any ResponseReceiver)?
     var isOver = false
+    /// Whether a message has arrived.
+    var hasResponse = false
     /// The deadline that currently applies, of the two in `request`; nil if there is none.
     var deadline: NIODeadline?
     /// The position in the queue of deadlines.

@@ -43,6 +43,13 @@ package struct CallFailure: Error, Sendable, Hashable {
         .server
     )
 
+    /// A unary call got more than one response.
+    static let secondResponse = CallFailure(
+        .internalError,
+        "cardinality violation: expected <EOF> for non server-streaming RPCs, but received another message",
+        .server
+    )
+
     static func unprocessed(_ reason: String) -> CallFailure { CallFailure(.unavailable, reason, .unprocessed) }
 
     /// The server closed the stream with RST_STREAM.

@@ -6,36 +6,8 @@
 // After a failed attempt to connect, calls fail at once until the next attempt is due, so that the caller can try another server.
 
 import EtcdHostLookup
-package import NIOCore
+import NIOCore
 import NIOPosix
-
-/// How a channel connects.
-package struct ChannelSettings: Sendable {
-    package enum Target: Sendable {
-        case host(String, port: Int)
-        case socket(path: String)
-    }
-
-    package var target: Target
-    /// The server's name in the header of each call.
-    package var authority: String
-    package var userAgent = "grpc-swift-etcd/3.7"
-    /// Installs TLS on a connection before it is used; nil for plain text.
-    package var secure: (@Sendable (any Channel) throws -> Void)?
-    /// A connection with calls is probed after this long without received data; nil for never.
-    package var keepaliveTime: TimeAmount?
-    package var keepaliveTimeout = TimeAmount.seconds(20)
-    /// The pause after the first failed attempt to connect. It grows with each further failure, up to `backoffMax`.
-    package var backoff = TimeAmount.milliseconds(100)
-    package var backoffMax = TimeAmount.seconds(3)
-    /// Looks up the server's host. Only tests replace it.
-    var resolver: @Sendable (any EventLoop) -> HostResolver = { HostResolver($0) }
-
-    package init(target: Target, authority: String) {
-        self.target = target
-        self.authority = authority
-    }
-}
 
 /// The operations that callers request from a channel.
 enum ChannelOperation: Sendable {
@@ -45,6 +17,7 @@ enum ChannelOperation: Sendable {
     /// The reader of a stream has taken messages. The values are the call's number and the size of these messages in bytes.
     case take(Int, Int)
     case cancel(Int)
+    case connect
     case close
 }
 
@@ -61,11 +34,14 @@ final class ChannelCore {
     }
 
     private let eventLoop: any EventLoop
-    private let settings: ChannelSettings
-    private var phase = Phase.idle
-    private var failures = 0
+    private var settings: ChannelSettings
+    private var phase = Phase.idle { didSet { reportConnectivity() } }
+    /// How many attempts to connect have failed since the last connection, and the reason of the last one.
+    private var failures: (count: Int, reason: String)?
+    /// Whether a connection is wanted although no call may wait for it.
+    private var wantsConnection = false
     /// The connection that takes new calls.
-    private var connection: HTTP2ClientHandler?
+    private var connection: HTTP2ClientHandler? { didSet { reportConnectivity() } }
     /// The connection whose server has not sent its settings yet.
     private var candidate: HTTP2ClientHandler?
     private var calls: [Int: Call] = [:]
@@ -95,6 +71,9 @@ final class ChannelCore {
                 change(number) { $0.take(bytes, of: $1) }
             case .cancel(let number):
                 if let call = calls[number] { abandon(call, .cancelled) }
+            case .connect:
+                wantsConnection = connection == nil
+                connectIfNeeded()
             case .close: close()
             }
         }
@@ -143,6 +122,7 @@ final class ChannelCore {
             deadlines.insert(call)
         }
         call.connection = connection
+        if settings.silenceMax != nil, connection.silentSince == nil, !call.isLong { connection.silentSince = .now() }
         connection.session.start(call, timeout: call.deadline.map { $0 - .now() })
         if call.isStreaming { call.receiver?.callStarted() }
     }
@@ -160,6 +140,13 @@ final class ChannelCore {
     private func abandon(_ call: Call, _ failure: CallFailure) {
         let connection = call.connection
         connection?.session.cancel(call)
+        if let connection, connection === self.connection, let since = connection.silentSince, let limit = settings.silenceMax,
+            .now() - since >= limit
+        {
+            connection.session.retire()
+            self.connection = nil
+            connectIfNeeded()
+        }
         end(call, failure)
         connection?.flush()
         connection?.closeIfDone()
@@ -208,7 +195,14 @@ final class ChannelCore {
 
     func take(_ event: ClientSession.Event) {
         switch event {
-        case .received(let call, let message): if !call.isOver { call.receiver?.callReceived(message) }
+        case .received(let call, let message):
+            guard !call.isOver else { return }
+            guard call.isStreaming || !call.hasResponse else {
+                call.connection?.session.cancel(call)
+                return end(call, .secondResponse)
+            }
+            call.hasResponse = true
+            call.receiver?.callReceived(message)
         case .drained(let call): if !call.isOver { call.receiver?.callDrained() }
         case .ended(let call, var failure):
             // The server knows the call's deadline, too, and may end the call before this side notices that the deadline has
@@ -224,9 +218,10 @@ final class ChannelCore {
 
     func connectionIsReady(_ connection: HTTP2ClientHandler) {
         candidate = nil
-        phase = .idle
-        failures = 0
+        failures = nil
+        wantsConnection = false
         self.connection = connection
+        phase = .idle
     }
 
     /// Begins the calls that wait, as far as the server allows.
@@ -244,6 +239,10 @@ final class ChannelCore {
     }
 
     func connectionEnded(_ connection: HTTP2ClientHandler) {
+        // gRPC's rule for a server that allows fewer probes. Otherwise it would end each further connection, too.
+        if connection.session.hasPingedTooOften, let time = settings.keepaliveTime, time < .hours(1) {
+            settings.keepaliveTime = time * 2
+        }
         if connection === self.connection {
             self.connection = nil
             connectIfNeeded()
@@ -254,11 +253,21 @@ final class ChannelCore {
 
     // MARK: Connecting
 
+    private func reportConnectivity() {
+        guard let report = settings.onConnectivity else { return }
+        if case .closed = phase { return report(.failing(reason: "the connection is closing")) }
+        if connection != nil { return report(.ready) }
+        if let failures { return report(.failing(reason: failures.reason)) }
+        if case .connecting = phase { return report(.connecting(since: .now)) }
+        report(.idle)
+    }
+
     private func connectIfNeeded() {
         guard connection == nil else { return }
         switch phase {
         case .connecting, .closed: break
-        case .idle, .backoff: if waiting.contains(where: { calls[$0] != nil }) { connect() }
+        case .backoff(let until, _) where until > .now(): break
+        case .idle, .backoff: if wantsConnection || waiting.contains(where: { calls[$0] != nil }) { connect() }
         }
     }
 
@@ -272,12 +281,15 @@ final class ChannelCore {
             .connectTimeout(Self.handshakeTimeout)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    if let proxy = settings.proxy {
+                        try channel.pipeline.syncOperations.addHandler(HTTPTunnelHandler(proxy, userAgent: settings.userAgent))
+                    }
                     try settings.secure?(channel)
                     try channel.pipeline.syncOperations.addHandler(HTTP2ClientHandler(settings))
                 }
             }
         let channel =
-            switch settings.target {
+            switch settings.proxy.map({ .host($0.host, port: $0.port) }) ?? settings.target {
             case .host(let host, let port):
                 // An IP address needs no lookup. If a name has several addresses, the first one that accepts the connection is
                 // used.
@@ -292,7 +304,8 @@ final class ChannelCore {
             switch result {
             case .success(let channel): self.connected(channel)
             case .failure(let error):
-                self.connectingFailed(connectionFailureText(error, isSecure: settings.secure != nil))
+                let reason = connectionFailureText(error, isSecure: settings.secure != nil)
+                self.connectingFailed(settings.proxy?.failureText(reason) ?? reason)
             }
         }
     }
@@ -316,10 +329,17 @@ final class ChannelCore {
         candidate = nil
         guard case .connecting = phase else { return }
         var pause = Double(settings.backoff.nanoseconds)
-        for _ in 0..<failures where pause < Double(settings.backoffMax.nanoseconds) { pause *= 1.6 }
+        let earlier = failures?.count ?? 0
+        for _ in 0..<earlier where pause < Double(settings.backoffMax.nanoseconds) { pause *= 1.6 }
         pause = min(pause, Double(settings.backoffMax.nanoseconds)) * Double.random(in: 0.8...1.2)
-        failures = min(failures + 1, 20)
-        phase = .backoff(until: .now() + .nanoseconds(Int64(pause)), reason: reason)
+        failures = (min(earlier + 1, 20), reason)
+        let due = NIODeadline.now() + .nanoseconds(Int64(pause))
+        phase = .backoff(until: due, reason: reason)
+        if settings.onConnectivity != nil {
+            // The observer sends no calls to a failing channel while it has others, so the channel has to try again by itself.
+            wantsConnection = true
+            eventLoop.assumeIsolated().scheduleTask(deadline: due) { self.connectIfNeeded() }
+        }
         while let number = waiting.popFirst() {
             if let call = calls[number] { end(call, .unprocessed(reason)) }
         }

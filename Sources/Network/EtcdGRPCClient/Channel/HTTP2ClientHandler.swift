@@ -24,6 +24,8 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
     /// Whether the owner has been notified that calls can be made.
     private var isAnnounced = false
     private var lastRead = NIODeadline.now()
+    /// Since when the server owes a response and has sent nothing at all; nil if it has sent something since the last short call.
+    var silentSince: NIODeadline?
     private var keepalive: Scheduled<Void>?
 
     init(_ settings: ChannelSettings) {
@@ -47,6 +49,7 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard endReason == nil else { return }
         lastRead = .now()
+        silentSince = nil
         var bytes = unwrapInboundIn(data)
         if rest.readableBytes > 0 {
             rest.writeBuffer(&bytes)

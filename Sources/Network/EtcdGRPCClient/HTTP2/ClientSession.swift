@@ -5,8 +5,7 @@
 
 package import NIOCore
 
-/// The state of one connection. It has more than 15 properties because HTTP/2 defines that many settings, windows and tables for
-/// a connection.
+/// The state of one connection.
 package final class ClientSession {
     package enum Event {
         case received(Call, [UInt8])
@@ -39,6 +38,8 @@ package final class ClientSession {
     private(set) var isGoingAway = false
     /// The number of PINGs that the server has acknowledged.
     private(set) var pingsAcknowledged = 0
+    /// Whether the server has ended the connection because it got too many PINGs.
+    private(set) var hasPingedTooOften = false
 
     private let isSecure: Bool
     private let authority: String
@@ -49,7 +50,7 @@ package final class ClientSession {
     private var decoder = HeaderDecoder()
     private var block = ByteBuffer()
     /// A header block that continues in further frames.
-    private var openBlock: (stream: UInt32, endsStream: Bool, bytes: [UInt8])?
+    private var openBlock: (stream: UInt32, endsStream: Bool, bytes: [UInt8], frames: Int)?
 
     // The server's settings: how many streams may be open, the largest frame, and the flow-control window of a new stream.
     private var streamsMax = Int.max
@@ -314,6 +315,7 @@ package final class ClientSession {
             replyBytes += FrameHeader.byteCount + payload.count
         case FrameHeader.Kind.goAway:
             try check(payload.count >= 8, .frameSizeError)
+            if payload[8...].elementsEqual("too_many_pings".utf8) { hasPingedTooOften = true }
             receiveGoAway(lastStream: payload.number(at: 0) & 0x7fff_ffff)
         case FrameHeader.Kind.windowUpdate:
             try check(payload.count == 4, .frameSizeError)
@@ -400,7 +402,7 @@ package final class ClientSession {
         }
         let endsStream = frame.has(FrameHeader.Flags.endStream)
         guard frame.has(FrameHeader.Flags.endHeaders) else {
-            return openBlock = (frame.stream, endsStream, Array(fragment))
+            return openBlock = (frame.stream, endsStream, Array(fragment), 1)
         }
         try receiveBlock(fragment, frame.stream, endsStream: endsStream)
     }
@@ -409,7 +411,9 @@ package final class ClientSession {
         guard var block = openBlock else { throw ProtocolViolation(.protocolError, "CONTINUATION without HEADERS") }
         openBlock = nil
         block.bytes += payload
-        try check(block.bytes.count <= Self.headerBlockBytesMax && !payload.isEmpty, .enhanceYourCalm)
+        block.frames += 1
+        // Frames may be empty. Their headers count, so that a block cannot have any number of them.
+        try check(block.bytes.count + block.frames * FrameHeader.byteCount <= Self.headerBlockBytesMax, .enhanceYourCalm)
         guard frame.has(FrameHeader.Flags.endHeaders) else { return openBlock = block }
         let bytes = block.bytes
         // Returns a `Result`, because the standard library's function does not rethrow typed errors.

@@ -41,8 +41,15 @@ struct HeaderDecoder {
 
     private func literal(_ reader: inout HeaderBlockReader, prefixBits: Int) throws(HeaderBlockError) -> HeaderField {
         let index = try reader.integer(prefixBits: prefixBits)
-        let name = index == 0 ? try reader.string() : try known(index).name
-        return HeaderField(name: name, value: try reader.string())
+        let name: (text: String, bytes: Int)
+        if index == 0 {
+            name = try reader.string()
+        } else {
+            let field = try known(index)
+            name = (field.name, field.nameBytes)
+        }
+        let value = try reader.string()
+        return HeaderField(name: name.text, value: value.text, nameBytes: name.bytes, valueBytes: value.bytes)
     }
 }
 
@@ -65,8 +72,8 @@ private struct HeaderBlockReader {
         let mask = (1 << prefixBits) - 1
         var value = Int(try next()) & mask
         guard value == mask else { return value }
-        // No valid number in a header block needs more than four bytes.
-        for shift in [0, 7, 14, 21] {
+        // No valid number needs more than four bytes, but an encoder may pad it with zeros. Eight bytes cannot overflow.
+        for shift in stride(from: 0, to: 56, by: 7) {
             let byte = try next()
             value += Int(byte & 0x7f) << shift
             if byte & 0x80 == 0 { return value }
@@ -74,13 +81,14 @@ private struct HeaderBlockReader {
         throw HeaderBlockError()
     }
 
-    mutating func string() throws(HeaderBlockError) -> String {
+    mutating func string() throws(HeaderBlockError) -> (text: String, bytes: Int) {
         let isCompressed = (peek() ?? 0) & 0x80 != 0
         let count = try integer(prefixBits: 7)
         guard count <= bytes.count - index else { throw HeaderBlockError() }
         let text = UnsafeRawBufferPointer(rebasing: bytes[index..<index + count])
         index += count
-        return String(decoding: isCompressed ? try HeaderText.decode(text) : Array(text), as: UTF8.self)
+        let plain = isCompressed ? try HeaderText.decode(text) : Array(text)
+        return (String(decoding: plain, as: UTF8.self), plain.count)
     }
 }
 

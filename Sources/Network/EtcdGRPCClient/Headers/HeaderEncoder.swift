@@ -7,8 +7,9 @@ struct HeaderEncoder {
     /// The number that each field got when it was inserted into the table. Fields that the table has evicted are removed from here
     /// only when there are many.
     private var numbers: [HeaderField: Int] = [:]
-    /// The server's new limit for the table; nil once a header block has announced the new size.
-    private var newBytesMax: Int?
+    /// The server's smallest and latest limit for the table since the last header block, which the next one must both announce
+    /// (RFC 7541, section 4.2); nil if the limit has not changed.
+    private var newLimits: (smallest: Int, latest: Int)?
     /// Counts the changes of the table. As long as the table does not change, equal fields are encoded as equal bytes.
     private var tableChanges = 0
     /// The last encoded head of each method.
@@ -27,16 +28,18 @@ struct HeaderEncoder {
     /// Limits the table to the size that the server allows.
     mutating func limitTable(to bytes: Int) {
         let bytesMax = min(bytes, HeaderTable.defaultBytesMax)
-        if bytesMax != table.bytesMax || newBytesMax != nil { newBytesMax = bytesMax }
+        if bytesMax != table.bytesMax || newLimits != nil { newLimits = (min(bytesMax, newLimits?.smallest ?? bytesMax), bytesMax) }
     }
 
     /// Must be called before the first field of each block.
     mutating func beginBlock(_ block: inout ByteBuffer) {
-        guard let bytesMax = newBytesMax else { return }
-        newBytesMax = nil
-        table.resize(to: bytesMax)
+        guard let (smallest, latest) = newLimits else { return }
+        newLimits = nil
         tableChanges += 1
-        Self.write(bytesMax, prefixBits: 5, pattern: 0x20, to: &block)
+        for bytesMax in smallest < latest ? [smallest, latest] : [latest] {
+            table.resize(to: bytesMax)
+            Self.write(bytesMax, prefixBits: 5, pattern: 0x20, to: &block)
+        }
     }
 
     /// Writes the head of a request, apart from fields that differ from call to call. If the metadata is the same as in the

@@ -5,9 +5,18 @@
 struct HeaderField: Hashable, Sendable {
     let name: String
     let value: String
-
+    /// The length of the name as it was sent.
+    let nameBytes: Int
     /// The size that the RFC assigns to an entry of the table.
-    var tableBytes: Int { name.utf8.count + value.utf8.count + 32 }
+    let tableBytes: Int
+
+    /// The lengths are those on the wire. They differ from those of the strings if the bytes were not UTF-8.
+    init(name: String, value: String, nameBytes: Int? = nil, valueBytes: Int? = nil) {
+        self.name = name
+        self.value = value
+        self.nameBytes = nameBytes ?? name.utf8.count
+        tableBytes = self.nameBytes + (valueBytes ?? value.utf8.count) + 32
+    }
 }
 
 /// The dynamic table. Its indexes begin after those of the static table, and the newest field has the lowest one.
