@@ -35,6 +35,8 @@ struct ForwardedCallTests {
     func makeClient(_ endpoints: [String], on loop: any EventLoop) throws -> Client {
         var configuration = ClientConfiguration(endpoints: endpoints)
         configuration.balancing = .sticky
+        // The first member's head start is a part of this time, and must be enough on a busy machine.
+        configuration.dialTimeout = .seconds(30)
         return try Client(configuration, eventLoop: loop, defaultSecurity: nil)
     }
 

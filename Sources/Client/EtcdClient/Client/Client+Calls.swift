@@ -1,6 +1,7 @@
 // Makes calls: chooses a member, repeats failed attempts and reports them.
-// Invariants: a call that may change something is repeated only if no part of its message was written to a connection, or
-// if a member refused its token. Every call with a deadline ends by that deadline.
+// Invariants: a call that may change something is repeated only if no part of its message was written to a connection, if
+// a member refused its token, if a learner refused it, or if `Procedure.canRepeat` says so. A call for one member goes to no other.
+// Every call with a deadline ends by that deadline.
 
 import Logging
 import SwiftProtobuf
@@ -72,18 +73,21 @@ extension Client {
         while (attempts.deadline == nil ? attempts.count : attempts.connectedCount) < Self.attemptsMax {
             let remaining = attempts.remaining
             if let remaining, remaining <= .zero { break }
-            let channel = try nextChannel()
+            guard let channel = try await nextChannel(until: attempts.deadline) else {
+                attempts.failure = attempts.failure ?? connectionFailure
+                break
+            }
             var isSent = false
             var usedToken: String?
             do throws(ClientError) {
-                let credentials = try await credentials(on: channel, until: attempts.deadline)
+                let credentials = try await credentials(on: nil, until: attempts.deadline)
                 usedToken = credentials.token
                 let fields = try Self.merge(metadata, into: credentials.metadata)
                 isSent = true
                 let response = try await channel.unary(
                     method,
                     bytes: request,
-                    metadata: fields,
+                    metadata: fields + leaderRequirement(method, request, attempts),
                     timeout: attempts.remaining,
                     dialTimeout: dialTimeout
                 )
@@ -95,6 +99,7 @@ extension Client {
                     &attempts,
                     after: error,
                     of: method,
+                    request,
                     on: channel,
                     isSent: isSent,
                     token: usedToken
@@ -106,8 +111,9 @@ extension Client {
         if let failure = attempts.failure, failure.stage == .responded, let remaining = attempts.remaining, remaining > .zero {
             throw failure
         }
-        let callError = attempts.deadline == nil ? attempts.failure ?? timedOut(after: nil) : timedOut(after: attempts.failure)
-        if let channel = try? nextChannel() {
+        let callError =
+            attempts.deadline == nil ? attempts.failure ?? ClientError.timedOut(after: nil) : ClientError.timedOut(after: attempts.failure)
+        if let channel = anyChannel() {
             report(callError, attempt: 0, method: method.path, on: channel, isConnected: attempts.failure == nil)
         }
         throw callError
@@ -116,9 +122,13 @@ extension Client {
     /// How long a call waits for a connection to one member before it tries the next member; nil if there is only one member.
     var dialTimeout: Duration? { endpointCount > 1 ? configuration.dialTimeout : nil }
 
-    private var endpointCount: Int { state.withLock { $0.balancer.endpoints.count } }
+    /// The field with which a member without a leader refuses a call at once, instead of letting it wait for an election. It is sent
+    /// while the call can go on to a member that it has not tried. Later attempts lack it, because some reads need no leader.
+    func leaderRequirement(_ method: Procedure, _ request: [UInt8], _ attempts: CallAttempts) -> [(String, String)] {
+        attempts.count + 1 < endpointCount && method.canRepeat(request) ? [Self.leaderField] : []
+    }
 
-    func recordSuccess(of channel: EndpointChannel) { state.withLock { $0.balancer.succeeded(channel.endpoint) } }
+    static let leaderField = ("hasleader", "true")
 
     /// Decides whether a call is repeated after a failed attempt.
     /// - Parameters:
@@ -130,14 +140,15 @@ extension Client {
         _ attempts: inout CallAttempts,
         after error: ClientError,
         of method: Procedure,
+        _ request: [UInt8],
         on channel: EndpointChannel,
         isSent: Bool,
         token: String?
     ) throws(ClientError) -> Duration? {
-        let (attempt, failure) = (attempts.count, attempts.failure)
+        let (attempt, failure) = (attempts.count, attempts.failure ?? channel.connectionFailure)
         attempts.count += 1
         if error.stage != .notSent { attempts.connectedCount += 1 }
-        let callError = error.code == .deadlineExceeded && error.stage == .local ? timedOut(after: failure) : error
+        let callError = error.code == .deadlineExceeded && error.stage == .local ? ClientError.timedOut(after: failure) : error
         // Attempts without a connection are not reported one by one: like Go's client, this one logs a call that waits for a
         // connection as a single attempt.
         if callError.stage != .notSent {
@@ -149,14 +160,15 @@ extension Client {
             forgetToken(token)
             return nil
         }
-        let isUnavailable = error.stage == .notSent || error.code == .unavailable
-        let isRepeatable = isUnavailable && (!isSent || error.stage == .notSent || method.isRepeatable)
-        if isUnavailable { markFailed(channel) }
-        guard isRepeatable, !Task.isCancelled else { throw callError }
-        attempts.failure = error
+        // Without a message, the error is that of the token, for which another member may have been asked.
+        let mayPass = isSent ? recordFailure(error, of: channel) : error.isUnavailable
+        let isUnprocessed = !isSent || error.stage == .notSent || error.isFromLearner
+        guard mayPass, isUnprocessed || method.canRepeat(request), !Task.isCancelled else { throw callError }
+        // The call's error names the failure that tells most.
+        if attempts.failure == nil || !(error.isSilence || error.isFromLearner) { attempts.failure = error }
         // Pauses when all members have failed, or when a member responded that it is unavailable, for example because there is
-        // no leader. An immediate attempt would fail again.
-        if error.stage == .responded { return Self.retryPause }
+        // no leader. An immediate attempt would fail again, unless it goes to a member that was not tried.
+        if error.stage == .responded, attempts.count >= endpointCount { return Self.retryPause }
         let (round, place) = attempt.quotientAndRemainder(dividingBy: endpointCount)
         // The pauses grow to half a second, because thousands of calls may wait for the same members.
         return place == endpointCount - 1 ? Self.retryPause * min(10, 1 + round / 20) : nil
@@ -207,7 +219,7 @@ extension Client {
             let channel = try channel(to: Endpoint(endpoint))
             let remaining = deadline.map { $0 - .now }
             if let remaining, remaining <= .zero {
-                let callError = timedOut(after: failure)
+                let callError = ClientError.timedOut(after: failure)
                 report(
                     callError,
                     attempt: 0,
@@ -232,8 +244,9 @@ extension Client {
                     continue
                 }
                 guard error.stage == .notSent, deadline != nil, !Task.isCancelled else {
+                    failure = failure ?? channel.connectionFailure
                     let callError =
-                        error.code == .deadlineExceeded && error.stage == .local ? timedOut(after: failure) : error
+                        error.code == .deadlineExceeded && error.stage == .local ? ClientError.timedOut(after: failure) : error
                     let isConnected = callError == error || failure == nil
                     report(
                         callError,
@@ -251,7 +264,8 @@ extension Client {
         }
     }
 
-    /// Makes a streaming call to the next member that accepts a connection. The call is not repeated once `send` has begun.
+    /// Makes a streaming call to the next member that accepts it. `send` runs again if a learner has refused the call, or if a
+    /// repeatable call has failed before its first response. A watch fails with `unavailable` instead, and its caller resumes it.
     /// - Parameter endpoint: the only member to call; nil for any.
     package func stream<Request, Response>(
         _ method: RPCMethod<Request, Response>,
@@ -274,41 +288,52 @@ extension Client {
         send: @escaping @Sendable (RequestWriter<Request>) async throws -> Void,
         receive: @escaping @Sendable (Response) async throws -> Void
     ) async throws(ClientError) {
-        let count = endpoint == nil ? state.withLock { $0.balancer.endpoints.count } : 1
+        let count = endpoint == nil ? endpointCount : 1
+        let patience = ContinuousClock.now + configuration.dialTimeout
+        let hasResponse = SharedValue<Bool>()
         var attempt = 0
         while true {
             attempt += 1
-            let channel: EndpointChannel
-            if let endpoint { channel = try self.channel(to: Endpoint(endpoint)) } else { channel = try nextChannel() }
-            var usedToken: String?
+            let pinned: EndpointChannel?
+            if let endpoint { pinned = try self.channel(to: Endpoint(endpoint)) } else { pinned = nil }
+            var chosen = pinned
+            if chosen == nil { chosen = try await nextChannel(until: nil) }
+            guard let channel = chosen else { throw .timedOut(after: nil) }
+            var used: (metadata: [(String, String)], token: String?)?
             do throws(ClientError) {
-                let credentials = try await credentials(on: channel, until: nil)
-                usedToken = credentials.token
+                let credentials = try await credentials(on: pinned, until: nil)
+                used = credentials
                 var fields = credentials.metadata
                 // With this field a member without a leader ends the stream with an error. Otherwise it would stay silent.
-                if method.name == "Watch" || method.name == "LeaseKeepAlive" { fields.append(("hasleader", "true")) }
+                if method.name == "Watch" || method.name == "LeaseKeepAlive" || (method.procedure.isRepeatable && attempt < count) {
+                    fields.append(Self.leaderField)
+                }
                 return try await channel.streaming(
                     method,
                     metadata: Self.merge(metadata, into: fields),
                     dialTimeout: count > 1 ? configuration.dialTimeout : nil,
                     send: send,
-                    receive: receive
+                    receive: { response in
+                        hasResponse.value = true
+                        try await receive(response)
+                    }
                 )
             } catch {
                 recordFailedAttempt(error, of: method.procedure, on: channel)
-                if error.code == .unavailable || error.stage == .notSent { markFailed(channel) }
-                if error.refusesToken { forgetToken(usedToken) }
-                guard error.stage == .notSent, attempt < count, !Task.isCancelled else { throw error }
+                let mayPass = used == nil ? error.isUnavailable : recordFailure(error, of: channel)
+                if error.refusesToken { forgetToken(used?.token) }
+                guard mayPass, count > 1, hasResponse.value == nil, !Task.isCancelled else { throw error }
+                if error.stage == .notSent {
+                    guard attempt < count else { throw error }
+                    continue
+                }
+                if error.isFromLearner, method.name == "Watch" {
+                    throw ClientError(code: .unavailable, message: error.message, stage: .responded)
+                }
+                guard error.isFromLearner || method.procedure.isRepeatable, attempt < count || .now < patience else { throw error }
+                if attempt >= count { try? await Task.sleep(for: Self.retryPause) }
             }
         }
-    }
-
-    func timedOut(after failure: ClientError?) -> ClientError {
-        guard let failure else { return ClientError(code: .deadlineExceeded, message: "context deadline exceeded") }
-        return ClientError(
-            code: .deadlineExceeded,
-            message: "latest balancer error: \(failure.message)"
-        )
     }
 
     /// Logs and counts a failed attempt, whether or not the call is repeated.

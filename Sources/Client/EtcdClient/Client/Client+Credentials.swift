@@ -25,18 +25,16 @@ extension Client {
         let deadline = ContinuousClock.now + configuration.dialTimeout
         var failure: ClientError?
         while ContinuousClock.now < deadline {
-            let channel = try nextChannel()
             do throws(ClientError) {
                 forgetToken(state.withLock { $0.token })
-                _ = try await token(on: channel, until: nil)
+                _ = try await token(on: nil, until: nil)
                 return
             } catch  where error.stage == .notSent {
                 failure = error
-                markFailed(channel)
                 try? await Task.sleep(for: Self.retryPause)
             }
         }
-        throw timedOut(after: failure)
+        throw ClientError.timedOut(after: failure)
     }
 
     /// Uses another token from the next call on.
@@ -68,9 +66,11 @@ extension Client {
     }
 
     /// The metadata for a call, and the token in it.
-    /// - Parameter deadline: the time at which the call ends; nil for no limit.
+    /// - Parameters:
+    ///   - channel: the only member that gets the call; nil for any.
+    ///   - deadline: the time at which the call ends; nil for no limit.
     func credentials(
-        on channel: EndpointChannel, until deadline: ContinuousClock.Instant?
+        on channel: EndpointChannel?, until deadline: ContinuousClock.Instant?
     ) async throws(ClientError) -> (metadata: [(String, String)], token: String?) {
         if let forwarded = Self.forwardedMetadata { return (forwarded, nil) }
         let token: String?
@@ -86,7 +86,7 @@ extension Client {
     }
 
     private func token(
-        on channel: EndpointChannel, until deadline: ContinuousClock.Instant?
+        on channel: EndpointChannel?, until deadline: ContinuousClock.Instant?
     ) async throws(ClientError) -> String? {
         let (known, exchange) = state.withLock { state -> (String?, TokenExchange?) in
             if let token = state.token { return (token, nil) }
@@ -101,10 +101,10 @@ extension Client {
         await exchange.isOver.wait(until: deadline)
         if let result = exchange.result.value { return try result.get() }
         if Task.isCancelled { throw ClientError(code: .cancelled, message: "context canceled") }
-        throw timedOut(after: nil)
+        throw ClientError.timedOut(after: nil)
     }
 
-    private func run(_ exchange: TokenExchange, on channel: EndpointChannel) async {
+    private func run(_ exchange: TokenExchange, on channel: EndpointChannel?) async {
         let result: Result<String, ClientError>
         do throws(ClientError) { result = .success(try await newToken(on: channel)) } catch { result = .failure(error) }
         state.withLock { state in
@@ -115,7 +115,7 @@ extension Client {
         exchange.isOver.open()
     }
 
-    private func newToken(on channel: EndpointChannel) async throws(ClientError) -> String {
+    private func newToken(on pinned: EndpointChannel?) async throws(ClientError) -> String {
         guard case .password(let user, let password) = configuration.credentials else {
             guard let source = configuration.tokenSource else { return "" }
             do { return try await source() } catch {
@@ -127,19 +127,43 @@ extension Client {
             $0.password = password
         }
         let method = RPCMethod<Etcdserverpb_AuthenticateRequest, Etcdserverpb_AuthenticateResponse>.authenticate
-        do {
-            let response = try await channel.unary(
-                method.procedure,
-                bytes: method.encoded(request),
-                metadata: Self.versionHeader,
-                timeout: configuration.dialTimeout
-            )
-            return try method.decoded(response).token
-        } catch {
-            // A cluster without authentication needs no token.
-            if error.message == "etcdserver: authentication is not enabled" { return "" }
-            if error.stage != .notSent { report(error, attempt: 0, method: method.path, on: channel) }
-            throw error
+        // Calls share the token, so a call for one bad endpoint must not keep the others from getting it. A member that is not among
+        // the endpoints is asked itself, because it may be the only one that is up.
+        let (isListed, count) = state.withLock { state in
+            (state.balancer.endpoints.contains { $0.address == pinned?.endpoint.address }, state.balancer.endpoints.count)
+        }
+        let only = isListed && count > 1 ? nil : pinned
+        var attempts = CallAttempts(timeout: configuration.dialTimeout)
+        let bytes = try method.encoded(request)
+        while true {
+            var chosen = only
+            if chosen == nil { chosen = try await nextChannel(until: attempts.deadline) }
+            guard let channel = chosen else { throw .timedOut(after: attempts.failure ?? connectionFailure) }
+            do throws(ClientError) {
+                let response = try await channel.unary(
+                    method.procedure,
+                    bytes: bytes,
+                    metadata: Self.versionHeader + (only == nil ? leaderRequirement(method.procedure, bytes, attempts) : []),
+                    timeout: configuration.dialTimeout
+                )
+                return try method.decoded(response).token
+            } catch {
+                // A cluster without authentication needs no token.
+                if error.message == "etcdserver: authentication is not enabled" { return "" }
+                if error.stage != .notSent { report(error, attempt: attempts.count, method: method.path, on: channel) }
+                let mayPass = recordFailure(error, of: channel)
+                if error.code == .deadlineExceeded, let failure = channel.connectionFailure { throw .timedOut(after: failure) }
+                // The callers wait for connections, each as long as it may.
+                guard mayPass, only == nil, count > 1, error.stage != .notSent else { throw error }
+                attempts.count += 1
+                attempts.failure = error
+                if attempts.count < count { continue }
+                if let remaining = attempts.remaining, remaining <= Self.retryPause {
+                    // A learner's refusal says nothing about the call that needs the token, which may try again.
+                    throw error.isFromLearner ? .timedOut(after: error) : error
+                }
+                try? await Task.sleep(for: Self.retryPause)
+            }
         }
     }
 }

@@ -1,9 +1,10 @@
-// The client: its endpoints, and one channel for each of them. `Client+Calls` makes the calls, `Client+Credentials` gets
-// tokens.
+// The client: its endpoints, and one channel for each of them. `Client+Balancing` chooses one, `Client+Calls` makes the
+// calls, `Client+Credentials` gets tokens.
 // Invariants: a channel is created on first use and then kept. If its endpoint is removed, it closes when its last unary
 // call has ended.
 
 import CoreMetrics
+import EtcdGRPCClient
 import EtcdMessages
 package import NIOCore
 import SwiftProtobuf
@@ -30,6 +31,8 @@ public final class Client: Sendable {
     struct State {
         var balancer: Balancer
         var channels: [ChannelKey: EndpointChannel] = [:]
+        /// Opens when the state of a channel or the list of endpoints changes; nil while no call waits for that.
+        var change: Latch?
         var token: String?
         var tokenExchange: TokenExchange?
         var syncTask: Task<Void, Never>?
@@ -115,6 +118,7 @@ public final class Client: Sendable {
                 return Array(removed.values)
             }
             for channel in removed { channel.retire() }
+            wakeWaitingCalls()
         }
     }
 
@@ -130,18 +134,7 @@ public final class Client: Sendable {
 
     // MARK: Channels
 
-    func nextChannel() throws(ClientError) -> EndpointChannel {
-        guard let endpoint = state.withLock({ $0.balancer.pick(now: .now) }) else {
-            throw ClientError(code: .invalidArgument, message: "etcdclient: no available endpoints")
-        }
-        return try channel(to: endpoint)
-    }
-
-    func markFailed(_ channel: EndpointChannel) {
-        state.withLock { $0.balancer.failed(channel.endpoint, now: .now) }
-    }
-
-    private func key(_ endpoint: Endpoint) -> ChannelKey {
+    func key(_ endpoint: Endpoint) -> ChannelKey {
         ChannelKey(address: endpoint.address, isSecure: endpoint.isSecure ?? (configuration.security != nil))
     }
 
@@ -166,7 +159,9 @@ public final class Client: Sendable {
                 keepaliveTimeout: configuration.keepaliveTimeout,
                 requestBytesMax: configuration.requestBytesMax,
                 responseBytesMax: configuration.responseBytesMax,
-                eventLoop: eventLoop
+                eventLoop: eventLoop,
+                proxy: try configuration.proxyRules?.proxy(for: endpoint),
+                onConnectivity: { [weak self] in self?.wakeWaitingCalls() }
             )
         )
         let current = state.withLock { state -> EndpointChannel? in

@@ -17,14 +17,15 @@ public struct ClientConfiguration: Sendable {
 
     /// How calls are distributed over the members.
     public enum Balancing: Sendable, Hashable {
-        /// Each call goes to the next member. Members that failed in the last second are skipped.
+        /// Each call goes to the next member. Members without a connection, learners and those that failed in the last second are
+        /// skipped.
         case roundRobin
         /// All calls go to one member until it fails.
         case sticky
     }
 
     /// The members' client addresses: `host:port`, `[address]:port`, `http://host:port`, `https://host:port`, `unix://path`
-    /// or `unixs://path`. The default port is 2379.
+    /// or `unixs://path`. The default port is 2379, and `:port` is this machine.
     public var endpoints: [String]
     /// How calls are distributed over ``endpoints``. The default is ``Balancing/roundRobin``.
     public var balancing: Balancing
@@ -40,12 +41,15 @@ public struct ClientConfiguration: Sendable {
     /// Limit for the duration of a call with one response, including all its attempts; nil, the default, for no limit.
     /// Watches and lease renewals have no limit.
     public var requestTimeout: Duration?
-    /// How long to wait for a connection to one member before another one is tried, and how long the exchange of a password
-    /// for a token may take. The default is 2 seconds.
+    /// How long to wait for a connection to any of several members before the attempt counts as failed, and how long the exchange of
+    /// a password for a token may take. The default is 2 seconds.
+    ///
+    /// The client connects to all members at once. It waits a twentieth of this time for the member whose turn it is, at most a
+    /// twentieth of the call's time, and then takes any member that is ready.
     public var dialTimeout: Duration
     /// How long a connection with calls may be silent before the client sends a keepalive probe; nil, the default, for no
-    /// probes. Without probes, only the deadlines of calls reveal that a member is frozen or cut off. Use at least 5
-    /// seconds: members close connections that are probed more often.
+    /// probes. Without probes, only the deadlines of calls reveal that a member is frozen or cut off. A time below 10
+    /// seconds is raised to 10, because members close connections that are probed too often.
     public var keepaliveTime: Duration?
     /// How long to wait after a probe before the connection is closed, if nothing arrives. The default is 6 seconds.
     public var keepaliveTimeout: Duration
@@ -64,6 +68,8 @@ public struct ClientConfiguration: Sendable {
     /// Called for each failed attempt of a call, for example to show it to a user. It must return quickly, because the call waits
     /// for it. Attempts that found no connection are not reported one by one, but once when their call fails.
     public var onFailedAttempt: (@Sendable (FailedAttempt) -> Void)?
+    /// Which members are reached through an HTTP proxy; nil for none.
+    package var proxyRules: ProxyRules?
 
     /// A failed attempt of a call.
     public struct FailedAttempt: Sendable {

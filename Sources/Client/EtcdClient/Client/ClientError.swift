@@ -117,6 +117,34 @@ public struct ClientError: Error, Sendable, Hashable, CustomStringConvertible {
         code == .unavailable || stage == .interrupted || (code == .internalError && stage != .local)
     }
 
+    /// Whether a learner has refused the call. It does so before it looks at the request. The text is part of etcd's protocol.
+    var isFromLearner: Bool { stage == .responded && message == "etcdserver: rpc not supported for learner" }
+
+    /// Whether the member or the way to it has failed, so that another member may succeed. A proxy on the way resets a stream with
+    /// CANCEL or INTERNAL_ERROR if its member fails.
+    var isUnavailable: Bool {
+        stage == .notSent || code == .unavailable || (stage == .interrupted && (code == .cancelled || code == .internalError))
+    }
+
+    /// The reason for a connection that a member has not accepted in time.
+    static let noResponseReason = "i/o timeout"
+    private static let timeoutPrefix = "latest balancer error: "
+    private static let dialPrefix = "connection error: desc = \"transport: Error while dialing: "
+
+    /// The error of a call whose time is up.
+    /// - Parameter failure: why its last attempt has failed; nil if none has.
+    static func timedOut(after failure: ClientError?) -> ClientError {
+        ClientError(code: .deadlineExceeded, message: failure.map { timeoutPrefix + $0.message } ?? "context deadline exceeded")
+    }
+
+    /// What has gone wrong, without the words that Go's client puts around it; nil for a timeout of which nothing more is known.
+    package var cause: String? {
+        var text = message[...]
+        while text.hasPrefix(Self.timeoutPrefix) { text = text.dropFirst(Self.timeoutPrefix.count) }
+        if text.hasPrefix(Self.dialPrefix) { text = text.dropFirst(Self.dialPrefix.count).dropLast() }
+        return text == "context deadline exceeded" ? nil : String(text)
+    }
+
     /// Converts any error that ended a call, with the texts of etcd's own client.
     init(_ error: any Error, endpoint: Endpoint) {
         if let failure = error as? CallFailure { self.init(failure, endpoint: endpoint) } else { self.init(error) }
@@ -155,8 +183,7 @@ public struct ClientError: Error, Sendable, Hashable, CustomStringConvertible {
     static func notConnected(to endpoint: Endpoint, reason: String) -> ClientError {
         ClientError(
             code: .unavailable,
-            message:
-                "connection error: desc = \"transport: Error while dialing: dial \(endpoint.network) \(endpoint.hostAndPort): \(reason)\"",
+            message: dialPrefix + "dial \(endpoint.network) \(endpoint.hostAndPort): \(reason)\"",
             stage: .notSent
         )
     }

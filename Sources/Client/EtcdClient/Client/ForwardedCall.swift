@@ -1,7 +1,7 @@
 // Calls that the gRPC proxy makes for its own clients.
 //
 // The first attempt needs no task. If the proxy's client is handled on the same event loop as the connection to the member, the
-// call needs no other thread either. Only a call that has to be repeated continues in a task.
+// call needs no other thread either. Only a call that has to be repeated, or to wait for one of several members, continues in a task.
 
 package import EtcdGRPCClient
 package import SwiftProtobuf
@@ -82,16 +82,23 @@ package final class ForwardedCall: ResponseReceiver {
 
     fileprivate func start() {
         let remaining = attempts.remaining
-        if let remaining, remaining <= .zero { return completed(.failure(client.timedOut(after: nil))) }
+        if let remaining, remaining <= .zero { return completed(.failure(.timedOut(after: nil))) }
         let channel: EndpointChannel
-        do throws(ClientError) { channel = try client.nextChannel() } catch { return completed(.failure(error)) }
+        do throws(ClientError) {
+            guard case .channel(let chosen) = try client.chooseChannel(deadline: attempts.deadline) else {
+                return state.withLock { $0.task = Task { await self.continueCall(self.attempts, after: nil) } }
+            }
+            channel = chosen
+        } catch {
+            return completed(.failure(error))
+        }
         // The channel is stored before the call begins, because the call may end before `start` returns.
         state.withLock { $0.channel = channel }
         do throws(ClientError) {
             let number = try channel.start(
                 method,
                 bytes: request,
-                metadata: metadata,
+                metadata: metadata + client.leaderRequirement(method, request, attempts),
                 timeout: remaining,
                 dialTimeout: client.dialTimeout,
                 self
@@ -107,7 +114,7 @@ package final class ForwardedCall: ResponseReceiver {
         var attempts = attempts
         let pause: Duration?
         do throws(ClientError) {
-            pause = try client.next(&attempts, after: error, of: method, on: channel, isSent: true, token: nil)
+            pause = try client.next(&attempts, after: error, of: method, request, on: channel, isSent: true, token: nil)
         } catch {
             return completed(.failure(error))
         }

@@ -21,4 +21,19 @@ public struct Ownership: Sendable {
     public var isHeld: Transaction.Condition { .createRevision(of: key, equals: revision) }
 
     var position: QueuePosition { QueuePosition(key: key, revision: revision, header: header) }
+
+    /// Asks the cluster whether the key still exists. If it does, the ownership was never interrupted.
+    /// - Returns: the revision of the store; nil if the ownership is lost.
+    package func confirm() async throws(ClientError) -> Int64? {
+        let result = try await session.client.get(GetRequest(.key(key)))
+        return result.pairs.first?.createRevision == revision ? result.header.revision : nil
+    }
+
+    /// Returns when the key is deleted, by the end of the lease or by anybody.
+    package func waitUntilDeleted() async throws(ClientError) {
+        // The wait also ends at a compaction, so the key is read again.
+        while let revision = try await confirm() {
+            try await session.client.waitForDeletion(of: key.bytes, from: revision + 1)
+        }
+    }
 }

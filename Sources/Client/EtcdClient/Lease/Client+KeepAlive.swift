@@ -21,12 +21,15 @@ extension Client {
     /// - Parameter receive: called with the response to each renewal.
     /// - Throws: ``ClientError``: with `cancelled` if the task was cancelled or the client is closed, with `invalidArgument` if the
     ///   client's settings are wrong, or the error of `receive`.
+    /// - Returns: the error that has prevented the last renewal; nil if a member has said that the lease is gone, or none has responded.
+    @discardableResult
     package func keepAlive(
         lease: Int64,
         receive: @escaping @Sendable (Etcdserverpb_LeaseKeepAliveResponse) async throws -> Void
-    ) async throws(ClientError) {
+    ) async throws(ClientError) -> ClientError? {
         let renewals = Renewals(expires: .now + configuration.dialTimeout + Self.firstResponseExtra)
         try await keepAlive(lease: lease, renewals, receive: receive)
+        return renewals.failure.value
     }
 
     /// - Parameter renewals: tracks when the lease expires without a further response.
@@ -80,6 +83,7 @@ extension Client {
                         }
                     },
                     receive: { response in
+                        renewals.failure.value = nil
                         if response.ttl <= 0 { throw ClientError.leaseNotFound }
                         renewals.responded(
                             timeToLive: .seconds(response.ttl),
@@ -93,6 +97,7 @@ extension Client {
                 // All other errors may pass before the lease expires. Etcd's own client continues after them, too.
                 let isFinal = error.code == .invalidArgument && !error.refusesToken
                 if isFinal || handler.hasFailed || Task.isCancelled || state.withLock({ $0.isClosed }) { throw error }
+                renewals.failure.value = error
             }
             try? await Task.sleep(for: Self.resumePause)
         }
@@ -165,6 +170,8 @@ final class Renewals: Sendable {
     }
 
     private let state: Mutex<State>
+    /// The error of the last stream, unless a response has arrived since.
+    let failure = SharedValue<ClientError>()
 
     init(expires: ContinuousClock.Instant) { state = Mutex(State(expires: expires)) }
 

@@ -41,11 +41,8 @@ extension Client {
     /// - Throws: ``ClientError``; with `failedPrecondition` if a lease with this identifier exists, or with `outOfRange` if
     ///   the time to live is too long.
     public func grantLease(timeToLive: Int64, id: Int64 = 0) async throws(ClientError) -> Lease {
-        let method = RPCMethod<Etcdserverpb_LeaseGrantRequest, Etcdserverpb_LeaseGrantResponse>.leaseGrant
-        // If an earlier attempt has also granted a lease, that expires unused. With a given identifier, the member would refuse the
-        // second attempt.
         let response = try await call(
-            id == 0 ? method.asRepeatable : method,
+            .leaseGrant,
             .with {
                 $0.ttl = timeToLive
                 $0.id = id
@@ -55,7 +52,7 @@ extension Client {
     }
 
     /// Revokes a lease, and deletes the keys that are attached to it.
-    /// - Throws: ``ClientError`` with `notFound` if the lease does not exist.
+    /// - Throws: ``ClientError`` with `notFound` if the lease does not exist, also if an attempt whose response was lost has revoked it.
     public func revokeLease(_ id: Int64) async throws(ClientError) {
         _ = try await call(.leaseRevoke, .with { $0.id = id })
     }

@@ -28,8 +28,7 @@ public final class Session: Sendable {
     /// - Throws: ``ClientError`` if the lease cannot be granted.
     public static func start(on client: Client, timeToLive: Int64 = 60) async throws(ClientError) -> Session {
         let begin = ContinuousClock.now
-        // If an earlier attempt has also granted a lease, that expires unused.
-        let lease = try await client.call(.leaseGrant.asRepeatable, .with { $0.ttl = timeToLive })
+        let lease = try await client.call(.leaseGrant, .with { $0.ttl = timeToLive })
         // If the call has waited long for a connection or a leader, the lease is much younger than `begin`. A renewal tells how long
         // it is valid.
         if .now - begin >= .seconds(lease.ttl) / 3 { return try await start(on: client, lease: lease.id) }
@@ -81,8 +80,7 @@ public final class Session: Sendable {
     public func close() async throws(ClientError) {
         orphan()
         do throws(ClientError) {
-            // Revoking a lease is idempotent, so the call may be repeated after a failure.
-            _ = try await client.call(.leaseRevoke.asRepeatable, .with { $0.id = lease })
+            _ = try await client.call(.leaseRevoke, .with { $0.id = lease })
         } catch {
             guard error == .leaseNotFound else { throw error }
         }

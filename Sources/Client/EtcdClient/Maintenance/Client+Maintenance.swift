@@ -128,7 +128,7 @@ extension Client {
 
     /// The alarms of all members.
     public func alarms() async throws(ClientError) -> [Alarm] {
-        try await call(.alarm.asRepeatable, .with { $0.action = .get }).alarms.map(Alarm.init)
+        try await call(.alarm, .with { $0.action = .get }).alarms.map(Alarm.init)
     }
 
     /// Disarms an alarm. Resolve its cause first, or the member will raise it again.

@@ -1,4 +1,4 @@
-// Parses the addresses of members: host:port, [address]:port, http(s)://host:port, unix(s)://path.
+// Parses the addresses of members: host:port, :port, [address]:port, http(s)://host:port, unix(s)://path.
 
 import EtcdGRPCClient
 import NIOCore
@@ -57,7 +57,8 @@ package struct Endpoint: Sendable, Hashable {
             port = Int(number)
         }
         if host.hasPrefix("["), host.hasSuffix("]") { host = String(host.dropFirst().dropLast()) }
-        address = .host(host, port: port)
+        // A port alone means this machine, as everywhere in Go.
+        address = .host(host.isEmpty && !rest.isEmpty ? "127.0.0.1" : host, port: port)
     }
 
     /// The address without its scheme, as in error messages about connections.

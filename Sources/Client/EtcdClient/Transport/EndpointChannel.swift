@@ -15,11 +15,21 @@ struct EndpointSettings: Sendable {
     var responseBytesMax: Int
     /// The event loop for the connection; nil for any event loop.
     var eventLoop: (any EventLoop)?
+    var proxy: HTTPProxy?
+    /// Called after each change of ``EndpointChannel/connectivity``.
+    var onConnectivity: @Sendable () -> Void
 }
 
 /// A connection to one member, which is restored after a failure, and the calls on it.
 final class EndpointChannel: Sendable {
+    /// The shortest time between keepalive probes, as in grpc-go. Members close connections that probe more often than they allow.
+    private static let keepaliveTimeMin = Duration.seconds(10)
+    /// A member that has sent nothing for this long when a call is given up may be frozen. Healthy ones respond far sooner, and a
+    /// mistake costs only a new connection.
+    private static let silenceMax = TimeAmount.seconds(1)
+
     let endpoint: Endpoint
+    private let reported = ReportedConnectivity()
     private let channel: GRPCChannel
     private let settings: EndpointSettings
     private let state = Mutex(State())
@@ -37,16 +47,47 @@ final class EndpointChannel: Sendable {
             target: endpoint.target,
             authority: settings.security?.serverName ?? endpoint.authorityOfSocket ?? endpoint.hostAndPort
         )
-        target.keepaliveTime = settings.keepaliveTime.map { TimeAmount($0) }
-        target.keepaliveTimeout = TimeAmount(settings.keepaliveTimeout)
+        target.keepaliveTime = settings.keepaliveTime.map { TimeAmount(max($0, Self.keepaliveTimeMin)) }
+        // Without time to respond, every probe would fail.
+        if settings.keepaliveTimeout > .zero { target.keepaliveTimeout = TimeAmount(settings.keepaliveTimeout) }
+        target.silenceMax = Self.silenceMax
+        target.proxy = settings.proxy
+        target.onConnectivity = { [reported] connectivity in
+            reported.value.withLock { $0 = connectivity }
+            settings.onConnectivity()
+        }
         if let security = settings.security {
             do {
-                target.secure = try security.installation(serverName: endpoint.nameInCertificate(security))
+                var name = endpoint.nameInCertificate(security)
+                // The address of the connection is that of the proxy, which must not count for the member's certificate.
+                if name == nil, settings.proxy != nil, case .host(let host, _) = endpoint.address { name = host }
+                target.secure = try security.installation(serverName: name)
             } catch {
                 throw ClientError(code: .invalidArgument, message: String(describing: error))
             }
         }
         channel = GRPCChannel(target, on: settings.eventLoop ?? MultiThreadedEventLoopGroup.singleton.next())
+    }
+
+    var connectivity: Connectivity { reported.value.withLock { $0 } }
+
+    /// Begins to connect if the channel is idle. It is no longer idle when this returns.
+    func connect() {
+        let wasIdle = reported.value.withLock { connectivity in
+            guard connectivity == .idle else { return false }
+            connectivity = .connecting(since: .now)
+            return true
+        }
+        if wasIdle { channel.connect() }
+    }
+
+    /// Why the channel has no connection although it has tried to get one; nil otherwise.
+    var connectionFailure: ClientError? {
+        switch connectivity {
+        case .idle, .ready: nil
+        case .connecting: .notConnected(to: endpoint, reason: ClientError.noResponseReason)
+        case .failing(let reason): .notConnected(to: endpoint, reason: reason)
+        }
     }
 
     /// Closes the connection. Calls under way fail.
@@ -172,6 +213,11 @@ final class EndpointChannel: Sendable {
         request.responseBytesMax = settings.responseBytesMax
         return request
     }
+}
+
+/// The state that a channel has reported last, for other threads than its event loop.
+private final class ReportedConnectivity: Sendable {
+    let value = Mutex(Connectivity.idle)
 }
 
 /// Writes the requests of a streaming call.

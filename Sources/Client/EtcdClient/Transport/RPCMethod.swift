@@ -56,7 +56,7 @@ extension SwiftProtobuf.Message {
 struct Procedure: Sendable {
     let service: String
     let name: String
-    /// Whether the method is idempotent. Only such calls are repeated after their connection broke.
+    /// Whether the method is idempotent, whatever its request says.
     let isRepeatable: Bool
     /// Whether the method has a stream of requests. If such a method is called with a single request, the client leaves the
     /// stream open after sending the request.
@@ -70,6 +70,19 @@ struct Procedure: Sendable {
         self.isRepeatable = isRepeatable
         self.isStream = isStream
         path = "/\(service)/\(name)"
+    }
+
+    /// Whether this encoded request may be sent again although a member may have carried it out.
+    func canRepeat(_ request: [UInt8]) -> Bool {
+        if isRepeatable { return true }
+        switch name {
+        // A further token or revocation changes nothing that matters.
+        case "Authenticate", "LeaseRevoke": return true
+        // The lease of an earlier attempt expires unused. With a given identifier, the member would refuse the second attempt.
+        case "LeaseGrant": return (try? Etcdserverpb_LeaseGrantRequest(serializedBytes: request))?.id == 0
+        case "Alarm": return (try? Etcdserverpb_AlarmRequest(serializedBytes: request))?.action == .get
+        default: return false
+        }
     }
 }
 
