@@ -21,6 +21,8 @@ LOGGED = r'\{"level":"warn","ts":"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z","logge
 NOBODY = "Peer{Addr: <nil>, LocalAddr: <nil>, AuthInfo: <nil>}"
 REFUSED = r'rpc error: code = DeadlineExceeded desc = latest balancer error: connection error: desc = \\"transport: Error while dialing: ' \
     r'dial tcp 127\.0\.0\.1:1: connect: connection refused\\"'
+# Only our etcdctl adds the cause of a timeout.
+CAUSE = r"(?:: dial tcp 127\.0\.0\.1:1: [^\n]+)?"
 QUICK = "--command-timeout 1s --dial-timeout 1s --endpoints "
 
 # Words, input, exit code, standard output, and standard error without log lines. The order matters: rows depend on the
@@ -43,13 +45,13 @@ ROWS = [
     ("compaction 5", "", 0, "compacted revision 5\n", ""),
     ("watch k1 --rev 3 -w json", "", 5, r'\{"Header":\{.*\},"Events":null,"CompactRevision":5,"Canceled":true,"Created":false,"CancelReason":""\}\n',
      r"watch was canceled \(etcdserver: mvcc: required revision has been compacted\)\nError: watch is canceled by the server\n"),
-    (QUICK + "127.0.0.1:1 endpoint status -w json", "", 1, "null\n", r"Failed to get the status of endpoint 127\.0\.0\.1:1 \(context deadline exceeded\)\n"),
+    (QUICK + "127.0.0.1:1 endpoint status -w json", "", 1, "null\n", rf"Failed to get the status of endpoint 127\.0\.0\.1:1 \(context deadline exceeded\){CAUSE}\n"),
     ("endpoint status -w json --endpoints=", "", 0, "null\n", ""), ("endpoint health -w json --endpoints=", "", 0, "null\n", ""),
     ("endpoint hashkv -w json --endpoints=", "", 0, "null\n", ""), ("endpoint health --endpoints=", "", 0, "", ""),
     ("get k1 --endpoints=", "", 2, "", "Error: etcdclient: no available endpoints\n"),
     # An unreachable member is reported before an unsuitable output format.
-    (QUICK + "127.0.0.1:1 get k1 --count-only", "", 1, "", "Error: context deadline exceeded\n"),
-    (QUICK + "127.0.0.1:1 get k1 --print-value-only -w json", "", 1, "", "Error: context deadline exceeded\n"),
+    (QUICK + "127.0.0.1:1 get k1 --count-only", "", 1, "", f"Error: context deadline exceeded{CAUSE}\n"),
+    (QUICK + "127.0.0.1:1 get k1 --print-value-only -w json", "", 1, "", f"Error: context deadline exceeded{CAUSE}\n"),
     ("get k1 --print-value-only -w json", "", 128, "", "Error: print-value-only is only for `--write-out=simple`\n"),
     # etcdctl itself checks the URLs of members.
     ("member add a --peer-urls bad", "", 1, "", "Error: URL scheme must be http, https, unix, or unixs: bad\n"),
@@ -138,7 +140,7 @@ def test_failed_attempts_are_logged(program, member):
         """On a busy machine, the time can be over before the first attempt to connect."""
         got = call(program, "", "get", "a", ETCDCTL_ENDPOINTS="http://127.0.0.1:1", ETCDCTL_COMMAND_TIMEOUT="1s")
         want = logged("etcd-client", "127.0.0.1:1", re.escape(NOBODY), "/etcdserverpb.KV/Range", REFUSED)
-        assert re.fullmatch(want + "Error: context deadline exceeded\n", got.stderr), got.stderr
+        assert re.fullmatch(want + f"Error: context deadline exceeded{CAUSE}\n", got.stderr), got.stderr
         got = call(program, "", "endpoint", "health", ETCDCTL_ENDPOINTS="127.0.0.1:1", ETCDCTL_COMMAND_TIMEOUT="1s")
         want = logged("client", "127.0.0.1:1", re.escape(NOBODY), "/etcdserverpb.KV/Range", REFUSED)
         assert re.match(want, got.stderr), got.stderr

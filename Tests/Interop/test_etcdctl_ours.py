@@ -265,7 +265,8 @@ def test_an_unreachable_server_is_reported():
     def refused():
         """On a busy machine, the time can be over before the first attempt to connect."""
         got = call(OURS, member, "--command-timeout", "500ms", "get", "a")
-        assert got.returncode == 1 and got.stderr.splitlines()[-1] == "Error: context deadline exceeded"
+        assert got.returncode == 1 and got.stderr.splitlines()[-1] == (
+            f"Error: context deadline exceeded: dial tcp {member.endpoint}: connect: connection refused")
         warning = json.loads(got.stderr.splitlines()[0])
         assert warning["level"] == "warn" and "connection refused" in warning["error"]
 
@@ -522,7 +523,7 @@ def test_keep_alive_ends_when_the_lease_is_revoked(ours):
         ctl(ours, "lease", "revoke", lease)
         # etcdctl notices the revocation at the next renewal.
         assert keeper.lines(1) == [f"lease {lease} expired or revoked."]
-        assert keeper.process.wait(60) == 0
+        assert keeper.process.wait(60) == 1
 
 
 @pytest.mark.parametrize("kind", ["ours", "go"])

@@ -12,7 +12,7 @@ package enum ServiceLookup {
     private static let responseBytesMax = 64 << 10
     private static let internetClass: Int32 = 1
 
-    /// Queries the system's resolver for the SRV records of a name. Blocks.
+    /// Queries the system's resolver for the SRV records of a name, with the search list of resolv.conf. Blocks.
     /// - Returns: the records, ordered by priority and weight, then by name, so that all callers see the same order.
     package static func lookUp(_ name: String) throws(ServiceLookupError) -> [ServiceRecord] {
         try lookUpWeighted(name).map(\.record)

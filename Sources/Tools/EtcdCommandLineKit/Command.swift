@@ -9,11 +9,17 @@ package struct CommandExit: Error, Sendable {
     package let code: Int32
     /// The message, which is printed to standard error after `Error: `. If it is nil, nothing is printed.
     package let message: String?
+    /// What lies behind the message, such as the failure before a timeout. It follows the message, whose beginning scripts rely on.
+    package let cause: String?
 
-    package init(_ code: Int32, _ message: String? = nil) {
+    package init(_ code: Int32, _ message: String? = nil, cause: String? = nil) {
         self.code = code
         self.message = message
+        self.cause = cause
     }
+
+    /// The cause as the end of a line; empty if there is none.
+    package var causeSuffix: String { cause.map { ": " + $0 } ?? "" }
 }
 
 /// A parsed command line: the command with its arguments and flags.

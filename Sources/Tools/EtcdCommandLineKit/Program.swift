@@ -42,31 +42,38 @@ package enum Program {
 
     /// - Returns: the process's exit code.
     package static func run(_ root: Command, _ words: [String], helpFooter: String = "") async -> Int32 {
+        do {
+            try await execute(root, words, helpFooter: helpFooter)
+            return finish(CommandExit(0))
+        } catch {
+            return finish(error as? CommandExit ?? CommandExit(1, "\(error)"))
+        }
+    }
+
+    /// Prints why a command has failed, and whether output was lost.
+    /// - Returns: the process's exit code.
+    package static func finish(_ exit: CommandExit) -> Int32 {
+        if let message = exit.message { Terminal.error("Error: \(message)\(exit.causeSuffix)\n") }
+        guard let failure = Terminal.outputFailure else { return exit.code }
+        Terminal.error("Error: write /dev/stdout: \(failure)\n")
+        return exit.code == 0 ? 1 : exit.code
+    }
+
+    private static func execute(_ root: Command, _ words: [String], helpFooter: String) async throws {
         if words.first == "__complete" {
             for line in Completion.candidates(root, Array(words.dropFirst())) { Terminal.out(line + "\n") }
-            return 0
+            return
         }
         switch Parser.parse(root, words) {
         case .help(let path):
             Terminal.out(Help.text(path) + helpFooter)
-            return 0
         case .failure(let message, let path):
             Terminal.error("Error: \(message)\n")
             if let path { Terminal.error(Help.usage(path) + "\n") }
-            return 1
+            throw CommandExit(1)
         case .run(let invocation):
             handleSignalsInContainer()
-            do {
-                guard let body = invocation.command.run else { return 0 }
-                try await body(invocation)
-                return 0
-            } catch let exit as CommandExit {
-                if let message = exit.message { Terminal.error("Error: \(message)\n") }
-                return exit.code
-            } catch {
-                Terminal.error("Error: \(error)\n")
-                return 1
-            }
+            try await invocation.command.run?(invocation)
         }
     }
 

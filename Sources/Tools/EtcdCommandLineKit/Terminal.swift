@@ -1,6 +1,7 @@
 // Standard output, error and input, without buffering.
 
 import EtcdBase
+import Synchronization
 
 #if canImport(Glibc)
 import EtcdGoCompatibility
@@ -13,6 +14,21 @@ package enum Terminal {
     package static func out(_ text: String) { out(bytes: text.rawBytes) }
     package static func out(bytes: [UInt8]) { if !write(bytes, to: 1) { endByBrokenPipe() } }
     package static func error(_ text: String) { if !write(text.rawBytes, to: 2) { endByBrokenPipe() } }
+
+    /// The error number of the first failed write to standard output; 0 if all have succeeded.
+    private static let outputError = Atomic<Int32>(0)
+
+    /// Why some output was lost; nil if none was. The command goes on, so that it leaves no work half done, and fails at its end.
+    static var outputFailure: String? {
+        let number = outputError.load(ordering: .relaxed)
+        return number == 0 ? nil : String(cString: strerror(number)).lowercased()
+    }
+
+    /// Ends a command that has no end of its own, if its output was lost. `Program.run` prints the reason.
+    package static func checkOutput() throws(CommandExit) {
+        if outputFailure != nil { throw CommandExit(1) }
+    }
+
     package static var isErrorTerminal: Bool { isatty(2) == 1 }
     package static var isInputTerminal: Bool { isatty(0) == 1 }
     package static var isOutputTerminal: Bool { isatty(1) == 1 }
@@ -53,8 +69,9 @@ package enum Terminal {
                     _ = poll(&output, 1, -1)
                     continue
                 }
-                // Any other error drops the rest of the output.
-                return errno != EPIPE
+                let number = count < 0 ? errno : EIO
+                if descriptor == 1, number != EPIPE { _ = outputError.compareExchange(expected: 0, desired: number, ordering: .relaxed) }
+                return number != EPIPE
             }
             start += count
         }

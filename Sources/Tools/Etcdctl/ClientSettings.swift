@@ -7,13 +7,14 @@ import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdServiceLookup
+import EtcdThreads
 import FoundationEssentials
 import NIOSSL
 
 /// The global flags.
 let globalFlags: [Flag] = [
     Flag("endpoints", nil, .stringList, "127.0.0.1:2379", "client URLs of members, separated by commas"),
-    Flag("debug", nil, .bool, "", "print the effective settings to standard error"),
+    Flag("debug", nil, .bool, "", "print the effective settings and all failed attempts to standard error"),
     Flag(
         "write-out",
         "w",
@@ -63,7 +64,7 @@ enum Settings {
 
     private static func environmentValue(_ name: String, _ call: Invocation) -> String? {
         guard !call.changed.contains(name), replaceable(call).contains(name),
-            let value = ProcessInfo.processInfo.environment[variable(name)],
+            let value = ProcessEnvironment.variables[variable(name)],
             !value.isEmpty,
             globalFlags.first(where: { $0.name == name })?.problem(with: value) == nil
         else { return nil }
@@ -90,7 +91,7 @@ enum Settings {
         var known = Set(flags.map(variable))
         if call.command.name == "watch" { known.formUnion([WatchCommand.keyVariable, WatchCommand.endVariable]) }
         let contradicted = Set(flags.filter(call.changed.contains).map(variable))
-        for (name, value) in ProcessInfo.processInfo.environment.sorted(by: { $0.key < $1.key })
+        for (name, value) in ProcessEnvironment.variables.sorted(by: { $0.key < $1.key })
         where name.hasPrefix("ETCDCTL_") {
             if contradicted.contains(name) {
                 Terminal.error(
@@ -224,31 +225,19 @@ enum Settings {
 
     // MARK: Complete configuration
 
-    /// The minimal interval between keepalive probes. Members close connections that probe more often. Go's client has the same
-    /// minimum, whatever its flag says.
-    private static let keepaliveTimeMin = Duration.seconds(10)
-
-    /// Sets the timeouts and size limits that all clients of this command share.
+    /// Sets the timeouts, size limits and the proxy that all clients of this command share.
     static func limits(_ configuration: inout ClientConfiguration, _ call: Invocation) {
-        // If `--dial-timeout` is 0, this client keeps its default timeout, because it tries the next member only after the timeout.
-        // In Go's client 0 means no timeout. That is harmless there, because Go's client tries the next member without waiting for
-        // the first.
+        // In Go's client 0 means no timeout. This client keeps its default then, because the time also limits the exchange of a password.
         let dialTimeout = duration("dial-timeout", call)
         if dialTimeout > .zero { configuration.dialTimeout = dialTimeout }
-        configuration.keepaliveTime = max(duration("keepalive-time", call), keepaliveTimeMin)
+        configuration.keepaliveTime = duration("keepalive-time", call)
         // 0 means the default, because a connection must have some time to respond to a probe.
         let keepaliveTimeout = duration("keepalive-timeout", call)
         if keepaliveTimeout > .zero { configuration.keepaliveTimeout = keepaliveTimeout }
         let requestBytes = int("max-request-bytes", call), responseBytes = int("max-recv-bytes", call)
         if requestBytes > 0 { configuration.requestBytesMax = requestBytes }
         if responseBytes > 0 { configuration.responseBytesMax = responseBytes }
-    }
-
-    /// The peer of a failed attempt, as Go's gRPC library prints it. The local address is always `<nil>`, because it is unknown
-    /// here.
-    private static func peer(_ attempt: ClientConfiguration.FailedAttempt) -> String {
-        guard attempt.isConnected else { return "Peer{Addr: <nil>, LocalAddr: <nil>, AuthInfo: <nil>}" }
-        return "Peer{Addr: '\(attempt.endpoint)', LocalAddr: <nil>, AuthInfo: '\(attempt.isSecure ? "tls" : "insecure")'}"
+        configuration.proxyRules = ProxyRules(environment: ProcessEnvironment.variables)
     }
 
     /// - Parameter logger: the name of the logger in the log lines about failed attempts; nil for no such lines.
@@ -287,22 +276,11 @@ enum Settings {
         }
         configuration.requestTimeout = duration("command-timeout", call)
         limits(&configuration, call)
-        guard let logger else { return configuration }
-        configuration.onFailedAttempt = { attempt in
-            Terminal.error(
-                logLine(
-                    "warn",
-                    logger: logger,
-                    caller: "v3/retry_interceptor.go:68",
-                    "retrying of unary invoker failed",
-                    [
-                        ("target", jsonText("etcd-endpoints://0x0/\(attempt.target)")),
-                        ("peer", "\"\(peer(attempt))\""),
-                        ("method", jsonText(attempt.method)), ("attempt", "\(attempt.attempt)"),
-                        ("error", jsonText(attempt.error.logDescription)),
-                    ]
-                )
-            )
+        // A command stays with a member that works, so that a bad one cannot fail a later write. Only checks spread their load.
+        if !["perf", "datascale"].contains(call.command.name) { configuration.balancing = .sticky }
+        if let logger {
+            let log = AttemptLog(logger: logger, printsAll: isOn("debug", call))
+            configuration.onFailedAttempt = { log.record($0) }
         }
         return configuration
     }

@@ -20,8 +20,18 @@ enum ExitCode {
 
 func badArguments(_ message: String) -> CommandExit { CommandExit(ExitCode.badArguments, message) }
 
-/// Converts an error of the client to an exit.
-func failed(_ error: ClientError, _ code: Int32 = ExitCode.error) -> CommandExit { CommandExit(code, text(of: error)) }
+/// Converts an error of the client to an exit. Go's text for a timeout does not say what has used up the time, so the cause follows.
+func failed(_ error: ClientError, _ code: Int32 = ExitCode.error) -> CommandExit {
+    CommandExit(code, text(of: error), cause: error.code == .deadlineExceeded && error.stage == .local ? error.cause : nil)
+}
+
+extension CommandExit {
+    /// The same exit, with the message as a part of a longer one.
+    func wrapped(_ text: (String) -> String) -> CommandExit { CommandExit(code, text(message ?? ""), cause: cause) }
+
+    /// The message in parentheses and the cause, as the end of a line about one endpoint.
+    var parenthesized: String { "(\(message ?? ""))\(causeSuffix)" }
+}
 
 /// The text of an error as Go's client prints it. Errors that Go's client defines are printed as their message alone. Other
 /// errors from a member are printed with their status code.

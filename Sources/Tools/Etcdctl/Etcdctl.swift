@@ -111,7 +111,7 @@ package enum Etcdctl {
     // MARK: The manual
 
     private static let exits = [
-        ("0", "success"), ("1", "an error, an unhealthy member or a failed check"),
+        ("0", "success"), ("1", "an error, an unhealthy member, a failed check, a lost lock or lease, or lost output"),
         ("2", "no connection, or invalid credentials"),
         ("3", "invalid input of a transaction or a watch"),
         ("4", "unsupported output format or combination of options"),
@@ -127,6 +127,7 @@ package enum Etcdctl {
                 "each global option has a variable: its name in capitals, with underscores instead of hyphens. It is an error to set both the option and its variable."
             ),
             ("\(WatchCommand.keyVariable), \(WatchCommand.endVariable)", "the arguments of watch"),
+            ("HTTPS_PROXY, NO_PROXY", "the HTTP proxy for connections to members, and the hosts that are reached without it"),
         ]
         return ManualPage.pages(
             of: root,

@@ -27,9 +27,7 @@ func runProgram(_ words: [String], _ variables: [(String, String)]) async throws
     -> ChildProcess.ExitStatus
 {
     let own = variables.map { "\($0.0)=\($0.1)" }
-    let names = Set(variables.map(\.0))
-    let environment =
-        own + ProcessInfo.processInfo.environment.filter { !names.contains($0.key) }.map { "\($0.key)=\($0.value)" }
+    let environment = own + ProcessEnvironment.entries.filter { entry in !variables.contains { entry.utf8.starts(with: "\($0.0)=".utf8) } }
     let result = await onThread { () -> Result<ChildProcess.ExitStatus, ChildProcessError> in
         do throws(ChildProcessError) {
             return .success(try ChildProcess.run(words, environment: environment))

@@ -213,10 +213,7 @@ enum ClusterCommands {
         do throws(ClientError) {
             return try await listMembers(context.client).flatMap(\.clientUrls)
         } catch {
-            throw CommandExit(
-                ExitCode.error,
-                "failed to fetch endpoints from etcd cluster member list: \(failed(error).message ?? "")"
-            )
+            throw failed(error).wrapped { "failed to fetch endpoints from etcd cluster member list: \($0)" }
         }
     }
 
@@ -263,7 +260,7 @@ enum ClusterCommands {
                 let context = try await connect(call)
                 let revision = call.int("rev")
                 var rows: [(endpoint: String, response: Etcdserverpb_HashKVResponse)] = []
-                var failure: String?
+                var failure: CommandExit?
                 for endpoint in try await targets(call, context) {
                     do {
                         let timeout = try await context.timeoutOfDatabaseWork(at: endpoint)
@@ -271,12 +268,12 @@ enum ClusterCommands {
                             .hashKV, .with { $0.revision = revision }, at: endpoint, timeout: timeout)
                         rows.append((endpoint, response))
                     } catch {
-                        failure = failed(error).message ?? ""
-                        Terminal.error("Failed to get the hash of endpoint \(endpoint) (\(failure ?? ""))\n")
+                        failure = failed(error)
+                        Terminal.error("Failed to get the hash of endpoint \(endpoint) \(failed(error).parenthesized)\n")
                     }
                 }
                 Terminal.out(try context.printer.hashKV(rows))
-                if let failure { throw CommandExit(ExitCode.error, failure) }
+                if let failure { throw failure }
             },
             Command(
                 "health",
@@ -291,19 +288,20 @@ enum ClusterCommands {
                 if try hasNoEndpoints(call) { return Terminal.out(try Context.printer(call).health([]).out) }
                 let context = try await connect(call, authenticates: false, logger: "client")
                 let targets = try await targets(call, context)
-                let list = await withTaskGroup(of: (Int, EndpointHealth).self) { group in
+                let probes = await withTaskGroup(of: (Int, Probe).self) { group in
                     for (index, target) in targets.enumerated() {
                         group.addTask { (index, await probe(target, context)) }
                     }
-                    var found: [(Int, EndpointHealth)] = []
+                    var found: [(Int, Probe)] = []
                     for await one in group { found.append(one) }
                     return found.sorted { $0.0 < $1.0 }.map(\.1)
                 }
+                let list = probes.map(\.health)
                 let text = try context.printer.health(list)
                 Terminal.error(text.error)
                 Terminal.out(text.out)
                 if list.contains(where: { !$0.error.isEmpty }) {
-                    throw CommandExit(ExitCode.error, "unhealthy cluster")
+                    throw CommandExit(ExitCode.error, "unhealthy cluster", cause: probes.compactMap(\.cause).first)
                 }
             },
             Command(
@@ -325,9 +323,7 @@ enum ClusterCommands {
                     do {
                         rows.append((endpoint, try await context.client.call(.status, .init(), at: endpoint)))
                     } catch {
-                        Terminal.error(
-                            "Failed to get the status of endpoint \(endpoint) (\(failed(error).message ?? ""))\n"
-                        )
+                        Terminal.error("Failed to get the status of endpoint \(endpoint) \(failed(error).parenthesized)\n")
                         failure = true
                     }
                 }
@@ -338,7 +334,10 @@ enum ClusterCommands {
         return command
     }()
 
-    private static func probe(_ endpoint: String, _ context: Context) async -> EndpointHealth {
+    /// A member's health, and why it has not responded.
+    private typealias Probe = (health: EndpointHealth, cause: String?)
+
+    private static func probe(_ endpoint: String, _ context: Context) async -> Probe {
         let start = ContinuousClock.now
         var health = EndpointHealth(endpoint: endpoint, isHealthy: false, took: "", error: "")
         do {
@@ -366,8 +365,26 @@ enum ClusterCommands {
         } catch {
             health.error = failed(error).message ?? ""
             health.took = goText(.now - start)
+            return (health, failed(error).cause)
         }
-        return health
+        return (health, nil)
+    }
+
+    /// The endpoint of the leader, and its identifier. All endpoints are asked at once, so that a bad one delays nothing.
+    private static func findLeader(_ client: Client) async throws -> (endpoint: String, id: UInt64) {
+        let all = client.endpoints
+        return try await withThrowingTaskGroup(of: (String, Etcdserverpb_StatusResponse).self) { group in
+            for endpoint in all { group.addTask { (endpoint, try await client.call(.status, .init(), at: endpoint)) } }
+            defer { group.cancelAll() }
+            var failure: CommandExit?
+            while let result = await group.nextResult() {
+                switch result {
+                case .success(let (endpoint, status)): if status.leader == status.header.memberID { return (endpoint, status.leader) }
+                case .failure(let error): failure = failure ?? failed(error)
+                }
+            }
+            throw failure ?? badArguments("no leader endpoint given at [\(all.joined(separator: " "))]")
+        }
     }
 
     static let moveLeader = Command(
@@ -383,24 +400,11 @@ enum ClusterCommands {
         let target: UInt64
         do { target = try GoNumber.unsigned(call.arguments[0], base: 16) } catch { throw badArguments("\(error)") }
         let context = try await connect(call)
-        let all = context.client.endpoints
-        for endpoint in all {
-            let status = try await Context.exitOnError { () async throws(ClientError) in
-                try await context.client.call(.status, .init(), at: endpoint)
-            }
-            guard status.leader == status.header.memberID else { continue }
-            let response = try await Context.exitOnError { () async throws(ClientError) in
-                try await context.client.call(.moveLeader, .with { $0.targetID = target }, at: endpoint)
-            }
-            context.emit(
-                try context.printer.bytes(
-                    response,
-                    simple: "Leadership transferred from \(hex(status.leader)) to \(hex(target))\n"
-                )
-            )
-            return
+        let leader = try await findLeader(context.client)
+        let response = try await Context.exitOnError { () async throws(ClientError) in
+            try await context.client.call(.moveLeader, .with { $0.targetID = target }, at: leader.endpoint)
         }
-        throw badArguments("no leader endpoint given at [\(all.joined(separator: " "))]")
+        context.emit(try context.printer.bytes(response, simple: "Leadership transferred from \(hex(leader.id)) to \(hex(target))\n"))
     }
 
     static let defragment = Command(
@@ -424,7 +428,7 @@ enum ClusterCommands {
                 Terminal.out("Finished defragmenting etcd member[\(endpoint)]. took \(goText(.now - start))\n")
             } catch {
                 Terminal.error(
-                    "Failed to defragment etcd member[\(endpoint)]. took \(goText(.now - start)). (\(failed(error).message ?? ""))\n"
+                    "Failed to defragment etcd member[\(endpoint)]. took \(goText(.now - start)). \(failed(error).parenthesized)\n"
                 )
                 failures += 1
             }

@@ -1,5 +1,5 @@
 // The commands lock and elect. They hold the lock or the leadership until a signal arrives, the program that lock runs ends, or the
-// session expires.
+// ownership is lost.
 
 import EtcdClient
 import EtcdCommandLineKit
@@ -12,8 +12,8 @@ import SwiftProtobuf
 enum ConcurrencyCommands {
     static let all: [Command] = [lock, elect]
 
-    /// The time to sleep while holding a lock. It never elapses in practice.
-    private static let forever = Duration.seconds(1 << 32)
+    /// The pause before the key of a lock or a leadership is watched again after an error.
+    private static let watchPause = Duration.seconds(1)
 
     /// Waits until `work` obtains a lock or the leadership. Throws if a signal arrives or the session expires first.
     private static func obtain(
@@ -32,10 +32,37 @@ enum ConcurrencyCommands {
         }
     }
 
-    /// Returns when a signal arrives. Throws if the session expires.
-    private static func waitForSignal(_ signals: Signals, _ session: Session, expired: String) async throws(CommandExit) {
-        let end = await signals.race(or: { await session.waitUntilExpired() }) { try await Task.sleep(for: forever) }
-        if case .other = end { throw CommandExit(ExitCode.error, expired) }
+    /// Holds the lock or the leadership until a signal arrives. Throws if it is lost, or if its key could not be printed.
+    private static func hold(_ ownership: Ownership, _ signals: Signals, _ session: Session, expired: String) async throws(CommandExit) {
+        do throws(CommandExit) { try Terminal.checkOutput() } catch {
+            try? await session.close()
+            throw error
+        }
+        let end = await signals.race(or: { await session.waitUntilExpired() }) {
+            // While the cluster does not respond, the session decides how long the ownership lasts.
+            while (try? await ownership.waitUntilDeleted()) == nil { try await Task.sleep(for: watchPause) }
+        }
+        switch end {
+        case .other: throw CommandExit(ExitCode.error, expired)
+        case .value:
+            try? await session.close()
+            throw CommandExit(ExitCode.error, expired, cause: "the key \(ownership.key) is gone")
+        case .signal, .failure: return
+        }
+    }
+
+    /// Ends the ownership and the session.
+    /// - Returns: the failure if the ownership was lost before, or if the cluster has not responded.
+    private static func release(_ ownership: Ownership, _ session: Session, lost: String) async -> CommandExit? {
+        do throws(ClientError) {
+            let wasHeld = try await ownership.confirm() != nil
+            // The key is deleted with the lease.
+            try await session.close()
+            return wasHeld ? nil : CommandExit(ExitCode.error, lost, cause: "the key \(ownership.key) is gone")
+        } catch {
+            if !session.isExpired { try? await session.close() }
+            return failed(error)
+        }
     }
 
     /// The time to live of the lock's session in seconds. If `--ttl` is not positive, it is a minute, as in Go's etcdctl. Members
@@ -52,7 +79,7 @@ enum ConcurrencyCommands {
         long: """
             Waits for the lock, prints its key, and holds the lock until the process gets a signal. If a command is given, the
             lock is held while the command runs, and etcdctl returns its exit code. The environment of the command has
-            ETCD_LOCK_KEY and ETCD_LOCK_REV.
+            ETCD_LOCK_KEY and ETCD_LOCK_REV. If the lock is lost meanwhile, the command runs to its end, and etcdctl fails.
 
             Put -- before a command whose arguments begin with a dash.
             """,
@@ -84,17 +111,11 @@ enum ConcurrencyCommands {
             } catch {
                 result = .failure(error)
             }
-            let released: CommandExit?
-            do throws(ClientError) {
-                try await lock.unlock(ownership)
-                released = nil
-            } catch {
-                released = failed(error)
-            }
-            try? await session.close()
+            let released = await release(ownership, session, lost: "the lock was lost while the command ran")
             switch result {
             case .failure(let error): throw CommandExit(ExitCode.error, error.description)
-            case .success(let exitStatus) where exitStatus != .exited(0): throw CommandExit(exitStatus.code, exitStatus.description)
+            case .success(let exitStatus) where exitStatus != .exited(0):
+                throw CommandExit(exitStatus.code, exitStatus.description, cause: released?.message)
             case .success: if let released { throw released }
             }
             return
@@ -104,9 +125,8 @@ enum ConcurrencyCommands {
         }
         guard !response.kvs.isEmpty else { throw CommandExit(ExitCode.error, "lock lost on init") }
         context.emit(try context.printer.get(response))
-        try await waitForSignal(signals, session, expired: "session expired")
-        try await Context.exitOnError { () async throws(ClientError) in try await lock.unlock(ownership) }
-        try? await session.close()
+        try await hold(ownership, signals, session, expired: "session expired")
+        if let failure = await release(ownership, session, lost: "session expired") { throw failure }
     }
 
     static let elect = Command(
@@ -133,7 +153,9 @@ enum ConcurrencyCommands {
         if call.arguments.count == 1 {
             guard call.bool("listen") else { throw badArguments("no proposal argument but -l not set") }
             switch await signals.race({ try await observe(name, context) }) {
-            case .failure(let error): throw failed(error)
+            case .failure(let error):
+                try Terminal.checkOutput()
+                throw failed(error)
             case .value, .other: throw CommandExit(ExitCode.error, "elect: observer lost")
             case .signal: return
             }
@@ -150,9 +172,8 @@ enum ConcurrencyCommands {
             try await context.client.call(.range, .with { $0.key = Data(word: ownership.key) })
         }
         context.emit(try context.printer.get(response))
-        try await waitForSignal(signals, session, expired: "elect: session expired")
-        try await Context.exitOnError { () async throws(ClientError) in try await election.resign(ownership) }
-        try? await session.close()
+        try await hold(ownership, signals, session, expired: "elect: session expired")
+        if let failure = await release(ownership, session, lost: "elect: session expired") { throw failure }
     }
 
     /// Prints each new leader.
@@ -176,6 +197,7 @@ enum ConcurrencyCommands {
                 response.count = 0
                 response.more = false
                 context.emit(try context.printer.get(response))
+                try Terminal.checkOutput()
             }
             return response.header.revision
         }

@@ -41,7 +41,7 @@ enum LeaseCommands {
         do {
             context.emit(try context.printer.grant(try await context.client.call(.leaseGrant, .with { $0.ttl = ttl })))
         } catch let error as ClientError {
-            throw CommandExit(ExitCode.error, "failed to grant lease (\(failed(error).message ?? ""))")
+            throw failed(error).wrapped { "failed to grant lease (\($0))" }
         }
     }
 
@@ -64,7 +64,7 @@ enum LeaseCommands {
                 )
             )
         } catch let error as ClientError {
-            throw CommandExit(ExitCode.error, "failed to revoke lease (\(failed(error).message ?? ""))")
+            throw failed(error).wrapped { "failed to revoke lease (\($0))" }
         }
     }
 
@@ -120,9 +120,17 @@ enum LeaseCommands {
             context.emit(try context.printer.keepAlive(response))
             return
         }
-        try await Context.exitOnError(exit: ExitCode.badConnection) { () async throws(ClientError) in
-            try await context.client.keepAlive(lease: id) { context.emit(try context.printer.keepAlive($0)) }
+        let failure: ClientError?
+        do throws(ClientError) {
+            failure = try await context.client.keepAlive(lease: id) { response in
+                context.emit(try context.printer.keepAlive(response))
+                try Terminal.checkOutput()
+            }
+        } catch {
+            try Terminal.checkOutput()
+            throw failed(error, ExitCode.badConnection)
         }
         if context.printer.format == .simple { Terminal.out("lease \(leaseText(id)) expired or revoked.\n") }
+        throw CommandExit(ExitCode.error, "lease \(leaseText(id)) expired or revoked", cause: failure?.cause)
     }
 }

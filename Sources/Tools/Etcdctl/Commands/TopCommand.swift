@@ -141,6 +141,7 @@ enum TopCommand {
                 Terminal.out(isLive ? TopText.screen(lines) : lines.map { $0 + "\n" }.joined())
             }
             before = after
+            try Terminal.checkOutput()
         } while isLive
     }
 

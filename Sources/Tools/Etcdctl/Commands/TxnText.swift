@@ -9,24 +9,36 @@ import SwiftProtobuf
 package enum TxnText {
     private static func bad(_ message: String) -> CommandExit { CommandExit(ExitCode.invalidInput, message) }
 
+    /// The length of the white space character at the beginning of `bytes`; nil if there is none. Go's scanner accepts all of
+    /// Unicode's, which have at most three bytes.
+    private static func spaceLength(_ bytes: ArraySlice<UInt8>) -> Int? {
+        (1...3).first { String(validating: bytes.prefix($0), as: UTF8.self)?.unicodeScalars.first?.properties.isWhitespace == true }
+    }
+
+    private static func withoutSpaces(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+        var rest = bytes
+        while let length = spaceLength(rest) { rest = rest.dropFirst(length) }
+        return rest
+    }
+
     /// Parses a comparison such as `mod("key") > "0"`.
     package static func compare(_ line: String) throws(CommandExit) -> Etcdserverpb_Compare {
         let bytes = line.rawBytes
         guard let paren = bytes.firstIndex(of: UInt8(ascii: "(")) else { throw bad("malformed comparison: \(line)") }
         let target = String(rawBytes: bytes[..<paren])
-        var rest = bytes[(paren + 1)...]
+        var rest = withoutSpaces(bytes[(paren + 1)...])
         var key: [UInt8] = [], value: [UInt8] = []
         var operation = ""
         var isWhole = false
         if let (text, after) = QuotedText.unquote(rest) {
             key = text
             let end = after.dropFirst()
-            // A space must separate the target from the operator.
-            if after.first == UInt8(ascii: ")"), end.isEmpty || end.first == 0x20 {
-                rest = end.drop { $0 == 0x20 }
-                let word = rest.prefix { $0 != 0x20 }
+            // White space must separate the target from the operator.
+            if after.first == UInt8(ascii: ")"), end.isEmpty || spaceLength(end) != nil {
+                rest = withoutSpaces(end)
+                let word = rest[..<(rest.indices.first { spaceLength(rest[$0...]) != nil } ?? rest.endIndex)]
                 operation = String(rawBytes: word)
-                rest = rest.dropFirst(word.count).drop { $0 == 0x20 }
+                rest = withoutSpaces(rest.dropFirst(word.count))
                 if !word.isEmpty, let (text, _) = QuotedText.unquote(rest) {
                     value = text
                     isWhole = true

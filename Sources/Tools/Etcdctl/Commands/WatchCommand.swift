@@ -53,7 +53,7 @@ enum WatchCommand {
     )
 
     private static let run: @Sendable (Invocation) async throws -> Void = { call in
-        let environment = ProcessInfo.processInfo.environment
+        let environment = ProcessEnvironment.variables
         let key = environment[keyVariable] ?? "", end = environment[endVariable] ?? ""
         if key.isEmpty, !end.isEmpty {
             throw badArguments("\(keyVariable) is empty but got \(endVariable)=\(end.quoted)")
@@ -121,6 +121,7 @@ enum WatchCommand {
                 if response.events.isEmpty { Terminal.out("progress notify: \(response.header.revision)\n") }
                 do {
                     context.emit(try context.printer.watch(response))
+                    try Terminal.checkOutput()
                     for event in program.isEmpty ? [] : response.events {
                         try await execute(program, event, revision: response.header.revision)
                     }
@@ -186,8 +187,7 @@ enum WatchCommand {
                     Task {
                         do { try await watch(request, program, context, stream) } catch let error as CommandExit {
                             // If the program that runs for each event fails, etcdctl ends, as it does with a single watch.
-                            if let message = error.message { Terminal.error("Error: \(message)\n") }
-                            exit(error.code)
+                            exit(Program.finish(error))
                         }
                     }
                 case .failure(let message, _): throw badArguments(message)

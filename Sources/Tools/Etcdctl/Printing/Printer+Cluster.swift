@@ -145,7 +145,7 @@ extension Printer {
                     + "\"Version\" : \(response.version.quoted)\n\"StorageVersion\" : \(response.storageVersion.quoted)\n"
                     + "\"DBSize\" : \(response.dbSize)\n\"DBSizeInUse\" : \(response.dbSizeInUse)\n\"DBSizeQuota\" : \(response.dbSizeQuota)\n"
                     + "\"Leader\" : \(response.leader)\n\"IsLearner\" : \(response.isLearner)\n\"RaftIndex\" : \(response.raftIndex)\n"
-                    + "\"RaftTerm\" : \(response.raftTerm)\n\"RaftAppliedIndex\" : \(response.raftAppliedIndex)\n"
+                    + "\"RaftAppliedIndex\" : \(response.raftAppliedIndex)\n"
                     + "\"Errors\" : [\(response.errors.joined(separator: " "))]\n\"Endpoint\" : \(endpoint.quoted)\n"
                     + "\"DowngradeTargetVersion\" : \(response.downgradeInfo.targetVersion.quoted)\n"
                     + "\"DowngradeEnabled\" : \(response.downgradeInfo.enabled)\n\n"
