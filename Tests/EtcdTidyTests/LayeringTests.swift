@@ -67,7 +67,7 @@ struct LayeringTests {
         """,
         "Synchronization": """
         EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdProfiling
-        EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
+        EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener EtcdCommandLineKit
         """,
     ].mapValues { Set($0.split { $0.isWhitespace }.map(String.init)) }
 

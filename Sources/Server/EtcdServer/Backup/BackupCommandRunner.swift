@@ -84,10 +84,9 @@ struct BackupCommandRunner {
     }
 
     private mutating func start(_ name: String, _ now: Instant) {
-        let environment = ProcessInfo.processInfo.environment.map { "\($0.key)=\($0.value)" }
         let words = command.arguments(path: "\(directory)/\(name)", name: name)
         do {
-            try process.start(words, environment: environment)
+            try process.start(words, environment: ProcessEnvironment.entries)
             running = (name, now + BackupCommandQueue.timeout)
         } catch {
             failed(name, "\(error)", now)
