@@ -18,7 +18,7 @@ from test_etcdctl_ours import OURS, Running, call, ctl, environment
 
 pytestmark = pytest.mark.skipif(not OURS, reason="CTL_UNDER_TEST names no etcdctl to test")
 
-PATIENT = ["--dial-timeout=40s", "--command-timeout=30s"]
+PATIENT = ["--dial-timeout=15s", "--command-timeout=15s"]
 HEAD = b"\x88" + literal(b"content-type", b"application/grpc")
 TRAILERS = literal(b"grpc-status", b"0")
 RESPONSE = [(1, 4, HEAD), (0, 0, message(b"")), (1, 5, TRAILERS)]
@@ -105,8 +105,8 @@ def test_commands_succeed_beside_a_bad_endpoint(endpoints, state):
         list(pool.map(run, crossed(endpoints, state)))
     first, last = crossed(endpoints, state)
     if state == "503":
-        # The write was sent, so it must not go to another member.
-        assert call(OURS, first, *PATIENT, "put", state, "v").returncode == 1
+        # The write was sent, so it must not go to another member. Long timeouts give the first endpoint a long head start.
+        assert call(OURS, first, "--dial-timeout=10m", "--command-timeout=10m", "put", state, "v").returncode == 1
         assert ctl(voter, *PATIENT, "get", state) == ""
     elif state != "without leader":
         assert ctl(first, *PATIENT, "put", state, "v") == "OK\n"
@@ -166,15 +166,15 @@ def test_https_proxy():
         connection.sendall(b"HTTP/1.1 407 Who are you\r\n\r\n")
 
     with server(refuse) as proxy, scripted(RESPONSE) as member:
-        def get(endpoint, exceptions):
+        def get(endpoint, exceptions, timeout="15s"):
             variables = {"HTTPS_PROXY": f"http://u:p%40@{proxy}", "NO_PROXY": exceptions}
-            return call(OURS, endpoint, "--command-timeout=2s", "get", "k", **variables)
+            return call(OURS, endpoint, f"--command-timeout={timeout}", "get", "k", **variables)
 
         # The address 0.0.0.0 leads to this machine, but does not count as loopback.
         other = member.replace("127.0.0.1", "0.0.0.0")
         for endpoint, exceptions in [(member, "x"), (other, "*"), (other, "a.test, 0.0.0.0/8"), (other, other)]:
             assert get(endpoint, exceptions).returncode == 0 and not heads
-        assert "407 Who are you" in get(other, "0.0.0.0:1").stderr.splitlines()[-1]
+        assert "407 Who are you" in get(other, "0.0.0.0:1", "2s").stderr.splitlines()[-1]
         assert heads[0].startswith(f"CONNECT {other} HTTP/1.1\r\n") and "Proxy-Authorization: Basic dTpwQA==\r\n" in heads[0]
 
 
