@@ -664,7 +664,7 @@ def test_member_commands_change_the_cluster(tmp_path):
         def named():
             got = call(OURS, everyone, "--command-timeout", "1s", "endpoint", "health")
             assert got.returncode == 1 and got.stdout.count("is healthy") == 2 and f"{leader.endpoint} is unhealthy" in got.stderr
-            assert got.stderr.splitlines()[-1] == "Error: unhealthy cluster"
+            assert got.stderr.splitlines()[-1].startswith("Error: unhealthy cluster: dial tcp ")
             got = call(OURS, everyone, "--command-timeout", "1s", "endpoint", "status")
             assert got.returncode == 1 and len(got.stdout.splitlines()) == 2
             assert f"Failed to get the status of endpoint {leader.endpoint}" in got.stderr
