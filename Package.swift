@@ -119,15 +119,19 @@ let modules: [Target] = [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdRaft", "EtcdHostLookup", nioCore, nioPosix,
             nioHTTP1, nioTLS,
         ]),
+    module("EtcdCertificates", in: "Network", ["EtcdBase", "EtcdGoCompatibility", nioCore, nioSSL, swiftASN1, crypto, cryptoExtras]),
     module(
         "EtcdTransportSecurity", in: "Network",
-        ["EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", nioCore, nioPosix, nioSSL, nioTLS, x509, swiftASN1, crypto]),
+        [
+            "EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", "EtcdServiceLookup", "EtcdCertificates", nioCore, nioPosix, nioSSL, nioTLS,
+            x509, swiftASN1, crypto,
+        ]),
     module("EtcdGRPCClient", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", nioCore, nioPosix]),
     module(
         "EtcdClient", in: "Client",
         ["EtcdMessages", "EtcdGRPCClient", protobuf, nioCore, nioPosix, logging, coreMetrics, instrumentation, tracing]),
     // A separate module, so that only programs with TLS build BoringSSL, which takes half of such a build.
-    module("EtcdClientTLS", in: "Client", ["EtcdClient", nioCore, nioSSL]),
+    module("EtcdClientTLS", in: "Client", ["EtcdCertificates", "EtcdClient", nioCore, nioSSL]),
     // A separate module, so that only programs with a service group build swift-service-lifecycle.
     module("EtcdClientServiceLifecycle", in: "Client", ["EtcdClient", serviceLifecycle]),
     module("EtcdProfiling", in: "Server", ["CEtcdProfiler", "CEtcdZlib", "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility"]),
@@ -137,7 +141,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdGoCompatibility", "EtcdMessages", "EtcdMVCC", "EtcdRaft",
             "EtcdMembership", "EtcdStateMachine", "EtcdMember", "EtcdHTTP2", "EtcdProfiling", nioCore, nioHTTP1, nioWebSocket,
         ]),
-    module("EtcdCredentials", in: "Server", ["CEtcdCrypt", "EtcdBase", "EtcdAuth", crypto, cryptoExtras, x509, swiftASN1]),
+    module("EtcdCredentials", in: "Server", ["CEtcdCrypt", "EtcdBase", "EtcdAuth", "EtcdCertificates", crypto, cryptoExtras]),
     module("EtcdTraceExport", in: "Server", ["EtcdBase", "EtcdTracing", "EtcdGRPCClient", nioCore, nioPosix]),
     module("EtcdServerLog", in: "Server", ["CEtcdArguments", "CEtcdZlib", "EtcdBase", "EtcdGoCompatibility"]),
     module("EtcdServerConfiguration", in: "Server", ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
@@ -163,14 +167,14 @@ let modules: [Target] = [
         "Etcdctl", in: "Tools",
         [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient", "EtcdClientTLS",
-            "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
+            "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
         ]),
     module(
         "Etcdutl", in: "Tools",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup",
             "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdServerLog",
-            "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, crypto, nioSSL,
+            "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", protobuf, crypto,
         ]),
     module(
         "EtcdProgram", in: "Tools",
@@ -246,8 +250,8 @@ let modules: [Target] = [
     tests(
         "EtcdTransportSecurityTests", in: "Network",
         [
-            "EtcdBase", "EtcdTransportSecurity", "EtcdClient", "EtcdClientTLS", nioCore, nioPosix, nioSSL, x509, swiftASN1, crypto,
-            .product(name: "NIOEmbedded", package: "swift-nio"),
+            "EtcdBase", "EtcdCertificates", "EtcdTransportSecurity", "EtcdClient", "EtcdClientTLS", nioCore, nioPosix, nioSSL, x509,
+            swiftASN1, crypto, .product(name: "NIOEmbedded", package: "swift-nio"),
         ]),
     tests("EtcdGRPCClientTests", in: "Network", ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdHostLookup", "EtcdGRPCClient", nioCore, nioPosix]),
     tests(

@@ -50,14 +50,15 @@ struct LayeringTests {
     /// System modules, with the modules of the project that may import them. "Glibc" also stands for Musl and Darwin.
     static let systemModules = [
         "Dispatch": """
+        EtcdCertificates
         EtcdGRPCProxy EtcdHostLookup EtcdProgram EtcdProgramsMain EtcdServer EtcdServerLog EtcdTraceExport Etcdctl EtcdListener
         """,
         "Foundation": """
-        EtcdClient EtcdClientTLS EtcdMessages
+        EtcdCertificates EtcdClient EtcdClientTLS EtcdMessages
         """,
         "FoundationEssentials": """
         EtcdClient EtcdClientTLS EtcdCredentials EtcdGRPCProxy EtcdMessages EtcdProgram EtcdServer EtcdServerLog
-        EtcdTransportSecurity Etcdctl
+        EtcdCertificates EtcdTransportSecurity Etcdctl
         """,
         "Glibc": """
         EtcdBase EtcdCommandLineKit EtcdCredentials EtcdFileIO EtcdGRPCClient EtcdGRPCProxy
@@ -66,6 +67,7 @@ struct LayeringTests {
         Etcdutl EtcdutlMain EtcdListener
         """,
         "Synchronization": """
+        EtcdCertificates
         EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdProfiling
         EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener EtcdCommandLineKit
         """,

@@ -1,7 +1,7 @@
 // Certificates are renewed while programs run. Each new connection therefore uses the present content of the files.
 
+import EtcdCertificates
 import EtcdClient
-import NIOSSL
 import Synchronization
 
 #if canImport(FoundationEssentials)
@@ -14,7 +14,7 @@ import Foundation
 final class RenewedContext: Sendable {
     private struct State {
         var files: [Data?]
-        var context: NIOSSLContext
+        var context: ClientTLSContext
     }
 
     private let settings: TransportSecurity
@@ -38,7 +38,7 @@ final class RenewedContext: Sendable {
 
     /// The context for a new connection. While the files don't fit each other, because only some of them are renewed, this is the
     /// previous one.
-    var current: NIOSSLContext {
+    var current: ClientTLSContext {
         let files = Self.read(settings)
         return state.withLock { state in
             if files != state.files, let context = try? settings.context(protocols: protocols) {

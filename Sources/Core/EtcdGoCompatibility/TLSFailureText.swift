@@ -5,6 +5,7 @@
 /// - Parameter description: the TLS library's description of the error.
 /// - Returns: nil if the description does not look like a TLS error.
 package func tlsFailureText(_ description: String) -> String? {
+    if description.hasPrefix("tls: ") { return description }
     if let name = reasonName(in: description) {
         if let alert = alerts[name] { return "remote error: tls: \(alert)" }
         return "tls: " + (reasons[name] ?? name.lowercased().split(separator: "_").joined(separator: " "))
@@ -21,6 +22,11 @@ package func tlsFailureText(_ description: String) -> String? {
 
 /// The message for a connection that the peer has closed, no matter whether the handshake was complete.
 package let tlsEndText = "EOF"
+
+/// Why BoringSSL refuses a certificate that Go accepts, and the way out. It has no switch for this.
+package let tlsKeyUsageText =
+    "the certificate's keyUsage lacks digitalSignature, which BoringSSL requires and Go does not; "
+    + "reissue it with keyUsage=digitalSignature,keyEncipherment"
 
 /// The error's name in a text such as `error:1000007d:SSL routines:OPENSSL_internal:CERTIFICATE_VERIFY_FAILED at …`
 private func reasonName(in description: String) -> String? {
@@ -48,6 +54,7 @@ private let alerts = [
 /// under its name.
 private let reasons = [
     "CERTIFICATE_VERIFY_FAILED": "failed to verify certificate",
+    "KEY_USAGE_BIT_INCORRECT": tlsKeyUsageText,
     "WRONG_VERSION_NUMBER": "first record does not look like a TLS handshake",
     "HTTP_REQUEST": "first record does not look like a TLS handshake",
     "HTTPS_PROXY_REQUEST": "first record does not look like a TLS handshake",

@@ -51,7 +51,7 @@ package struct ServiceRecord: Sendable, Equatable {
 /// The DNS response is cut off, or a name in it refers to itself.
 package struct ServiceRecordError: Error, Equatable {}
 
-private struct ResponseReader {
+struct ResponseReader {
     private let bytes: [UInt8]
     private(set) var position = 0
     /// The end of a name may be a reference to an earlier name, which may end with a reference, too. A chain of more references

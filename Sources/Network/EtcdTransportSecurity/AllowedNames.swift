@@ -1,8 +1,6 @@
 // Restricts which certificates are accepted, among those that a trusted authority has issued.
 
-import EtcdBase
-import SwiftASN1
-import X509
+import EtcdCertificates
 
 /// The names that `--peer-cert-allowed-cn` and similar flags allow. Both sides of a connection between members check them.
 package struct AllowedNames: Sendable, Equatable {
@@ -16,56 +14,11 @@ package struct AllowedNames: Sendable, Equatable {
         self.hosts = hosts
     }
 
-    var isEmpty: Bool { commonNames.isEmpty && hosts.isEmpty }
-
     /// - Throws: etcd's error message, which is the same for the certificates of both sides.
-    func check(_ certificate: Certificate) throws {
-        let hasAllowedName = commonNames.isEmpty || commonNames.contains(certificate.subject.commonName ?? "")
+    func check(_ certificate: ParsedCertificate) throws {
+        // The bytes are compared, because Swift's strings treat different spellings of a character as equal.
+        let hasAllowedName = commonNames.isEmpty || commonNames.contains { $0.utf8.elementsEqual(certificate.commonName.utf8) }
         let hasAllowedHost = hosts.isEmpty || hosts.contains { certificate.isValid(forHost: $0) }
         if !hasAllowedName || !hasAllowedHost { throw TLSError("client certificate authentication failed") }
-    }
-}
-
-extension DistinguishedName {
-    /// The subject's last common name, which is the one that Go uses.
-    var commonName: String? {
-        var found: String?
-        for part in self {
-            for attribute in part where attribute.type == .RDNAttributeType.commonName {
-                // The description would escape some characters.
-                found = String(attribute.value) ?? String(describing: attribute.value)
-            }
-        }
-        return found
-    }
-}
-
-extension Certificate {
-    /// The addresses and host names of the subject's alternative names.
-    var subjectAlternativeNames: (addresses: [IPAddress], names: [String]) {
-        guard let names = try? extensions.subjectAlternativeNames else { return ([], []) }
-        var (addresses, hosts): ([IPAddress], [String]) = ([], [])
-        for name in names {
-            switch name {
-            case .dnsName(let host): hosts.append(host)
-            case .ipAddress(let address): if let address = IPAddress(bytes: Array(address.bytes)) { addresses.append(address) }
-            default: break
-            }
-        }
-        return (addresses, hosts)
-    }
-
-    /// Whether one of the certificate's alternative names matches the host, which may be an address. `*.` stands for one label.
-    func isValid(forHost host: String) -> Bool {
-        let (addresses, names) = subjectAlternativeNames
-        let bare = host.hasPrefix("[") && host.hasSuffix("]") ? String(host.dropFirst().dropLast()) : host
-        if let address = IPAddress(bare) { return addresses.contains(address) }
-        let wanted = (host.hasSuffix(".") ? host.dropLast() : host[...]).lowercased()
-        return names.contains { pattern in
-            let known = pattern.lowercased()
-            if known == wanted { return true }
-            guard known.hasPrefix("*."), let dot = wanted.firstIndex(of: ".") else { return false }
-            return wanted[dot...] == known.dropFirst()
-        }
     }
 }

@@ -1,8 +1,8 @@
 // TLS of connections that this program opens. Each new connection uses the current content of the certificate files.
 
+import EtcdCertificates
 package import NIOCore
 import NIOSSL
-import X509
 
 /// How the connecting side checks the other side's certificate, and which certificate it presents itself.
 package struct ClientTLSSettings: Sendable, Equatable {
@@ -37,23 +37,10 @@ package struct ClientTLSSettings: Sendable, Equatable {
     }
 }
 
-extension NIOTLSCurve {
-    /// The library's defaults, and P-521. With TLS 1.2, the key of a certificate must be on one of these curves.
-    static let acceptedFromPeers: [NIOTLSCurve] = [.x25519_MLKEM768, .x25519, .secp256r1, .secp384r1, .secp521r1]
-}
-
-extension SignatureAlgorithm {
-    /// The library's defaults, and the algorithm of the certificates that members make for themselves.
-    static let acceptedFromPeers: [SignatureAlgorithm] = [
-        .ecdsaSecp256R1Sha256, .rsaPssRsaeSha256, .rsaPkcs1Sha256, .ecdsaSecp384R1Sha384, .rsaPssRsaeSha384, .rsaPkcs1Sha384,
-        .rsaPssRsaeSha512, .rsaPkcs1Sha512, .ecdsaSecp521R1Sha512, .ed25519,
-    ]
-}
-
 /// Adds TLS to the connections that this program opens. Confined to one event loop.
 package final class ClientTLS {
     private let settings: ClientTLSSettings
-    private var context: NIOSSLContext?
+    private var context: ClientTLSContext?
     private var stamps: [FileStamp?] = []
 
     /// - Throws: an error that describes the problem with the files.
@@ -64,52 +51,23 @@ package final class ClientTLS {
 
     /// - Parameter host: the name or address that the other side's certificate must be valid for.
     package func handler(host: String) throws -> any ChannelHandler {
-        // An IP address cannot be sent as the server name (SNI). Without a name, the library compares the certificate with the
-        // connection's address.
-        let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-        let (context, name) = (try currentContext(), isAddress ? nil : host)
-        if settings.allowed.isEmpty || settings.skipsVerification {
-            return try NIOSSLClientHandler(context: context, serverHostname: name)
-        }
         let allowed = settings.allowed
-        // The names are checked during the handshake, so that nothing is sent to a server whose certificate has other names.
-        return try NIOSSLClientHandler._makeSSLClientHandler(context: context, serverHostname: name) { certificate, channel in
-            channel.eventLoop.makeCompletedFuture { try allowed.check(try Certificate(converting: certificate)) }
-        }
+        return try currentContext().handler(host: host) { try allowed.check($0) }
     }
 
-    private func currentContext() throws -> NIOSSLContext {
+    private func currentContext() throws -> ClientTLSContext {
         let now = [settings.certificateFile, settings.keyFile, settings.trustedCAFile].map(FileStamp.init(path:))
         if let context, now == stamps { return context }
-        let made = try NIOSSLContext(configuration: try makeConfiguration())
-        (context, stamps) = (made, now)
-        return made
-    }
-
-    private func makeConfiguration() throws -> TLSConfiguration {
         var configuration = TLSConfiguration.makeClientConfiguration()
-        if !settings.certificateFile.isEmpty {
-            do {
-                configuration.certificateChain = try NIOSSLCertificate.fromPEMFile(settings.certificateFile).map { .certificate($0) }
-                configuration.privateKey = .privateKey(try NIOSSLPrivateKey(file: settings.keyFile, format: .pem))
-            } catch {
-                throw TLSError("failed to load the certificate \(settings.certificateFile) and its key: \(error)")
-            }
-        }
-        if settings.skipsVerification {
-            configuration.certificateVerification = .none
-        } else if !settings.trustedCAFile.isEmpty {
-            do {
-                configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(settings.trustedCAFile))
-            } catch {
-                throw TLSError("failed to load the CA certificates \(settings.trustedCAFile): \(error)")
-            }
-        }
-        configuration.verifySignatureAlgorithms = SignatureAlgorithm.acceptedFromPeers
-        configuration.curves = NIOTLSCurve.acceptedFromPeers
         configuration.minimumTLSVersion = settings.minimumVersionIs13 ? .tlsv13 : .tlsv12
         configuration.maximumTLSVersion = settings.maximumVersionIs12 ? .tlsv12 : nil
         configuration.choose(cipherSuites: settings.cipherSuites)
-        return configuration
+        let identity =
+            settings.certificateFile.isEmpty ? nil : try TLSIdentity(certificateFile: settings.certificateFile, keyFile: settings.keyFile)
+        let made = try ClientTLSContext(
+            configuration, identity: identity, trustedFile: settings.trustedCAFile.isEmpty ? nil : settings.trustedCAFile,
+            skipsVerification: settings.skipsVerification)
+        (context, stamps) = (made, now)
+        return made
     }
 }

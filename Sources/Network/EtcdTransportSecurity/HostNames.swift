@@ -1,60 +1,50 @@
-// Looks up the names of addresses with the system's resolver. Every function blocks, so none may run on an event loop.
+// Finds out whether the address of a connecting member belongs to a name in its certificate.
 
 import EtcdBase
 import EtcdHostLookup
+import EtcdServiceLookup
+import FoundationEssentials
+import NIOCore
 
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
+struct HostNames: Sendable {
+    /// The look-ups, which block. Only tests replace them.
+    var reverse: @Sendable (IPAddress) -> [String] = { HostNames.names(of: $0) }
+    var forward: @Sendable (String) -> [SocketAddress] = { HostLookup.socketAddresses(of: $0) }
 
-enum HostNames {
-    /// How much memory `gethostbyaddr_r` may need for an address with many names.
-    private static let bufferBytes = 16 << 10
+    private static let reverseLookups = SharedLookups<[String]>()
 
-    /// The names that a reverse lookup of the address finds, without a dot at the end; empty if there are none.
-    static func names(of address: String) -> [String] {
-        guard let bytes = IPAddress(address)?.bytes else { return [] }
-        return bytes.withUnsafeBytes { names(bytes.count == 4 ? AF_INET : AF_INET6, $0) }
-    }
-
-    private static func names(_ family: CInt, _ bytes: UnsafeRawBufferPointer) -> [String] {
-        var entry = hostent()
-        var result: UnsafeMutablePointer<hostent>?
-        var failure: CInt = 0
-        return withUnsafeTemporaryAllocation(of: CChar.self, capacity: bufferBytes) { buffer in
-            guard
-                gethostbyaddr_r(
-                    bytes.baseAddress,
-                    socklen_t(bytes.count),
-                    family,
-                    &entry,
-                    buffer.baseAddress,
-                    buffer.count,
-                    &result,
-                    &failure
-                ) == 0, let found = result?.pointee
-            else { return [] }
-            var names: [String] = []
-            if let name = found.h_name { names.append(String(cString: name)) }
-            var alias = found.h_aliases
-            while let name = alias?.pointee {
-                names.append(String(cString: name))
-                alias = alias?.advanced(by: 1)
+    /// An address belongs to the names if any of its reverse names is among them or ends like a wildcard (`*.`), or if one of them
+    /// resolves to it. All look-ups run side by side and the first match wins, because many networks have slow reverse DNS or none.
+    func isAddress(_ address: IPAddress, of names: [String], on loop: any EventLoop) -> EventLoopFuture<Bool> {
+        let endings = names.filter { $0.hasPrefix("*.") }.map { String($0.dropFirst()) }
+        let plain = Set(names.filter { !$0.hasPrefix("*.") })
+        var lookups = plain.map { name in
+            HostResolver(loop, find: forward).allAddresses(of: name).map { found in
+                found.contains { $0.ipAddress.flatMap { IPAddress($0) } == address }
             }
-            return names.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }
         }
+        lookups.append(
+            Self.reverseLookups.result(for: address.description, on: loop) { reverse(address) }.map { found in
+                found.contains { name in plain.contains(name) || endings.contains { name.hasSuffix($0) } }
+            })
+        // A promise keeps its first result.
+        let match = loop.makePromise(of: Bool.self)
+        let compared = lookups.map { lookup in lookup.map { if $0 { match.succeed(true) } } }
+        EventLoopFuture.andAllComplete(compared, on: loop).whenComplete { _ in match.succeed(false) }
+        return match.futureResult
     }
 
-    /// Whether an address belongs to one of a certificate's names. It does if the reverse lookup of the address finds one of the
-    /// names, or a host that a wildcard (`*.`) covers. It also does if one of the names resolves to the address.
-    static func isAddress(_ address: String, of names: [String]) -> Bool {
-        let (patterns, plain) = (names.filter { $0.hasPrefix("*.") }, names.filter { !$0.hasPrefix("*.") })
-        for name in Self.names(of: address)
-        where plain.contains(name) || patterns.contains(where: { name.hasSuffix($0.dropFirst()) }) {
-            return true
+    /// All names of an address: as in Go, those in `/etc/hosts`, or else those in DNS. The C library would return only the first.
+    private static func names(of address: IPAddress) -> [String] {
+        let listed = names(of: address, inHosts: FileManager.default.contents(atPath: "/etc/hosts").map { [UInt8]($0) } ?? [])
+        return listed.isEmpty ? PointerRecords.names(ofAddress: address.bytes) : listed
+    }
+
+    static func names(of address: IPAddress, inHosts file: [UInt8]) -> [String] {
+        file.split(separator: UInt8(ascii: "\n")).flatMap { line -> [String] in
+            let words = String(decoding: line.prefix { $0 != UInt8(ascii: "#") }, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+            guard let first = words.first, IPAddress(String(first)) == address else { return [] }
+            return words.dropFirst().map { String($0.hasSuffix(".") ? $0.dropLast() : $0) }
         }
-        return plain.contains { HostLookup.addresses(of: $0).contains(address) }
     }
 }

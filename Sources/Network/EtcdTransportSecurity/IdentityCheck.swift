@@ -1,13 +1,12 @@
 // Identifies the owner of a client's verified certificate, and decides whether the client may connect.
 
 import EtcdBase
+import EtcdCertificates
 import EtcdGoCompatibility
 import FoundationEssentials
 import NIOCore
-import NIOPosix
 import NIOSSL
 import NIOTLS
-import X509
 
 /// Follows the TLS handler in the pipeline. Withholds all data from the later handlers until the client is accepted, and ends
 /// handshakes that take too long.
@@ -29,8 +28,6 @@ final class IdentityCheck: ChannelDuplexHandler {
     /// Whether a read was requested while names are being resolved. The read is postponed, because a client could otherwise send
     /// without limit.
     private var isReadPending = false
-    /// All certificates that the client sent, its own first; empty if only its own is known.
-    var presented: [Certificate] = []
     /// Makes all clients present their certificates again.
     var forgetSessions: () -> Void = {}
 
@@ -67,22 +64,37 @@ final class IdentityCheck: ChannelDuplexHandler {
         context.fireUserInboundEventTriggered(event)
     }
 
+    /// Decides about the certificates of a handshake. A client must be refused now and not afterwards, because it would then have a
+    /// session, which it could resume without them.
+    /// - Returns: the verified chain; nil if the client is refused. The TLS library then sends an alert and closes the connection.
+    func admit(_ result: Result<VerifiedCertificates, any Error>) -> [ParsedCertificate]? {
+        do {
+            let verified = try result.get()
+            if let revoked = try revocation.serials() { try Self.check(verified.presented, against: revoked) }
+            try settings.allowed.check(verified.chain[0])
+            return verified.chain
+        } catch {
+            if !isRefused, !(error is ChannelError) { rejected("\(error)") }
+            isRefused = true
+            return nil
+        }
+    }
+
+    /// Checks the client's own certificate after the handshake, which may have resumed a session.
     private func check(_ context: ChannelHandlerContext) {
         guard settings.requestsCertificate else { return }
         do {
             guard let own = try context.pipeline.syncOperations.nioSSL_peerCertificate() else {
                 throw TLSError("tls: client didn't provide a certificate")
             }
-            let certificate = try Certificate(converting: own)
-            // The TLS library checks the dates, but not if the client resumes a session.
-            if certificate.notValidAfter < Date() {
+            let certificate = try ParsedCertificate(own.toDERBytes())
+            if certificate.notAfter < Int64(Date().timeIntervalSince1970) {
                 forgetSessions()
                 throw TLSError("tls: the client's certificate has expired")
             }
-            if let revoked = try revocation.serials() { try Self.check(presented + [certificate], against: revoked) }
-            try settings.allowed.check(certificate)
+            if let revoked = try revocation.serials() { try Self.check([certificate], against: revoked) }
             // As in etcd, a certificate without a common name stands for a user with an empty name, who has no permissions.
-            identified(certificate.subject.commonName ?? "")
+            identified(certificate.commonName)
             if settings.comparesAddresses { compareAddress(certificate, context) }
         } catch {
             refuse(context, tlsFailureText("\(error)") ?? "\(error)")
@@ -91,9 +103,9 @@ final class IdentityCheck: ChannelDuplexHandler {
 
     /// Throws an error if any certificate of a chain was revoked. Authorities are checked, too, because a certificate is invalid if
     /// the certificate of its authority was revoked.
-    private static func check(_ certificates: [Certificate], against revoked: Set<[UInt8]>) throws {
+    private static func check(_ certificates: [ParsedCertificate], against revoked: Set<[UInt8]>) throws {
         for certificate in certificates {
-            let serial = Array(certificate.serialNumber.bytes.drop { $0 == 0 })
+            let serial = certificate.serialNumber
             guard revoked.contains(serial) else { continue }
             let digits = serial.map { byte in (byte < 16 ? "0" : "") + String(byte, radix: 16) }.joined()
             throw TLSError("transport: certificate serial \(digits.drop { $0 == "0" }) revoked")
@@ -101,23 +113,19 @@ final class IdentityCheck: ChannelDuplexHandler {
     }
 
     /// As in etcd, the certificate must contain the client's address, or a name that belongs to it (`HostNames.isAddress`).
-    private func compareAddress(_ certificate: Certificate, _ context: ChannelHandlerContext) {
+    private func compareAddress(_ certificate: ParsedCertificate, _ context: ChannelHandlerContext) {
         guard let remote = context.remoteAddress?.ipAddress.flatMap({ IPAddress($0) }) else { return }
-        let (addresses, names) = certificate.subjectAlternativeNames
+        let (addresses, names) = (certificate.addresses, certificate.dnsNames)
         if addresses.isEmpty && names.isEmpty { return }
         if addresses.contains(remote) { return }
         if names.isEmpty {
-            return refuse(context, "x509: certificate is valid for \(addresses.count) other addresses, not \(remote)")
+            let list = addresses.map(\.description).joined(separator: ", ")
+            return refuse(context, "x509: certificate is valid for \(list), not \(remote)")
         }
-        // Resolving names blocks, so it runs on another thread. Data that arrives meanwhile waits.
+        // Data that arrives while names are resolved waits.
         pauseReads()
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        NIOThreadPool.singleton.runIfActive(eventLoop: context.eventLoop) {
-            HostNames.isAddress(remote.description, of: names)
-        }.whenComplete { result in
-            let (handler, context) = bound.value
-            let isMatch = (try? result.get()) ?? false
-            handler.resumeReads(context, isMatch ? nil : "tls: \"\(remote)\" does not match any of DNSNames \(names)")
+        HostNames().isAddress(remote, of: names, on: context.eventLoop).assumeIsolated().whenSuccess { isMatch in
+            self.resumeReads(context, isMatch ? nil : "tls: \"\(remote)\" does not match any of DNSNames \(names)")
         }
     }
 

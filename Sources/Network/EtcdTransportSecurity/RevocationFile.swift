@@ -1,5 +1,6 @@
 // Certificate revocation lists (RFC 5280, section 5), which contain the serial numbers of revoked certificates.
 
+import EtcdCertificates
 import FoundationEssentials
 import SwiftASN1
 
@@ -40,10 +41,15 @@ final class RevocationFile {
 
     /// The revoked serial numbers of a list in PEM or DER.
     static func parse(_ bytes: [UInt8]) throws -> Set<[UInt8]> {
-        var der = bytes
-        if let text = String(validating: bytes, as: UTF8.self), text.contains("-----BEGIN") {
-            der = try PEMDocument(pemString: text).derBytes
-        }
+        let file = PEMFile(bytes)
+        if file.blocks.isEmpty, file.damage.isEmpty { return try parse(der: bytes) }
+        let lists = file.blocks.filter { $0.label.hasSuffix("CRL") }
+        // A list that is left out would admit the clients that it revokes.
+        guard !lists.isEmpty, file.damage.isEmpty else { throw TLSError(file.summary) }
+        return try lists.reduce(into: []) { $0.formUnion(try parse(der: $1.bytes)) }
+    }
+
+    private static func parse(der: [UInt8]) throws -> Set<[UInt8]> {
         let root = try DER.parse(der)
         var serials: Set<[UInt8]> = []
         try DER.sequence(root, identifier: .sequence) { parts in

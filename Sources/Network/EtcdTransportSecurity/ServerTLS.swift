@@ -3,10 +3,10 @@
 // Renewed certificates and revocation lists therefore take effect with the next connection, without a restart. While the new files
 // cannot be read or do not fit each other, new connections are refused, as in etcd. Existing connections continue.
 
+import EtcdCertificates
 import FoundationEssentials
 package import NIOCore
 import NIOSSL
-import X509
 
 #if canImport(Glibc)
 import Glibc
@@ -23,10 +23,12 @@ package final class ServerTLS {
     /// The objects that were created from the files, and the versions of these files.
     private struct Current {
         let context: NIOSSLContext
-        /// Verifies the certificates of clients if there is a revocation list. Nil without such a list, because the TLS library
-        /// then verifies them alone.
+        /// Nil if clients need no certificate.
         let verifier: ChainVerifier?
         let stamps: [FileStamp?]
+        /// When the first authority expires that has vouched for a client, in seconds since 1970. A resumed session is not
+        /// verified again, so the sessions end then.
+        var sessionsEnd = Int64.max
     }
 
     /// - Throws: an error that describes the problem with the files. The member must not start with them.
@@ -47,19 +49,21 @@ package final class ServerTLS {
         let current = try load()
         let check = IdentityCheck(settings, revocation, identified: identified, rejected: rejected)
         check.forgetSessions = { [weak self] in self?.current = nil }
-        try channel.pipeline.syncOperations.addHandlers([Self.handler(current, check), check])
+        try channel.pipeline.syncOperations.addHandlers([handler(current, check, channel), check])
     }
 
-    private static func handler(_ current: Current, _ check: IdentityCheck) -> NIOSSLServerHandler {
+    private func handler(_ current: Current, _ check: IdentityCheck, _ channel: any Channel) -> NIOSSLServerHandler {
         guard let verifier = current.verifier else { return NIOSSLServerHandler(context: current.context) }
         return NIOSSLServerHandler(
             context: current.context,
-            customVerificationCallback: { presented, promise in
-                guard let presented = try? presented.map({ try Certificate(converting: $0) }) else {
-                    return promise.succeed(.failed)
+            customVerificationCallback: { [weak self, weak channel] presented, promise in
+                guard let self, let channel else { return promise.succeed(.failed) }
+                verifier.verify(presented, host: nil, on: channel).assumeIsolated().whenComplete { result in
+                    guard let chain = check.admit(result) else { return promise.succeed(.failed) }
+                    let ends = chain.dropFirst().map(\.notAfter) + [self.current?.sessionsEnd ?? .max]
+                    self.current?.sessionsEnd = ends.min() ?? .max
+                    promise.succeed(.certificateVerified)
                 }
-                check.presented = presented
-                Task { promise.succeed(await verifier.isTrusted(presented) ? .certificateVerified : .failed) }
             })
     }
 
@@ -69,66 +73,28 @@ package final class ServerTLS {
         // again.
         let files = [settings.certificateFile, settings.keyFile, settings.trustedCAFile, settings.revocationListFile]
         let stamps = files.map(FileStamp.init(path:))
-        if let current, current.stamps == stamps { return current }
+        if let current, current.stamps == stamps, Int64(Date().timeIntervalSince1970) <= current.sessionsEnd { return current }
         // The files are read in this order, so that the error names the same missing file as Go's etcd.
-        let (chain, key) = try readCertificate()
-        let authorities = try readAuthorities()
-        let configuration = makeConfiguration(chain, key, authorities)
-        let context: NIOSSLContext
-        do {
-            context = try NIOSSLContext(configuration: configuration)
-        } catch {
-            throw TLSError("the certificate \(settings.certificateFile) and the key \(settings.keyFile) do not fit: \(error)")
-        }
-        let requestsFromAll = settings.requestsCertificate && !settings.revocationListFile.isEmpty
+        let identity = try TLSIdentity(certificateFile: settings.certificateFile, keyFile: settings.keyFile)
+        let anchors = settings.trustedCAFile.isEmpty ? nil : try TrustAnchors(path: settings.trustedCAFile)
         let made = Current(
-            context: context, verifier: requestsFromAll ? ChainVerifier(authorities: authorities) : nil, stamps: stamps)
+            context: try NIOSSLContext(configuration: makeConfiguration(identity, anchors)),
+            verifier: settings.requestsCertificate ? ChainVerifier(anchors ?? .system, usage: .client) : nil, stamps: stamps)
         current = made
         return made
     }
 
-    /// The authorities that client certificates must chain to; nil for the system's.
-    private func readAuthorities() throws -> [NIOSSLCertificate]? {
-        guard !settings.trustedCAFile.isEmpty else { return nil }
-        do {
-            return try NIOSSLCertificate.fromPEMFile(settings.trustedCAFile)
-        } catch {
-            throw TLSError("failed to load the CA certificates \(settings.trustedCAFile): \(error)")
-        }
-    }
-
-    private func readCertificate() throws -> (chain: [NIOSSLCertificate], key: NIOSSLPrivateKey) {
-        let chain: [NIOSSLCertificate]
-        do {
-            chain = try NIOSSLCertificate.fromPEMFile(settings.certificateFile)
-        } catch {
-            throw TLSError("failed to load the certificate \(settings.certificateFile): \(error)")
-        }
-        do {
-            return (chain, try NIOSSLPrivateKey(file: settings.keyFile, format: .pem))
-        } catch {
-            throw TLSError("failed to load the key \(settings.keyFile): \(error)")
-        }
-    }
-
-    private func makeConfiguration(
-        _ chain: [NIOSSLCertificate], _ key: NIOSSLPrivateKey, _ authorities: [NIOSSLCertificate]?
-    ) -> TLSConfiguration {
-        var configuration = TLSConfiguration.makeServerConfiguration(
-            certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key))
+    private func makeConfiguration(_ identity: TLSIdentity, _ anchors: TrustAnchors?) -> TLSConfiguration {
+        var configuration = identity.serverConfiguration
         configuration.minimumTLSVersion = settings.minimumVersionIs13 ? .tlsv13 : .tlsv12
         configuration.maximumTLSVersion = settings.maximumVersionIs12 ? .tlsv12 : nil
         configuration.applicationProtocols = settings.protocols
-        configuration.curves = NIOTLSCurve.acceptedFromPeers
+        configuration.acceptAlgorithmsOfGo()
         if settings.requestsCertificate {
-            configuration.verifySignatureAlgorithms = SignatureAlgorithm.acceptedFromPeers
             configuration.certificateVerification = .noHostnameVerification
-            if let authorities {
-                configuration.trustRoots = .certificates(authorities)
-                configuration.sendCANameList = true
-            } else {
-                configuration.trustRoots = .default
-            }
+            // The library only tells clients the names of these certificates. `ChainVerifier` decides.
+            configuration.trustRoots = .certificates((anchors?.encoded ?? []).compactMap { try? NIOSSLCertificate(bytes: $0, format: .der) })
+            configuration.sendCANameList = anchors != nil
         }
         configuration.choose(cipherSuites: settings.cipherSuites)
         return configuration

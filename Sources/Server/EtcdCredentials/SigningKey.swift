@@ -2,9 +2,8 @@
 
 import Crypto
 import CryptoExtras
+import EtcdCertificates
 import FoundationEssentials
-import SwiftASN1
-import X509
 
 enum SigningMethod: String, CaseIterable, Sendable {
     case hs256 = "HS256"
@@ -50,47 +49,54 @@ struct SigningKey: Sendable {
         }
         if publicKey == nil && privateKey == nil { throw .missingKey }
         do {
-            material = try Self.load(
-                method,
-                try publicKey.map { try Self.publicKeyText($0, method) },
-                privateKey.map { String(decoding: $0, as: UTF8.self) }
-            )
+            material = try Self.load(method, try publicKey.map { try Self.publicKey(in: $0, method) }, try privateKey.map { try Self.privateKey(in: $0) })
         } catch let error as TokenOptionError {
             throw error
         } catch {
-            throw .unusableKey("key for \(method.rawValue) cannot be read: \(error)")
+            throw .unusableKey("key for \(method.rawValue) cannot be read: it is damaged, or a key for another method")
         }
     }
 
-    /// Returns the public key as PEM. As in etcd, the file may contain a certificate with the key instead, except for Ed25519.
-    private static func publicKeyText(_ file: [UInt8], _ method: SigningMethod) throws -> String {
-        let text = String(decoding: file, as: UTF8.self)
-        guard method != .edDSA, text.contains("-----BEGIN CERTIFICATE-----") else { return text }
-        return try Certificate(pemEncoded: text).publicKey.serializeAsPEM().pemString
+    /// Returns the public key in DER. As in etcd, the file may contain a certificate with the key instead, except for Ed25519.
+    private static func publicKey(in content: [UInt8], _ method: SigningMethod) throws(TokenOptionError) -> [UInt8] {
+        let file = PEMFile(content)
+        guard let block = file.blocks.first(where: { $0.label.hasSuffix("PUBLIC KEY") }) ?? file.certificates.first ?? file.blocks.first
+        else { throw .unusableKey("failed to find a public key in the file of pub-key: \(file.summary)") }
+        return (method == .edDSA ? nil : ParsedCertificate.publicKeyInfo(in: block.bytes)) ?? block.bytes
     }
 
-    private static func load(_ method: SigningMethod, _ publicPEM: String?, _ privatePEM: String?) throws -> Material {
+    /// Returns the private key in DER. As in etcd, any label will do.
+    private static func privateKey(in content: [UInt8]) throws(TokenOptionError) -> [UInt8] {
+        let file = PEMFile(content)
+        guard let block = file.privateKey ?? file.blocks.first else {
+            throw .unusableKey("failed to find a private key in the file of priv-key: \(file.summary)")
+        }
+        if block.isEncrypted { throw .unusableKey("the file of priv-key: \(PEMFile.encryptedKeyText)") }
+        return block.bytes
+    }
+
+    private static func load(_ method: SigningMethod, _ publicDER: [UInt8]?, _ privateDER: [UInt8]?) throws -> Material {
         switch method {
         case .es256:
-            let key = try privatePEM.map { try P256.Signing.PrivateKey(pemRepresentation: $0) }
-            let given = try publicPEM.map { try P256.Signing.PublicKey(pemRepresentation: $0) }
+            let key = try privateDER.map { try P256.Signing.PrivateKey(derRepresentation: $0) }
+            let given = try publicDER.map { try P256.Signing.PublicKey(derRepresentation: $0) }
             return .p256(try match(given, key?.publicKey, \.rawRepresentation), key)
         case .es384:
-            let key = try privatePEM.map { try P384.Signing.PrivateKey(pemRepresentation: $0) }
-            let given = try publicPEM.map { try P384.Signing.PublicKey(pemRepresentation: $0) }
+            let key = try privateDER.map { try P384.Signing.PrivateKey(derRepresentation: $0) }
+            let given = try publicDER.map { try P384.Signing.PublicKey(derRepresentation: $0) }
             return .p384(try match(given, key?.publicKey, \.rawRepresentation), key)
         case .es512:
-            let key = try privatePEM.map { try P521.Signing.PrivateKey(pemRepresentation: $0) }
-            let given = try publicPEM.map { try P521.Signing.PublicKey(pemRepresentation: $0) }
+            let key = try privateDER.map { try P521.Signing.PrivateKey(derRepresentation: $0) }
+            let given = try publicDER.map { try P521.Signing.PublicKey(derRepresentation: $0) }
             return .p521(try match(given, key?.publicKey, \.rawRepresentation), key)
         case .edDSA:
-            let key = try privatePEM.map { try Curve25519.Signing.PrivateKey(rawRepresentation: EdwardsPEM.privateKey($0)) }
-            let given = try publicPEM.map { try Curve25519.Signing.PublicKey(rawRepresentation: EdwardsPEM.publicKey($0)) }
+            let key = try privateDER.map { try Curve25519.Signing.PrivateKey(rawRepresentation: EdwardsKey.privateKey($0)) }
+            let given = try publicDER.map { try Curve25519.Signing.PublicKey(rawRepresentation: EdwardsKey.publicKey($0)) }
             return .ed25519(try match(given, key?.publicKey, \.rawRepresentation), key)
         default:
             // This initializer also accepts weak keys of less than 2048 bits, as etcd does.
-            let key = try privatePEM.map { try _RSA.Signing.PrivateKey(unsafePEMRepresentation: $0) }
-            let given = try publicPEM.map { try _RSA.Signing.PublicKey(unsafePEMRepresentation: $0) }
+            let key = try privateDER.map { try _RSA.Signing.PrivateKey(unsafeDERRepresentation: $0) }
+            let given = try publicDER.map { try _RSA.Signing.PublicKey(unsafeDERRepresentation: $0) }
             return .rsa(try match(given, key?.publicKey, \.derRepresentation), key)
         }
     }
@@ -173,27 +179,18 @@ struct SigningKey: Sendable {
     }
 }
 
-/// Ed25519 keys in PEM (RFC 8410): a fixed head, then 32 bytes.
-private enum EdwardsPEM {
+/// Ed25519 keys in DER (RFC 8410): a fixed head, then 32 bytes.
+private enum EdwardsKey {
     private static let privateHead: [UInt8] = [
         0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
     ]
     private static let publicHead: [UInt8] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00]
 
-    static func privateKey(_ text: String) throws(TokenOptionError) -> [UInt8] { try content(text, privateHead) }
-    static func publicKey(_ text: String) throws(TokenOptionError) -> [UInt8] { try content(text, publicHead) }
+    static func privateKey(_ der: [UInt8]) throws(TokenOptionError) -> [UInt8] { try content(der, privateHead) }
+    static func publicKey(_ der: [UInt8]) throws(TokenOptionError) -> [UInt8] { try content(der, publicHead) }
 
-    private static func content(_ text: String, _ head: [UInt8]) throws(TokenOptionError) -> [UInt8] {
-        func withoutBlanks(_ line: Substring) -> Substring {
-            let front = line.drop(while: \.isWhitespace)
-            return front.lastIndex { !$0.isWhitespace }.map { front[...$0] } ?? ""
-        }
-        let lines = text.split(whereSeparator: \.isNewline).map { withoutBlanks($0) }
-        guard let begin = lines.firstIndex(where: { $0.hasPrefix("-----BEGIN ") }),
-            let end = lines[begin...].firstIndex(where: { $0.hasPrefix("-----END ") }),
-            let der = Data(base64Encoded: lines[(begin + 1)..<end].joined()),
-            der.count == head.count + 32, der.starts(with: head)
-        else { throw .unusableKey("key is not a valid Ed25519 key") }
+    private static func content(_ der: [UInt8], _ head: [UInt8]) throws(TokenOptionError) -> [UInt8] {
+        guard der.count == head.count + 32, der.starts(with: head) else { throw .unusableKey("key is not a valid Ed25519 key") }
         return Array(der.suffix(32))
     }
 }

@@ -55,7 +55,31 @@ extension EtcdServer {
             }
             return nil
         }
+        if !areSelfMade { warnAboutCertificates(tls, isPeer: port == "peer") }
         return (tls, areSelfMade)
+    }
+
+    /// Says why clients or other members will refuse this member's certificates. The member starts all the same, because they may
+    /// dial it under other names, or verify nothing.
+    private func warnAboutCertificates(_ tls: TLSConfiguration, isPeer: Bool) {
+        let advertised = isPeer ? configuration.listen.advertisePeerURLs : configuration.listen.advertiseClientURLs
+        let hosts = advertised.filter { $0.isTLS && !$0.isSocket }.map(\.hostname)
+        var uses: [(path: String, hosts: [String]?)] = [(tls.certFile, hosts)]
+        if isPeer, tls.clientCertAuth || !tls.trustedCAFile.isEmpty {
+            uses.append((tls.clientCertFile.isEmpty ? tls.certFile : tls.clientCertFile, nil))
+        }
+        var said: Set<[String]> = []
+        for (path, hosts) in uses {
+            for fault in CertificateFile.faults(path: path, hosts: hosts, trustedFile: tls.trustedCAFile)
+            where said.insert([path, fault]).inserted {
+                logger.warn("others may refuse this certificate", [.string("path", path), .error(fault)])
+            }
+        }
+        for (path, isTrusted) in [(tls.certFile, false), (tls.trustedCAFile, true)] {
+            for omission in CertificateFile.omissions(path: path, isTrusted: isTrusted) {
+                logger.warn("ignored a part of a certificate file", [.string("path", path), .error(omission)])
+            }
+        }
     }
 
     /// The TLS settings of a listening port that uses the files in `tls`.

@@ -2,6 +2,7 @@
 // limits.
 
 import EtcdBase
+import EtcdCertificates
 import EtcdClient
 import EtcdClientTLS
 import EtcdCommandLineKit
@@ -9,7 +10,6 @@ import EtcdGoCompatibility
 import EtcdServiceLookup
 import EtcdThreads
 import FoundationEssentials
-import NIOSSL
 
 /// The global flags.
 let globalFlags: [Flag] = [
@@ -192,17 +192,12 @@ enum Settings {
     }
 
     private static func checkPair(_ certificate: String, _ key: String) throws(CommandExit) {
-        guard let chain = try? NIOSSLCertificate.fromPEMFile(certificate), !chain.isEmpty else {
-            throw badArguments("tls: failed to find any PEM data in certificate input")
-        }
-        guard let own = try? NIOSSLPrivateKey(file: key, format: .pem) else {
-            throw badArguments("tls: failed to find any PEM data in key input")
-        }
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.certificateChain = chain.map { .certificate($0) }
-        configuration.privateKey = .privateKey(own)
-        guard (try? NIOSSLContext(configuration: configuration)) != nil else {
-            throw badArguments("tls: private key does not match public key")
+        do {
+            _ = try TLSIdentity(certificateFile: certificate, keyFile: key)
+        } catch {
+            // The last line is that of Go's etcdctl.
+            if let cause = error.cause { Terminal.error(cause + "\n") }
+            throw badArguments(error.message)
         }
     }
 

@@ -1,5 +1,6 @@
 // Reads a member's metrics page with a plain HTTP/1.0 request, with TLS if the endpoint requires it.
 
+import EtcdCertificates
 import EtcdClient
 import EtcdClientTLS
 import EtcdCommandLineKit
@@ -66,12 +67,7 @@ package struct MetricsPage: Sendable {
                 port: url.port ?? 2379
             ) { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    if let tls {
-                        let isNumeric = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-                        try channel.pipeline.syncOperations.addHandler(
-                            NIOSSLClientHandler(context: tls, serverHostname: isNumeric ? nil : host)
-                        )
-                    }
+                    if let tls { try channel.pipeline.syncOperations.addHandler(tls.handler(host: host)) }
                     let certificate = channel.eventLoop.makePromise(of: Int64?.self)
                     try channel.pipeline.syncOperations.addHandler(CertificateReader(certificate))
                     try channel.pipeline.syncOperations.addHandlers(IdleStateHandler(readTimeout: silenceMax), SilenceCloser())

@@ -1,11 +1,11 @@
 // The command check upgrade: collects reports from all members for the checks in `UpgradeChecks`. It changes nothing.
 
 import EtcdBase
+import EtcdCertificates
 import EtcdClient
 import EtcdCommandLineKit
 import EtcdMessages
 import FoundationEssentials
-import NIOSSL
 import SwiftProtobuf
 
 enum UpgradeCheckCommand {
@@ -41,6 +41,7 @@ enum UpgradeCheckCommand {
                 certificates(reports, context), now: Int64(Date().timeIntervalSince1970),
                 margin: call.duration("certificate-validity").components.seconds,
                 repair: "write renewed ones to the same files, which members read again for new connections"))
+        findings += await CertificateRulesCheck.findings(members, security: context.client.configuration.security)
         Terminal.out(try findings.text(format: context.printer.format.rawValue))
         try findings.requireSuccess()
     }
@@ -106,9 +107,9 @@ enum UpgradeCheckCommand {
             report.page?.certificateEnd.map { CertificateEnd(owner: report.name, seconds: $0) }
         }
         if let path = context.client.configuration.security?.certificateFile,
-            let own = try? NIOSSLCertificate.fromPEMFile(path).first
+            let own = try? ParsedCertificate(TLSIdentity.certificates(path: path)[0])
         {
-            certificates.append(CertificateEnd(owner: path, seconds: Int64(own.notValidAfter)))
+            certificates.append(CertificateEnd(owner: path, seconds: own.notAfter))
         }
         return certificates
     }

@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCertificates
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdMembership
@@ -11,7 +12,6 @@ import EtcdReplica
 import EtcdServerLog
 import EtcdStateMachine
 import EtcdWAL
-import NIOSSL
 
 enum CheckCommand {
     static let command: Command = {
@@ -105,8 +105,8 @@ enum CheckCommand {
         let files = [directory.database] + ((try? disk.list(directory.wal)) ?? []).map { join(directory.wal, $0) }
         let certificates = ["client", "peer"].compactMap { port -> CertificateEnd? in
             let path = join(directory.path, "fixtures/\(port)/cert.pem")
-            guard let certificate = try? NIOSSLCertificate.fromPEMFile(path).first else { return nil }
-            return CertificateEnd(owner: path, seconds: Int64(certificate.notValidAfter))
+            guard let certificate = try? ParsedCertificate(TLSIdentity.certificates(path: path)[0]) else { return nil }
+            return CertificateEnd(owner: path, seconds: certificate.notAfter)
         }
         return [
             checks.space(freeBytes: freeBytes, databaseBytes: sizeBytes),
