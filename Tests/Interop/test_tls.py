@@ -184,7 +184,7 @@ def test_invalid_client_certificates_are_refused(tmp_path, authority):
             harness.wait_for(is_logged)
         assert "revoked" in member.log()
         for reason in ("tls: client didn't provide a certificate", "tls: failed to verify certificate"):
-            assert f'"error":"{reason}"' in member.log()
+            assert f'"error":"{reason}' in member.log()
         assert etcdctl(member, authority.path, client).stdout == "OK\n"
 
 

@@ -2,6 +2,7 @@
 
 import Crypto
 import EtcdBase
+import EtcdCertificates
 import NIOCore
 import NIOPosix
 import SwiftASN1
@@ -24,7 +25,7 @@ import X509
             .dnsName("a.example.com"), .dnsName("*.wild.example.com"), .ipAddress(ASN1OctetString(contentBytes: [10, 0, 0, 1])),
             .ipAddress(ASN1OctetString(contentBytes: address.bytes[...])),
         ]
-        let certificate = try TestAuthority("root").issue("member", names: names).certificate
+        let certificate = try TestAuthority("root").issue("member", names: names).certificate.parsed()
         let allowed = AllowedNames(commonNames: commonName.isEmpty ? [] : [commonName], hosts: host.isEmpty ? [] : [host])
         if isAllowed {
             try allowed.check(certificate)

@@ -1,6 +1,7 @@
 // Tests that a client uses renewed certificates for its new connections.
 
 import Crypto
+import EtcdCertificates
 import EtcdClient
 import SwiftASN1
 import Testing

@@ -1,8 +1,8 @@
 // Creates certificates for tests: authorities, the certificates that they issue, and their files.
 
 import Crypto
+import EtcdCertificates
 import Foundation
-import NIOSSL
 import SwiftASN1
 import X509
 
@@ -51,10 +51,8 @@ struct TestAuthority {
 }
 
 extension Certificate {
-    /// The certificate in the TLS library's type.
-    func asNIOSSLCertificate() throws -> NIOSSLCertificate {
-        try NIOSSLCertificate(bytes: try serializeAsPEM().derBytes, format: .der)
-    }
+    /// The certificate as the verifier reads it.
+    func parsed() throws -> ParsedCertificate { try ParsedCertificate(try serializeAsPEM().derBytes) }
 }
 
 /// A folder for the files of one test.
