@@ -93,7 +93,8 @@ package final class ServerTLS {
         if settings.requestsCertificate {
             configuration.certificateVerification = .noHostnameVerification
             // The library only tells clients the names of these certificates. `ChainVerifier` decides.
-            configuration.trustRoots = .certificates((anchors?.encoded ?? []).compactMap { try? NIOSSLCertificate(bytes: $0, format: .der) })
+            configuration.trustRoots = .certificates(
+                (anchors?.encoded ?? []).compactMap { try? NIOSSLCertificate(bytes: $0, format: .der) })
             configuration.sendCANameList = anchors != nil
         }
         configuration.choose(cipherSuites: settings.cipherSuites)

@@ -49,7 +49,8 @@ struct SigningKey: Sendable {
         }
         if publicKey == nil && privateKey == nil { throw .missingKey }
         do {
-            material = try Self.load(method, try publicKey.map { try Self.publicKey(in: $0, method) }, try privateKey.map { try Self.privateKey(in: $0) })
+            material = try Self.load(
+                method, try publicKey.map { try Self.publicKey(in: $0, method) }, try privateKey.map { try Self.privateKey(in: $0) })
         } catch let error as TokenOptionError {
             throw error
         } catch {

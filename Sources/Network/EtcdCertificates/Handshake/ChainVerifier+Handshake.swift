@@ -47,7 +47,9 @@ extension ChainVerifier {
     private func verifyNow(_ encoded: [[UInt8]], _ host: String?, signaturesMax: Int) throws(CertificateError) -> VerifiedCertificates {
         var presented: [ParsedCertificate] = []
         for bytes in encoded {
-            do { presented.append(try ParsedCertificate(bytes)) } catch { throw CertificateError("tls: failed to parse certificate: \(error)") }
+            do { presented.append(try ParsedCertificate(bytes)) } catch {
+                throw CertificateError("tls: failed to parse certificate: \(error)")
+            }
         }
         do {
             let chain = try verify(presented, host: host, now: Int64(Date().timeIntervalSince1970), signaturesMax: signaturesMax)

@@ -46,7 +46,8 @@ package final class ClientTLSContext: Sendable {
         if skipsVerification {
             verification = .skipped
         } else {
-            verification = try trustedFile.map { .own(ChainVerifier(try TrustAnchors(path: $0), usage: .server)) } ?? Self.systemVerification
+            verification =
+                try trustedFile.map { .own(ChainVerifier(try TrustAnchors(path: $0), usage: .server)) } ?? Self.systemVerification
         }
         switch verification {
         case .skipped: configuration.certificateVerification = .none
@@ -95,7 +96,8 @@ private final class ServerCertificateCheck: ChannelInboundHandler {
     private var channel: (any Channel)?
     private var failure: (any Error)?
 
-    init(_ context: NIOSSLContext, name: String?, _ verifier: ChainVerifier, host: String?, check: @escaping ClientTLSContext.Check) throws {
+    init(_ context: NIOSSLContext, name: String?, _ verifier: ChainVerifier, host: String?, check: @escaping ClientTLSContext.Check) throws
+    {
         tls = try NIOSSLClientHandler(
             context: context, serverHostname: name,
             customVerificationCallback: { [weak self] presented, promise in

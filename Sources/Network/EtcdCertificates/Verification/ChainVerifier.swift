@@ -115,7 +115,8 @@ package struct ChainVerifier: Sendable {
             } catch {
                 let cause = "possibly because of \"\(error)\" while trying to verify candidate authority certificate"
                 issuerFailure =
-                    issuerFailure ?? CertificateError("x509: certificate signed by unknown authority (\(cause) \(issuer.commonName.quoted))")
+                    issuerFailure
+                    ?? CertificateError("x509: certificate signed by unknown authority (\(cause) \(issuer.commonName.quoted))")
                 return false
             }
         }
