@@ -19,7 +19,10 @@ package struct TrustAnchors: Sendable {
     /// - Parameter path: a file, or a directory that `openssl rehash` has prepared.
     /// - Throws: if there is no certificate, or a malformed one. One that only breaks Go's rules is left out.
     package init(path: String) throws(CertificateError) {
-        guard let names = PEMFile.entries(ofDirectory: path) else { return try add(path: path) }
+        guard let names = PEMFile.entries(ofDirectory: path) else {
+            try add(path: path)
+            return
+        }
         for name in names {
             let parts = name.split(separator: ".")
             guard parts.count == 2, parts[0].count == 8, parts[0].allSatisfy(\.isHexDigit), UInt(parts[1]) != nil else { continue }
