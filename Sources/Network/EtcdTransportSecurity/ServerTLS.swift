@@ -75,8 +75,13 @@ package final class ServerTLS {
         let stamps = files.map(FileStamp.init(path:))
         if let current, current.stamps == stamps, Int64(Date().timeIntervalSince1970) <= current.sessionsEnd { return current }
         // The files are read in this order, so that the error names the same missing file as Go's etcd.
-        let identity = try TLSIdentity(certificateFile: settings.certificateFile, keyFile: settings.keyFile)
-        let anchors = settings.trustedCAFile.isEmpty ? nil : try TrustAnchors(path: settings.trustedCAFile)
+        let identity: TLSIdentity, anchors: TrustAnchors?
+        do {
+            identity = try TLSIdentity(certificateFile: settings.certificateFile, keyFile: settings.keyFile)
+            anchors = settings.trustedCAFile.isEmpty ? nil : try TrustAnchors(path: settings.trustedCAFile)
+        } catch {
+            throw TLSError("\(error)")
+        }
         let made = Current(
             context: try NIOSSLContext(configuration: makeConfiguration(identity, anchors)),
             verifier: settings.requestsCertificate ? ChainVerifier(anchors ?? .system, usage: .client) : nil, stamps: stamps)

@@ -1,7 +1,6 @@
 // Parses the addresses of members: host:port, :port, [address]:port, http(s)://host:port, unix(s)://path.
 
 import EtcdGRPCClient
-import NIOCore
 
 /// The address at which a member accepts clients.
 package struct Endpoint: Sendable, Hashable {
@@ -81,12 +80,11 @@ package struct Endpoint: Sendable, Hashable {
         return path.split(separator: "/").last.map(String.init) ?? path
     }
 
-    /// The name that the member's certificate must contain; nil if it must contain the address of the connection instead.
+    /// The name or address that the member's certificate must contain. The connection's address may be that of a proxy instead.
     func nameInCertificate(_ security: TransportSecurity) -> String? {
         if let name = security.serverName { return name }
         switch address {
-        case .host(let host, let port):
-            return (try? NIOCore.SocketAddress(ipAddress: host, port: port)) == nil ? host : nil
+        case .host(let host, _): return host
         case .socket:
             // Sockets are often named `host:port`. The certificate contains only the host.
             guard let name = authorityOfSocket else { return nil }
