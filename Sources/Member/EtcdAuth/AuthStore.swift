@@ -200,9 +200,7 @@ package struct AuthStore: Sendable, Equatable {
         if position < role.permissions.endIndex, role.permissions[position].range == permission.range {
             role.permissions[position].kind = permission.kind
         } else {
-            // The new permission comes after others with the same key, so that a later grant compares the same one as in etcd.
-            let next = role.permissions.firstIndex { $0.range.key > permission.range.key } ?? role.permissions.endIndex
-            role.permissions.insert(permission, at: next)
+            role.permissions.insertInEtcdsOrder(permission)
         }
         return put(role)
     }
