@@ -220,7 +220,7 @@ package struct AuthStore: Sendable, Equatable {
     }
 
     /// Whether the range can contain keys: it is a single key, is unbounded, or ends after its first key.
-    private static func isValid(_ range: KeyRange) -> Bool {
+    package static func isValid(_ range: KeyRange) -> Bool {
         if range.key.isEmpty { return false }
         return range.end.isEmpty || range.isUnbounded || range.end > range.key
     }

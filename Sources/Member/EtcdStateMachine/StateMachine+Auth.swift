@@ -16,7 +16,7 @@ extension StateMachine {
         } catch let error as AuthError {
             throw .response(EtcdError(error))
         } catch {
-            // The member that proposed the request has checked its bytes. A malformed request changes nothing.
+            skip("the request about users or roles is malformed")
             throw .response(.unknownMethod)
         }
     }

@@ -14,7 +14,7 @@ extension StateMachine {
         do {
             change = try ConfChange(decoding: entry.data)
         } catch {
-            events.append(.malformedEntry(index: entry.index, reason: "no configuration change"))
+            skip("no configuration change")
             applied.configurationChange = ConfChangeV2(changes: [])
             return
         }

@@ -130,7 +130,7 @@ package struct StateMachine: ~Copyable {
                 request = try InternalRaftRequest(decoding: entry.data)
             } catch {
                 if error == .nestedTooDeeply {
-                    events.append(.malformedEntry(index: entry.index, reason: "nested too deeply, or with a malformed group"))
+                    skip("nested too deeply, or with a malformed group")
                 } else {
                     applyLegacy(entry)
                 }
@@ -172,9 +172,12 @@ package struct StateMachine: ~Copyable {
         case .unrelated:
             if let key = V2Keys(writtenBy: entry).lastingKey { events.append(.v2KeyIgnored(key)) }
         case nil:
-            events.append(.malformedEntry(index: entry.index, reason: "neither a request nor one of the v2 store"))
+            skip("neither a request nor one of the v2 store")
         }
     }
+
+    /// Reports that the current entry cannot be applied.
+    mutating func skip(_ reason: String) { events.append(.malformedEntry(index: progress.index, reason: reason)) }
 
     /// - Returns: nil if the entry needs more slices or waits for a job.
     private mutating func apply(

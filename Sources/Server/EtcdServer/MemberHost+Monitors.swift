@@ -76,6 +76,7 @@ extension MemberHost {
         // Other notices of the member report these events in more detail.
         case .quotaExceeded, .compactionBegins, .compacted: break
         case .malformedEntry(let index, let reason):
+            metrics.skippedEntries += 1
             logger.error("an entry of the log could not be read", [.uint("index", index), .error(reason)])
         case .v2KeyIgnored(let key):
             logger.warn(

@@ -55,6 +55,7 @@ extension MemberMetrics {
         page.gauge("etcd_server_proposals_applied_total", member.appliedIndex)
         page.gauge("etcd_server_proposals_pending", member.proposalsPending)
         page.counter("etcd_server_proposals_failed_total", proposalsFailed)
+        page.counter("etcd_server_skipped_entries_total", skippedEntries)
         page.counter("etcd_server_slow_apply_total", slowApplies)
         page.counter("etcd_server_slow_read_indexes_total", slowReadIndexes)
         page.counter("etcd_server_read_indexes_failed_total", failedReadIndexes)

@@ -48,6 +48,7 @@ struct MemberMetrics: Sendable {
     /// They run one after the other.
     var runningDefragmentations: [RunningDefragmentation] = []
     var slowApplies: UInt64 = 0
+    var skippedEntries: UInt64 = 0
     var compactedAt: Double = 0
     var compactionBegun: Instant?
     var leasesExpired: UInt64 = 0

@@ -131,6 +131,7 @@ enum MetricHelp {
         "etcd_server_range_duration_seconds": "The latency distributions of txn.Range",
         "etcd_server_read_indexes_failed_total": "The total number of failed read indexes seen.",
         "etcd_server_request_duration_seconds": "Response latency distribution in seconds for each type.",
+        "etcd_server_skipped_entries_total": "The total number of committed entries that this member could not apply.",
         "etcd_server_slow_apply_total": "The total number of slow apply requests (likely overloaded from slow disk).",
         "etcd_server_slow_read_indexes_total":
             "The total number of pending read indexes not in sync with leader's or timed out read index requests.",

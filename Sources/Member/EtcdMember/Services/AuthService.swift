@@ -116,7 +116,17 @@ final class AuthService {
         if kind == .authRoleAdd {
             try checkLength(of: try decode(request, Etcdserverpb_AuthRoleAddRequest.init(decoding:)).name)
         }
+        if kind == .authRoleGrantPermission { try checkGrant(request, metadata) }
         proposer.propose(kind, request, metadata, for: .client(writer))
+    }
+
+    /// Refuses an invalid permission before it enters the log. Members of Go etcd before 3.5.8 would store it, unlike all others.
+    private func checkGrant(_ request: Bytes, _ metadata: CallMetadata) throws(EtcdError) {
+        let grant = try decode(request, Etcdserverpb_AuthRoleGrantPermissionRequest.init(decoding:))
+        if AuthStore.isValid(KeyRange(key: Bytes(grant.perm.key), end: Bytes(grant.perm.rangeEnd))) { return }
+        // As in etcd, a caller who may not grant permissions gets that error first.
+        if let refusal = authorizer.refusal(of: .encoded(.authRoleGrantPermission, request), metadata) { throw refusal }
+        throw EtcdError(grant.hasPerm ? AuthError.invalidManagement : AuthError.permissionNotGiven)
     }
 
     /// Encodes a request again, because every member must be able to decode the entries of the log.
