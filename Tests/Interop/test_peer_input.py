@@ -130,6 +130,18 @@ def test_misaddressed_and_local_messages_do_not_reach_raft(target):
     assert target.post("/v3/maintenance/status", {})[1]["raftTerm"] == before
 
 
+def test_an_entry_that_cannot_be_applied_is_logged_and_counted(target):
+    assert "\netcd_server_skipped_entries_total 0\n" in target.get("/metrics")[1]["text"]
+    # A proposal of one entry, whose request to add a role ends within the name.
+    data = varint(1200 << 3 | 2) + b"\x03\x0a\x05r"
+    entry = b"\x22" + varint(len(data)) + data
+    proposal = b"\x08\x02\x10" + varint(target.id) + b"\x18" + varint(0xabc) + b"\x3a" + varint(len(entry)) + entry
+    assert ask(target, "POST", "/raft", {**GOOD, "X-Etcd-Cluster-ID": target.cluster}, proposal)[0] == 204
+    harness.wait_for(lambda: "\netcd_server_skipped_entries_total 1\n" in target.get("/metrics")[1]["text"] or None, 30)
+    harness.wait_for(lambda: "an entry of the log could not be read" in target.log() or None, 30)
+    target.put("still", "served")
+
+
 def test_incomplete_requests_do_no_harm(target):
     headers = {**GOOD, "X-Etcd-Cluster-ID": target.cluster}
     for path in ("/raft", "/raft/snapshot", "/leases", "/members/hashkv"):
