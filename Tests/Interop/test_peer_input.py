@@ -137,8 +137,8 @@ def test_an_entry_that_cannot_be_applied_is_logged_and_counted(target):
     entry = b"\x22" + varint(len(data)) + data
     proposal = b"\x08\x02\x10" + varint(target.id) + b"\x18" + varint(0xabc) + b"\x3a" + varint(len(entry)) + entry
     assert ask(target, "POST", "/raft", {**GOOD, "X-Etcd-Cluster-ID": target.cluster}, proposal)[0] == 204
-    harness.wait_for(lambda: "\netcd_server_skipped_entries_total 1\n" in target.get("/metrics")[1]["text"] or None, 30)
-    harness.wait_for(lambda: "an entry of the log could not be read" in target.log() or None, 30)
+    harness.wait_for(lambda: "\netcd_server_skipped_entries_total 1\n" in target.get("/metrics")[1]["text"], 30)
+    harness.wait_for(lambda: "an entry of the log could not be read" in target.log(), 30)
     target.put("still", "served")
 
 

@@ -5,7 +5,7 @@
 // must therefore reach the same order.
 //
 // The algorithm is pattern-defeating quicksort (Orson Peters, https://arxiv.org/abs/2106.05123), with the thresholds, pivots and random
-// numbers of Go 1.24 to 1.26.
+// numbers of Go 1.26. `test_differential_auth.py` compares the order with that of real members.
 
 import EtcdBase
 
@@ -90,7 +90,7 @@ private struct PermissionSort {
     private mutating func scatter(_ part: Range<Int>) {
         var random = UInt64(part.count)
         let middle = part.lowerBound + part.count / 4 * 2
-        for position in middle - 2...middle {
+        for position in middle - 1...middle + 1 {
             random ^= random << 13
             random ^= random >> 7
             random ^= random << 17
