@@ -11,8 +11,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-import harness
 import pytest
+
+import harness
 
 RECORDING = Path(__file__).with_name("configuration_verdicts.json")
 RECORDED_SEEDS = 24
