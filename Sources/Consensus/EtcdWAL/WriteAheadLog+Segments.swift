@@ -53,7 +53,7 @@ extension WriteAheadLog {
             // The failed write may have left a part of a frame, which would look like damage at the next start. This
             // part is therefore cut off, if the disk allows it.
             try? file.truncate(to: start)
-            throw error
+            throw namingTail(error)
         }
         offset += UInt64(count)
         writesWithoutZeroes = count > Self.zeroesAheadBytes / 4 ? Self.smallWritesWithoutZeroes + 1 : max(0, writesWithoutZeroes - 1)
@@ -73,8 +73,17 @@ extension WriteAheadLog {
 
     /// Makes what was written to the tail segment durable.
     mutating func synchronize() throws(FileError) {
-        if !options.unsafeNoSynchronization { try tail.file.synchronizeData() }
+        do throws(FileError) {
+            if !options.unsafeNoSynchronization { try tail.file.synchronizeData() }
+        } catch {
+            throw namingTail(error)
+        }
         mustSynchronize = false
+    }
+
+    /// An open file knows only the temporary name with which it was prepared, and an operator would not find that one.
+    private func namingTail(_ error: FileError) -> FileError {
+        FileError(operation: error.operation, path: tail.path, number: error.number, reason: error.reason)
     }
 
     /// Ends the tail segment and begins the next one, which gets its final name only when its first records are

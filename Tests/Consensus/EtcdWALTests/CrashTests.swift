@@ -246,7 +246,7 @@ private struct Workload {
         let operations = disk.operationCount
         let cause = FileError(
             operation: "fdatasync",
-            path: "wal/0.tmp",
+            path: "wal/0000000000000000-0000000000000000.wal",
             number: 5,
             reason: "input/output error"
         )
