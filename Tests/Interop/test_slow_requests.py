@@ -236,9 +236,11 @@ def test_failed_reads_are_logged_as_by_go(tmp_path, timeout):
             found[kind] = wait_for(told, 15)
             follower.process.send_signal(signal.SIGCONT)
     # A client that no longer waits cancels its call at the same time at which the deadline ends at the member. Either can come first.
+    # If the client is first, the text of the error is its own.
     if timeout == 2:
+        ended = "context deadline exceeded"
         found = {
-            kind: (details, [line.replace("context canceled", "context deadline exceeded") for line in told], steps)
+            kind: (details.replace("Deadline Exceeded", ended), [line.replace("context canceled", ended) for line in told], steps)
             for kind, (details, told, steps) in found.items()}
     assert found["ours"][:2] == found["go"][:2]
     (ours,), (go,) = found["ours"][2], found["go"][2]
