@@ -26,8 +26,37 @@ struct RetiredNamesTests {
         expression.matches(in: text, range: NSRange(text.startIndex..., in: text)).compactMap { match in
             guard let range = Range(match.range, in: text) else { return nil }
             let line = text[..<range.lowerBound].count { $0 == "\n" } + 1
-            return "\(line): \(text[range])"
+            return deprecatedLines(text).contains(line) ? nil : "\(line): \(text[range])"
         }
+    }
+
+    /// The numbers of the lines in deprecated declarations, which keep retired names for the libraries' users.
+    static func deprecatedLines(_ text: String) -> Set<Int> {
+        var numbers: Set<Int> = []
+        var depth: Int?
+        for (number, line) in zip(1..., text.split(separator: "\n", omittingEmptySubsequences: false)) {
+            let code = line.drop { $0 == " " }
+            guard let before = depth ?? (code.hasPrefix("@available(*, deprecated") ? 0 : nil) else { continue }
+            numbers.insert(number)
+            let after = before + code.count { "({".contains($0) } - code.count { ")}".contains($0) }
+            depth = after > 0 || code.hasPrefix("@") ? after : nil
+        }
+        return numbers
+    }
+
+    @Test("only deprecated declarations may have retired names")
+    func deprecated() throws {
+        let text = """
+            @available(*, deprecated)
+            protocol Octets {
+                var lane: Int { get }
+            }
+            var lane = 1
+            @available(*, deprecated, renamed: "Job")
+            typealias Chore = Job
+            var chore = 2
+            """
+        #expect(Self.retired(text, try NSRegularExpression(pattern: Self.pattern)) == ["5: lane", "8: chore"])
     }
 
     @Test("retired words are found alone and in names, and not in other words")

@@ -38,3 +38,16 @@ public struct TransportSecurity: Sendable {
     /// - Throws: an error that says which file or setting is invalid.
     func installation(serverName: String?) throws -> Installation { try implementation(self, serverName) }
 }
+
+extension TransportSecurity: Hashable {
+    private var names: [String?] { [trustedAuthorityFile, certificateFile, keyFile, serverName] }
+
+    public static func == (left: Self, right: Self) -> Bool {
+        left.names == right.names && left.skipsVerification == right.skipsVerification
+    }
+
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(names)
+        hasher.combine(skipsVerification)
+    }
+}
