@@ -9,6 +9,7 @@ var seeds: UInt64 = 1
 var members: Int?
 var seconds: Int?
 var bug: PlantedBug?
+var scenario: Scenario?
 var trace: (@Sendable (String) -> Void)?
 var arguments = CommandLine.arguments.dropFirst()
 
@@ -32,9 +33,15 @@ while let flag = arguments.popFirst() {
             exit(2)
         }
         bug = named
+    case "--scenario":
+        guard let named = arguments.popFirst().flatMap(Scenario.init) else {
+            print("--scenario needs one of \(Scenario.allCases.map(\.rawValue).joined(separator: " "))")
+            exit(2)
+        }
+        scenario = named
     case "--trace": trace = { print($0) }
     default:
-        print("usage: simulate --seed N [--seeds COUNT] [--members 3|5|7] [--time SECONDS] [--bug NAME] [--trace]")
+        print("usage: simulate --seed N [--seeds COUNT] [--members 3|5|7] [--time SECONDS] [--bug NAME] [--scenario NAME] [--trace]")
         exit(2)
     }
 }
@@ -48,7 +55,7 @@ func processorSeconds() -> Double {
 
 var failures: [UInt64] = []
 for seed in first..<first + seeds {
-    var one = SimulationSettings.varied(seed: seed)
+    var one = scenario?.settings(seed: seed) ?? .varied(seed: seed)
     one.members = members ?? one.members
     one.seconds = seconds ?? one.seconds
     if let bug {

@@ -216,7 +216,9 @@ extension ClientOperation.Kind {
         case .read(let key, _): [.read(KeyRange(key: key))]
         case .lock(let name, let lease), .campaign(let name, let lease): Self.rights(toLock: name, lease)
         case .unlock(let key): [.write(KeyRange(key: key))]
-        case .resign(let leader): [.read(KeyRange(key: Bytes(leader.key))), .write(KeyRange(key: Bytes(leader.key)))]
+        case .observe(let name): [.read(Self.queue(name))]
+        case .resign(let leader), .proclaim(let leader, _):
+            [.read(KeyRange(key: Bytes(leader.key))), .write(KeyRange(key: Bytes(leader.key)))]
         case .authenticate(_, let password): [.logIn(password: password)]
         case .grant, .renew, .timeToLive: [.anyUser]
         case .compact, .addMember, .removeMember, .promote, .changeAccess: [.administration]
@@ -227,8 +229,11 @@ extension ClientOperation.Kind {
 
     /// A lock is a queue of keys, `NAME/LEASE`. Its callers put a key and read all others.
     private static func rights(toLock name: Bytes, _ lease: LeaseID) -> [AccessRight] {
-        let queue = KeyRange(key: Bytes(name.array + Array("/".utf8)), end: Bytes(name.array + Array("0".utf8)))
-        return [.read(queue), .write(KeyRange(key: Bytes(queue.key.array + Array(String(lease, radix: 16).utf8))))]
+        [.read(queue(name)), .write(KeyRange(key: QueueHistory.key(name, lease)))]
+    }
+
+    private static func queue(_ name: Bytes) -> KeyRange {
+        KeyRange(key: Bytes(name.array + Array("/".utf8)), end: Bytes(name.array + Array("0".utf8)))
     }
 
     /// Whether the member checks the permission in a state that includes everything committed before the request. For other

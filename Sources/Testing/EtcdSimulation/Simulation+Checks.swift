@@ -155,6 +155,7 @@ extension Simulation {
         try checkers.responses.check(checkers.reference, isFinal: true)
         try checkers.watches.check(checkers.reference, isFinal: true, refused: refusedWatchers)
         try checkers.membership.check()
+        try checkQueues()
         for member in alive {
             guard let auth = member.state?.replica.apply.state.auth else { continue }
             try checkers.access.compare(auth, of: member.name)

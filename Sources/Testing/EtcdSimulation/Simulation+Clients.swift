@@ -12,8 +12,10 @@ import EtcdWireFormat
 
 extension Simulation {
     private static let keys = 12
-    private static let lockName: Bytes = "lock-0", electionName: Bytes = "lock-1"
+    private static let lockName = Bytes(QueueHistory.prefix + "0"), electionName = Bytes(QueueHistory.prefix + "1")
     private static let timeout = VirtualTime.milliseconds(1500)
+    /// A timeout that no run reaches.
+    static let never = VirtualTime.max / 2
 
     func newNumber() -> UInt64 {
         nextNumber += 1
@@ -40,6 +42,7 @@ extension Simulation {
         guard let member = servingMembers.randomElement(using: &clientRNG) else {
             return scheduler.schedule(.client(client), after: .milliseconds(100))
         }
+        if plans[client] != nil { return try contend(client, at: member) }
         if client == access.administrator { return try administer(member) }
         if access[client].needsLogin { return try logIn(client, at: member) }
         if case .unlock? = heldLocks[client]?.release, knownLeases.count > 3, Bool.random(using: &clientRNG),
@@ -99,7 +102,9 @@ extension Simulation {
 
     /// - Parameter client: −1 for an operator, and lower numbers for watch clients that log in. Neither sends another request after
     ///   the response.
-    func send(_ kind: ClientOperation.Kind, _ client: Int = -1, of member: SimulatedMember, isFlood: Bool = false) throws(Violation) {
+    func send(
+        _ kind: ClientOperation.Kind, _ client: Int = -1, of member: SimulatedMember, isFlood: Bool = false, timeout: VirtualTime? = nil
+    ) throws(Violation) {
         var operation = ClientOperation(
             client: client, slot: member.slot, kind: kind, requestedAt: now, floor: checkers.responses.floor, isFlood: isFlood)
         if case .timeToLive(let lease) = kind, checkers.leases.isHeld(lease, now: now) { operation.leaderTerm = member.leaderTerm }
@@ -108,9 +113,11 @@ extension Simulation {
         let number = if case .grant(let request) = kind { UInt64(request.id) } else { newNumber() }
         operations[number] = operation
         if let call = operation.access, operation.isWrite { checkers.access.sent(number, by: call.caller) }
-        let timeout = mayRepeat(operation) ? VirtualTime.random(in: 0...(.milliseconds(20)), using: &clientRNG) : Self.timeout
+        let timeout = timeout ?? (mayRepeat(operation) ? VirtualTime.random(in: 0...(.milliseconds(20)), using: &clientRNG) : Self.timeout)
         scheduler.schedule(.timeout(operation: number), after: timeout)
         if case .revoke(let request) = kind { checkers.leases.revokedByClient(request.id) }
+        if let (name, lease) = kind.queueEntry { checkers.queues.called(number, for: QueueHistory.key(name, lease), at: member.witness) }
+        if let key = kind.releasedKey { checkers.queues.released(key, after: checkers.reference.revision) }
         if try isPlanted(number, operation, member) { return }
         let (rpc, message) = operation.message(number)
         let connection = ConnectionID(truncatingIfNeeded: client + 1)
@@ -155,6 +162,7 @@ extension Simulation {
         for (_, response) in ordered {
             switch response {
             case .success(let number, let message):
+                checkers.queues.responded(to: number)
                 if message.count > ClientCalls.smallResponseBytes { member.post(.closed(number)) }
                 try succeeded(number, message, by: member)
             case .message(let number, let message): try received(message, number, from: member)
@@ -173,6 +181,13 @@ extension Simulation {
         if case .read(_, .stream) = operation.kind {
             operations[number]?.streamed = message
             return
+        }
+        if case .observe = operation.kind {
+            guard let leader = try? KeyValue(decoding: V3electionpb_LeaderResponse(decoding: message).kv.encodedBytes()) else {
+                throw Violation(checker: "observers", text: "a response that cannot be read")
+            }
+            counts.observations += 1
+            return checkers.queues.observed(leader, by: number)
         }
         guard case .renew(let lease) = operation.kind else {
             throw Violation(checker: "responses", text: "the response to a unary call has come as a message of a stream")
@@ -258,7 +273,11 @@ extension Simulation {
         case .grant:
             let response = try LeaseGrantResponse(decoding: message)
             checkers.leases.held(response.id, seconds: response.ttl, requested: operation.requestedAt)
-            knownLeases.append(response.id)
+            if plans[operation.client] == nil {
+                knownLeases.append(response.id)
+            } else {
+                planRound(of: operation.client, with: response.id)
+            }
             return write(response.header?.revision)
         case .read(let key, let form):
             counts.reads += 1
@@ -282,17 +301,24 @@ extension Simulation {
         case .lock(let name, let lease):
             counts.locks += 1
             let response = try V3lockpb_LockResponse(decoding: message)
-            try acquired(name, lease, by: operation.client, release: .unlock(key: Bytes(response.key)))
+            if response.hasHeader { checkers.queues.received(.locked(revision: response.header.revision), for: Bytes(response.key)) }
+            try acquired(name, lease, by: operation, release: .unlock(key: Bytes(response.key)))
             // The key must still exist at the revision of the response.
             if response.hasHeader { return .read(key: Bytes(response.key), value: Bytes(), revision: response.header.revision) }
         case .campaign(let name, let lease):
             counts.campaigns += 1
-            try acquired(name, lease, by: operation.client, release: .resign(try V3electionpb_CampaignResponse(decoding: message).leader))
+            let leader = try V3electionpb_CampaignResponse(decoding: message).leader
+            checkers.queues.received(.elected(created: leader.rev), for: Bytes(leader.key))
+            try acquired(name, lease, by: operation, release: .resign(leader))
+        case .proclaim(let leader, let value):
+            counts.proclamations += 1
+            let revision = try V3electionpb_ProclaimResponse(decoding: message).header.revision
+            checkers.queues.received(.proclaimed(value, created: leader.rev, revision: revision), for: Bytes(leader.key))
         case .authenticate: try loggedIn(operation, try Etcdserverpb_AuthenticateResponse(decoding: message).token, at: member)
         case .changeAccess:
             counts.accessChanges += 1
             access.changeDone(now: now)
-        case .unlock, .resign, .renew: break
+        case .unlock, .resign, .renew, .observe: break
         }
         return nil
     }
@@ -313,8 +339,9 @@ extension Simulation {
     }
 
     /// Handles a lock that a client has got, or an election that it has won.
-    private func acquired(_ name: Bytes, _ lease: LeaseID, by client: Int, release: ClientOperation.Kind) throws {
-        heldLocks[client] = (name, release)
+    private func acquired(_ name: Bytes, _ lease: LeaseID, by call: ClientOperation, release: ClientOperation.Kind) throws {
+        if plans[call.client] != nil { return planOwnership(after: call, lease, release: release) }
+        heldLocks[call.client] = (name, release)
         let leases = checkers.leases
         try checkers.locks.acquired(name, lease) { leases.isHeld($0, now: now) }
     }
@@ -332,6 +359,10 @@ extension Simulation {
     func timeOut(_ number: UInt64) throws(Violation) {
         guard let operation = operations[number] else { return }
         counts.unknown += 1
+        if plans[operation.client] != nil {
+            cancel(number, ofContender: operation.client, at: members[operation.slot])
+            return finish(number)
+        }
         members[operation.slot].post(.closed(number))
         scheduleIteration(members[operation.slot])
         guard mayRepeat(operation), Int.random(in: 0..<16, using: &clientRNG) > 0 else { return finish(number) }
@@ -342,11 +373,7 @@ extension Simulation {
 
     /// Whether the client cancels the call soon, and may send it again at once with the same lease, to any member.
     private func mayRepeat(_ operation: ClientOperation) -> Bool {
-        guard settings.hasFlood, now < faultsEnd, operation.client >= 0 else { return false }
-        switch operation.kind {
-        case .lock, .campaign: return true
-        default: return false
-        }
+        settings.hasFlood && now < faultsEnd && operation.client >= 0 && operation.kind.queueEntry != nil
     }
 
     func loseOperations(of member: SimulatedMember) {

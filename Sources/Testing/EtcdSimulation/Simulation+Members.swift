@@ -27,7 +27,8 @@ extension Simulation {
     func addMember(_ slot: Int) {
         let disk = SimulatedDisk(seed: rng.next(), faults: DiskFaults(tearsSectors: false))
         disk.reportMissingPages(percent: settings.missingPagesPercent)
-        members.append(SimulatedMember(slot: slot, disk: disk, clock: SimulatedClock(&rng)))
+        let clock = SimulatedClock(&rng, isYoung: settings.scenario == .additionAfterBoot)
+        members.append(SimulatedMember(slot: slot, disk: disk, clock: clock))
     }
 
     private func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {

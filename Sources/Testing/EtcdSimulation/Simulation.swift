@@ -7,9 +7,11 @@
 //     Simulation+Network            messages and snapshots between members
 //     Simulation+ForwardedRequests  requests that members forward to the leader
 //     Simulation+Clients            requests and responses, in etcd's own messages
+//     Simulation+Contenders         clients that compete for locks and elections
 //     Simulation+Watches            watch clients and the events that they get
 //     Simulation+Access             users, logins and permissions
 //     Simulation+Faults             random faults, and how they are healed
+//     Simulation+Scenarios          scripted faults that once showed a bug
 //     Simulation+Checks             the checks after every step, and at the end
 
 import EtcdBase
@@ -19,7 +21,7 @@ import EtcdRaft
 import EtcdReplica
 import EtcdSimulatedDisk
 
-/// One run. It has more than 15 properties because it holds everything that is simulated.
+/// One run.
 package final class Simulation {
     static let slotsMax = 12
 
@@ -50,6 +52,8 @@ package final class Simulation {
     var forwardedRequests: [UInt64: RequestInTransit] = [:]
     /// The locks that clients own and the elections that they lead, by client.
     var heldLocks: [Int: (name: Bytes, release: ClientOperation.Kind)] = [:]
+    /// The next requests of each contender, by client.
+    var plans: [Int: [ClientOperation.Kind]] = [:]
     var access: SimulatedAccess
 
     package init(_ settings: SimulationSettings) {
@@ -87,6 +91,7 @@ package final class Simulation {
         for client in 0..<settings.clients { scheduler.schedule(.client(client), after: .milliseconds(1500)) }
         startWatching()
         startAuthentication()
+        if settings.hasContenders, settings.tokenKind == .none { startContenders() }
         if settings.hasFaults {
             network.resetChance = Double.random(in: 0...0.003, using: &rng)
             network.duplicateChance = Double.random(in: 0...0.02, using: &rng)
@@ -96,6 +101,7 @@ package final class Simulation {
         if settings.replacesLeader { scheduler.schedule(.replaceLeader, after: .milliseconds(8000)) }
         if settings.hasFlood { scheduler.schedule(.flood, after: .milliseconds(2000)) }
         scheduler.schedule(.heal, at: faultsEnd)
+        if let scenario = settings.scenario { try play(scenario) }
         let serving = VirtualTime.milliseconds(UInt64(settings.servingSeconds) * 1000)
         try run(until: faultsEnd + serving)
         var hasServed: Bool { lastAcknowledged > faultsEnd + serving / 2 }
@@ -103,12 +109,14 @@ package final class Simulation {
         if !hasServed, lastRemoval > faultsEnd { try run(until: now + serving) }
         if !hasServed { throw Violation(checker: "liveness", text: "the healed cluster acknowledges no write: \(summary)") }
         areClientsPaused = true
-        try run(until: now + .milliseconds(UInt64(settings.catchUpSeconds) * 1000))
+        if !plans.isEmpty, !settings.hasFaults { try sendOverdueCalls() }
+        let quietSeconds = max(settings.catchUpSeconds, plans.isEmpty ? 0 : Self.cleanUpSeconds)
+        try run(until: now + .milliseconds(UInt64(quietSeconds) * 1000))
         try checkEnd()
     }
 
-    private func run(until end: VirtualTime) throws(Violation) {
-        while scheduler.now < end, let event = scheduler.next() {
+    func run(until end: VirtualTime, or isDone: () -> Bool = { false }) throws(Violation) {
+        while scheduler.now < end, !isDone(), let event = scheduler.next() {
             counts.events += 1
             try handle(event)
         }
@@ -150,6 +158,11 @@ package final class Simulation {
         case .forwardedRequestArrives(let number): forwardedRequestArrives(number)
         case .forwardedRequestEnds(let number): forwardedRequestEnds(number)
         case .timeout(let operation): try timeOut(operation)
+        case .callCloses(let slot, let incarnation, let call):
+            try onMember(slot, incarnation, event) { (member) throws(Violation) in
+                member.post(.closed(call))
+                scheduleIteration(member)
+            }
         case .fault: try fault()
         case .hangLeaderDisk: hangLeaderDisk()
         case .replaceLeader: try replaceLeader()

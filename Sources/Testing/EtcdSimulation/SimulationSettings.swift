@@ -67,7 +67,6 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     }
 }
 
-/// It has more than 15 properties because runs can differ in each of them.
 package struct SimulationSettings: Sendable {
     package var seed: UInt64
     package var members = 3
@@ -87,6 +86,9 @@ package struct SimulationSettings: Sendable {
     /// Whether one client sends many writes at once in the first phase. The other clients then often cancel their calls for locks and
     /// elections, and try again at once.
     package var hasFlood = false
+    /// Whether further clients do nothing but compete for locks and elections. They have no users, so they need `TokenKind.none`.
+    package var hasContenders = false
+    var scenario: Scenario?
     /// The maximal time between faults, in milliseconds.
     package var faultPauseMax: UInt64 = 1200
     /// The percentage of faults that are membership changes, in addition to the few that every run has.
@@ -124,6 +126,7 @@ package struct SimulationSettings: Sendable {
         let tokenKinds: [TokenKind] = [.none, .none, .none, .simple, .simple, .signed]
         settings.tokenKind = tokenKinds[Int.random(in: 0..<6, using: &rng)]
         settings.hasFlood = seed % 16 == 7
+        if seed % 16 == 11 { (settings.hasContenders, settings.hasFaults, settings.tokenKind) = (true, seed % 32 != 11, .none) }
         // Among random faults, a replaced leader rarely survives until it can make a mistake.
         if seed % 16 == 15 {
             (settings.replacesLeader, settings.hasFaults, settings.seconds, settings.tokenKind) = (true, false, 15, .none)
@@ -149,7 +152,6 @@ package struct SimulationResult: Sendable {
 }
 
 /// Counts of what happened in a run, because a run in which nothing happened proves nothing.
-/// It has more than 15 properties because each kind of event has its own.
 package struct SimulationCounts: Sendable, Hashable {
     package var events = 0
     package var committed: UInt64 = 0
@@ -191,6 +193,11 @@ package struct SimulationCounts: Sendable, Hashable {
     package var locks = 0
     /// Campaigns that clients have won.
     package var campaigns = 0
+    package var proclamations = 0
+    /// Responses to the observers of elections.
+    package var observations = 0
+    /// Keys that members have deleted because their calls were cancelled or had failed.
+    package var abandonedKeys = 0
     package var logins = 0
     /// Successful changes of users and roles.
     package var accessChanges = 0

@@ -77,6 +77,56 @@ struct CheckerTests {
         try checker.acquired("lock", 3) { _ in true }
     }
 
+    /// Key a leads from revision 2 to 7. Key b leaves while it waits, and key c leads from 8 on.
+    private var queue: QueueHistory {
+        let changes: [(String, Bytes?)] = [("a", "v"), ("b", "v"), ("c", "v"), ("b", nil), ("a", "v"), ("a", "v"), ("a", nil)]
+        return QueueHistory(
+            zip(Int64(2)..., changes).map { .init(key: Bytes("lock-0/\($1.0)"), value: $1.1, previous: nil, revision: $0) })
+    }
+
+    @Test("a winner has the oldest key, and keeps it until its release or the end of its lease")
+    func winners() {
+        func passes(_ key: String, _ claim: QueuePromises.Claim, released: Int64? = nil, revoked: Set<Int64> = []) -> Bool {
+            var checker = QueuePromises()
+            checker.received(claim, for: Bytes("lock-0/\(key)"))
+            if let released { checker.released(Bytes("lock-0/\(key)"), after: released) }
+            return (try? checker.checkWinners(queue, revocations: revoked)) != nil
+        }
+        #expect(passes("c", .locked(revision: 8)) && !passes("c", .locked(revision: 7)))
+        #expect(passes("a", .elected(created: 2), revoked: [8]) && !passes("b", .elected(created: 3), revoked: [5]))
+        #expect(passes("a", .elected(created: 2), released: 7) && !passes("a", .elected(created: 2), released: 8))
+        #expect(!passes("a", .elected(created: 2)))
+        #expect(passes("a", .proclaimed("v", created: 2, revision: 6), released: 7))
+        #expect(!passes("c", .proclaimed("v", created: 4, revision: 4)))
+    }
+
+    @Test("a key may be left only if a call has won with it, or its member cannot know")
+    func abandonedKeys() {
+        func passes(slots: [Int], hasWon: Bool = false, incarnation: Int = 1) -> Bool {
+            var checker = QueuePromises()
+            for slot in slots { checker.called(1, for: "lock-0/c", at: .init(slot: slot, incarnation: 1, replacedAt: 0)) }
+            if hasWon { checker.responded(to: 1) }
+            let present = Set(slots.map { QueuePromises.Witness(slot: $0, incarnation: incarnation, replacedAt: 0) })
+            return (try? checker.checkAbandonedKeys(queue, revocations: [], present: present)) != nil
+        }
+        #expect(!passes(slots: [0]) && !passes(slots: [0, 0]))
+        #expect(passes(slots: [0, 1]) && passes(slots: [0], hasWon: true) && passes(slots: [0], incarnation: 2))
+    }
+
+    @Test("an observer sees only leaders, in order, each further value, and the last one")
+    func observers() {
+        func passes(_ seen: KeyValuePairs<String, Int64>) -> Bool {
+            var checker = QueuePromises()
+            for (key, revision) in seen {
+                checker.observed(KeyValue(key: Bytes("lock-0/\(key)"), modRevision: revision, value: "v"), by: 1)
+            }
+            return (try? checker.checkObservers(queue, open: [1: "lock-0"])) != nil
+        }
+        #expect(passes(["a": 6, "a": 7, "c": 4]))
+        #expect(!passes(["b": 3, "c": 4]) && !passes(["a": 2, "a": 7, "c": 4]))
+        #expect(!passes(["c": 4, "a": 7, "c": 4]) && !passes(["a": 7]) && !passes([:]))
+    }
+
     @Test("a client's request is identified in the log by its number")
     func numbers() {
         let put = ClientNumber.mark(PutRequest(key: "k", value: "v").encoded(), 7)

@@ -176,26 +176,21 @@ struct SimulationTests {
         #expect(sum.logins > 50 && sum.accessChanges > 100 && sum.refusals > 50 && sum.acknowledged > 1000)
     }
 
-    /// Seeds that once failed, with the bug that each of them found. A change of the random faults changes every run: to
-    /// replace a seed, undo the fix and look for a seed that fails.
-    @Test(
-        "seeds that once failed run clean",
-        arguments: [
-            // Entries after a received snapshot were applied before the watchers were notified of the snapshot.
-            12, 42,
-            // After a power failure during a defragmentation, the member continued to run without a disk.
-            31689,
-            // The last vote for an old term arrived after a newer term had committed more entries.
-            70872,
-            // A member was added less than five seconds after the clock had begun to count.
-            200043,
-        ] as [UInt64])
-    func regressions(seed: UInt64) {
-        var settings = SimulationSettings.varied(seed: seed)
-        // These seeds are older than authentication in the simulator, which would change their runs.
-        settings.tokenKind = .none
-        let violation = Simulation(settings).run().violation
+    @Test("situations that once showed a bug come about, and run clean", arguments: Scenario.allCases, UInt64(1)...2)
+    func regressions(scenario: Scenario, seed: UInt64) {
+        let violation = Simulation(scenario.settings(seed: seed)).run().violation
         #expect(violation == nil, "seed \(seed): \(String(describing: violation))")
+    }
+
+    @Test("locks and elections keep every promise while their calls are cancelled and repeated", arguments: [false, true], UInt64(1)...2)
+    func contenders(hasFaults: Bool, seed: UInt64) {
+        var settings = settings(seed)
+        (settings.hasContenders, settings.hasFaults, settings.clients) = (true, hasFaults, 1)
+        let result = Simulation(settings).run(), counts = result.counts
+        #expect(result.violation == nil, "seed \(seed): \(String(describing: result.violation))")
+        if hasFaults { return }
+        let seen = [counts.locks, counts.campaigns, counts.repeatedCalls, counts.proclamations, counts.observations, counts.abandonedKeys]
+        #expect(!seen.contains(0), "seed \(seed): \(seen)")
     }
 
     @Test("some runs of the long search keep every promise", arguments: 0..<4)

@@ -12,6 +12,7 @@ struct Checkers {
     var responses = Linearizability()
     var leases = LeasePromises()
     var locks = MutualExclusion()
+    var queues = QueuePromises()
     var watches = WatchCompleteness()
     var access = AccessControl()
     var membership = MembershipChanges()

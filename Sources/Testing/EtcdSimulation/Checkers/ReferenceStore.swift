@@ -31,6 +31,8 @@ struct ReferenceStore {
     private var pairs: [Bytes: Pair] = [:]
     /// All changes of keys, in order.
     private(set) var changes: [WatchCompleteness.ObservedEvent] = []
+    /// The revisions at which the end of a lease has deleted keys.
+    private(set) var revocations: Set<Int64> = []
     private var leases: Set<LeaseID> = []
     /// The members whose NOSPACE alarm is on.
     private var fullMembers: Set<MemberID> = []
@@ -59,7 +61,9 @@ struct ReferenceStore {
         case .leaseGrant(let grant): isSuccess = leases.insert(grant.id).inserted
         case .leaseRevoke(let revoke):
             isSuccess = leases.remove(revoke.id) != nil
-            if isSuccess { remove(pairs.filter { $0.value.lease == revoke.id }.map(\.key)) }
+            let keys = isSuccess ? pairs.filter { $0.value.lease == revoke.id }.map(\.key) : []
+            remove(keys)
+            if !keys.isEmpty { revocations.insert(revision) }
         case .compaction(let compaction):
             isSuccess = compaction.revision > compacted && compaction.revision <= revision
             if isSuccess { compacted = compaction.revision }

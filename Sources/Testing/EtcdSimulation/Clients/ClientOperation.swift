@@ -29,8 +29,27 @@ struct ClientOperation {
         case unlock(key: Bytes)
         case campaign(name: Bytes, LeaseID)
         case resign(V3electionpb_LeaderKey)
+        case proclaim(V3electionpb_LeaderKey, value: Bytes)
+        case observe(name: Bytes)
         case authenticate(user: String, password: String)
         case changeAccess(AccessChange)
+
+        /// The lock or election that the request enters.
+        var queueEntry: (name: Bytes, lease: LeaseID)? {
+            switch self {
+            case .lock(let name, let lease), .campaign(let name, let lease): (name, lease)
+            default: nil
+            }
+        }
+
+        /// The key of a lock or election that the request gives up.
+        var releasedKey: Bytes? {
+            switch self {
+            case .unlock(let key): key
+            case .resign(let leader): Bytes(leader.key)
+            default: nil
+            }
+        }
     }
 
     var client: Int
@@ -95,6 +114,13 @@ struct ClientOperation {
         case .resign(let leader):
             writer.explicit(1, (try? leader.encodedBytes()) ?? Bytes())
             return (.electionResign, writer.bytes)
+        case .proclaim(let leader, let value):
+            writer.explicit(1, (try? leader.encodedBytes()) ?? Bytes())
+            writer.field(2, value)
+            return (.electionProclaim, writer.bytes)
+        case .observe(let name):
+            writer.field(1, name)
+            return (.electionObserve, writer.bytes)
         case .authenticate(let user, let password):
             writer.field(1, user)
             writer.field(2, password)

@@ -94,6 +94,7 @@ enum Event {
     case forwardedRequestArrives(UInt64)
     case forwardedRequestEnds(UInt64)
     case timeout(operation: UInt64)
+    case callCloses(slot: Int, incarnation: Int, call: UInt64)
     case fault
     case hangLeaderDisk
     case replaceLeader

@@ -9,9 +9,10 @@ struct SimulatedClock {
     private let rate: Double
     private var offset: UInt64
 
-    init(_ rng: inout SeededRandom) {
+    /// - Parameter isYoung: whether the machine starts with the run.
+    init(_ rng: inout SeededRandom, isYoung: Bool) {
         rate = 1 + Double.random(in: -Self.driftMax...Self.driftMax, using: &rng)
-        offset = UInt64.random(in: 1_000_000_000...50_000_000_000, using: &rng)
+        offset = isYoung ? 0 : UInt64.random(in: 1_000_000_000...50_000_000_000, using: &rng)
     }
 
     func instant(_ time: VirtualTime) -> Instant {

@@ -8,8 +8,7 @@ import EtcdRaft
 import EtcdReplica
 import EtcdSimulatedDisk
 
-/// A member and its surroundings. It has more than 15 properties because it stands for a whole process with its threads and
-/// connections.
+/// A member and its surroundings.
 final class SimulatedMember {
     let slot: Int
     let name: String
@@ -69,6 +68,7 @@ final class SimulatedMember {
     var isLeader: Bool { state?.raftStatus.role == .leader }
     /// Nil if the member does not consider itself the leader.
     var leaderTerm: Term? { isLeader ? state?.raftStatus.term : nil }
+    var witness: QueuePromises.Witness { .init(slot: slot, incarnation: incarnation, replacedAt: replacedAt) }
 
     func post(_ event: MemberEvent) { events.append(event) }
 

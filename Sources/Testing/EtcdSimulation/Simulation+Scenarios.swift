@@ -1,0 +1,125 @@
+// Situations that once showed a bug. A seed would replay one only until the next change of a member's timing, so a script brings it
+// about, and fails if it cannot. All checkers judge the run as usual.
+
+import EtcdBase
+import EtcdMember
+import EtcdMembership
+import EtcdMessages
+import EtcdRaft
+import EtcdRaftMessages
+import EtcdReplica
+import EtcdSimulatedDisk
+
+package enum Scenario: String, Sendable, CaseIterable {
+    /// Entries are committed while a member installs a snapshot. Its watchers must get the changes of the snapshot first.
+    case entriesBehindSnapshot
+    /// A member outlasts a failed defragmentation, but must not run on without its disk.
+    case powerFailureInDefragmentation
+    /// The last vote for a term arrives after a newer term has committed entries, which the winner lacks.
+    case lateVote
+    /// An operator adds a member before the clocks have counted the five seconds for which members must have been connected.
+    case additionAfterBoot
+
+    package func settings(seed: UInt64) -> SimulationSettings {
+        var settings = SimulationSettings(seed: seed)
+        (settings.scenario, settings.hasFaults, settings.checksReconfiguration, settings.clients) = (self, false, true, 1)
+        (settings.seconds, settings.servingSeconds, settings.catchUpSeconds) = (12, 4, 2)
+        return settings
+    }
+}
+
+extension Simulation {
+    func play(_ scenario: Scenario) throws(Violation) {
+        try wait("all members know a leader") { members.allSatisfy { $0.state?.raftStatus.lead != 0 } }
+        guard let leader = members.first(where: \.isLeader) else { throw Self.missed("a member leads") }
+        switch scenario {
+        case .entriesBehindSnapshot: try commitBehindSnapshot()
+        case .powerFailureInDefragmentation: try failPowerInDefragmentation(of: leader)
+        case .lateVote: try delayVote(of: leader, for: members[(leader.slot + 1) % members.count])
+        case .additionAfterBoot: try addAfterBoot(at: leader)
+        }
+    }
+
+    private static func missed(_ state: String) -> Violation { Violation(checker: "scenario", text: "not reached: \(state)") }
+
+    private func require(_ state: String, _ isReached: Bool) throws(Violation) { if !isReached { throw Self.missed(state) } }
+
+    private func wait(_ state: String, _ isReached: () -> Bool) throws(Violation) {
+        try run(until: faultsEnd, or: isReached)
+        try require(state, isReached())
+    }
+
+    private func cutMessages(to member: SimulatedMember) { for other in members { network.cut(other.slot, member.slot) } }
+
+    /// Keeps the requests for the database in the member's queue, until `writeFile` is called.
+    private func holdDatabase(of member: SimulatedMember) throws(Violation) {
+        try wait("the database is idle") { !member.isCommitBusy }
+        member.isCommitBusy = true
+    }
+
+    private func commit(puts count: Int, at leader: SimulatedMember) throws(Violation) {
+        let revision = checkers.reference.revision + Int64(count)
+        for _ in 0..<count { try send(.put(PutRequest(key: randomKey(), value: Bytes("value-\(newNumber())"))), of: leader) }
+        try wait("the puts are applied") { checkers.reference.revision >= revision }
+    }
+
+    private func commitBehindSnapshot() throws(Violation) {
+        // This client watches all keys. A new epoch ends its random actions, so that it stays with its member.
+        let client = watchClients[1]
+        try wait("the watch is created") { client.call != nil && !client.isStalled && client.watchers.allSatisfy(\.isCreated) }
+        client.epoch += 1
+        let member = members[client.memberSlot ?? 0], leader = members[(member.slot + 1) % members.count]
+        members.first(where: \.isLeader)?.post(.transferLeadership(to: leader.id))
+        try wait("another member leads") { leader.isLeader }
+        cutMessages(to: member)
+        try commit(puts: 200, at: leader)
+        let last = member.state?.replica.consensus.window.last ?? 0
+        try wait("the leader has dropped entries") { leader.state?.replica.consensus.window.first ?? 0 > last + 1 }
+        try holdDatabase(of: member)
+        network.heal()
+        try wait("the snapshot has arrived") { member.commitQueue.contains { if case .install = $0 { true } else { false } } }
+        try commit(puts: 5, at: leader)
+        let index = checkers.committed.lastIndex
+        try wait("entries wait behind the snapshot") { member.state?.raftStatus.commit ?? 0 >= index }
+        writeFile(member)
+        try wait("the snapshot and the entries are applied") { member.replacedAt > 0 && member.state?.appliedIndex ?? 0 >= index }
+        try require("the watcher has stayed", client.memberSlot == member.slot)
+    }
+
+    private func failPowerInDefragmentation(of member: SimulatedMember) throws(Violation) {
+        func isDefragmentation(_ request: CommitRequest) -> Bool { if case .defragment = request { true } else { false } }
+        try commit(puts: 20, at: member)
+        try holdDatabase(of: member)
+        member.post(.defragment)
+        try wait("the defragmentation is requested") { member.commitQueue.contains(where: isDefragmentation) }
+        let earlier = Array(member.commitQueue.prefix { !isDefragmentation($0) })
+        try require("earlier changes are written", (try? member.commit?.receive(earlier)) != nil)
+        member.commitQueue = [member.commitQueue[earlier.count]]
+        member.disk.plan(DiskFaults(powerFailsAtOperation: member.disk.operationCount + 2))
+        writeFile(member)
+        guard case .defragmentationFailed? = member.commitReplies.first else { throw Self.missed("only the defragmentation fails") }
+        fileWritten(member)
+        try require("the member has crashed", !member.isRunning)
+    }
+
+    private func delayVote(of voter: SimulatedMember, for candidate: SimulatedMember) throws(Violation) {
+        let term = (voter.leaderTerm ?? 0) + 1
+        voter.post(.transferLeadership(to: candidate.id))
+        try wait("the election has begun") { candidate.state?.raftStatus.term == term }
+        cutMessages(to: candidate)
+        try wait("the vote is cast") { voter.state?.raftStatus.term == term && voter.state?.raftStatus.vote == candidate.id }
+        // The candidate must not time out meanwhile.
+        candidate.pausedUntil = faultsEnd - .milliseconds(500)
+        try wait("a newer term has committed") { checkers.committed.term(at: checkers.committed.lastIndex) ?? 0 > term }
+        candidate.post(.messages([Message(type: .voteResponse, to: candidate.id, from: voter.id, term: term)]))
+        try wait("the old term has a leader") { candidate.leaderTerm == term }
+    }
+
+    private func addAfterBoot(at leader: SimulatedMember) throws(Violation) {
+        try send(.addMember(slot: members.count, asLearner: false), of: leader, timeout: Self.never)
+        let call = nextNumber
+        try wait("the addition has its response") { operations[call] == nil }
+        try require("the clock is young", clock(leader).nanoseconds < .milliseconds(5000))
+        try require("the addition is refused", counts.membershipChanges == 0)
+    }
+}
