@@ -33,6 +33,14 @@ public struct WireReader: Sendable {
     @usableFromInline let storage: [UInt8]
     @usableFromInline var position: Int
     @usableFromInline let end: Int
+    /// Whether to accept what any release of Go etcd accepts, as entries of the log and stored rows need it. Releases before 3.7 ignore
+    /// the surplus bits of numbers, the field numbers in groups and the encoding of strings, and pass unknown fields on unchanged.
+    ///
+    /// Requests of clients must not be read this way: a member of Go etcd 3.7 would end at an entry with such a field.
+    @usableFromInline let isLenient: Bool
+
+    /// Go etcd 3.7 cannot decode groups that are nested more deeply.
+    private static let groupDepthMax = 10_001
 
     /// A field's number and layout, read from its tag.
     public struct Field: Sendable {
@@ -47,7 +55,8 @@ public struct WireReader: Sendable {
     }
 
     @inlinable
-    package init(_ bytes: Bytes) {
+    package init(_ bytes: Bytes, isLenient: Bool = false) {
+        self.isLenient = isLenient
         storage = bytes.storage
         position = bytes.startInStorage
         end = bytes.startInStorage + bytes.count
@@ -64,9 +73,16 @@ public struct WireReader: Sendable {
         if position == end { return nil }
         let tag = try varint()
         guard let type = WireType(rawValue: UInt8(truncatingIfNeeded: tag & 7)), tag >> 3 != 0, tag >> 3 <= 0x1fff_ffff else {
-            throw .malformedTag
+            return try field(ofInvalidTag: tag)
         }
         return Field(number: Int(truncatingIfNeeded: tag >> 3), type: type)
+    }
+
+    @usableFromInline
+    func field(ofInvalidTag tag: UInt64) throws(WireError) -> Field {
+        let number = Int32(truncatingIfNeeded: tag >> 3)
+        guard isLenient, number > 0, let type = WireType(rawValue: UInt8(tag & 7)) else { throw .malformedTag }
+        return Field(number: Int(number), type: type)
     }
 
     @inlinable
@@ -81,7 +97,7 @@ public struct WireReader: Sendable {
             guard position < end else { throw .truncated }
             let byte = storage[position]
             position &+= 1
-            if shift == 63 && byte > 1 { throw .malformedVarint }
+            if shift == 63 && byte > (isLenient ? 0x7f : 1) { throw .malformedVarint }
             result |= UInt64(byte & 0x7f) << shift
             if byte < 0x80 { return result }
             shift &+= 7
@@ -121,9 +137,10 @@ public struct WireReader: Sendable {
         return Bytes(storage: storage, lower: start, upper: position)
     }
 
-    /// A string field, which must be UTF-8.
+    /// A string field, which must be UTF-8. A lenient reader replaces other bytes.
     package mutating func string(_ field: Field) throws(WireError) -> String {
         let slice = try bytes(field)
+        if isLenient { return slice.description }
         guard let text = slice.withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else { throw .malformedText }
         return text
     }
@@ -145,11 +162,17 @@ public struct WireReader: Sendable {
     private mutating func skipGroup(_ number: Int) throws(WireError) {
         var open = [number]
         while let innermost = open.last {
-            guard let field = try next() else { throw .truncated }
+            guard isLenient || open.count <= Self.groupDepthMax else { throw .malformedGroup }
+            let tag = try varint()
+            // As in Go, field numbers have 31 bits here, and not 29.
+            guard let type = WireType(rawValue: UInt8(tag & 7)), isLenient || (1...UInt64(Int32.max)).contains(tag >> 3) else {
+                throw .malformedTag
+            }
+            let field = Field(number: Int(truncatingIfNeeded: tag >> 3), type: type)
             switch field.type {
             case .startGroup: open.append(field.number)
             case .endGroup:
-                guard field.number == innermost else { throw .malformedGroup }
+                guard isLenient || field.number == innermost else { throw .malformedGroup }
                 open.removeLast()
             default: try skip(field)
             }

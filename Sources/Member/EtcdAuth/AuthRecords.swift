@@ -1,4 +1,6 @@
 // Users, roles and permissions, and their rows in the backend (`authpb`).
+//
+// Names are bytes: Go etcd before 3.7 accepts any, and `String` takes different encodings of the same letters as equal.
 
 package import EtcdBase
 package import EtcdWireFormat
@@ -46,12 +48,17 @@ package struct Permission: Sendable, Equatable {
 
     package init(decoding bytes: Bytes) throws(WireError) {
         self.init(kind: .read, range: KeyRange(key: Bytes()))
-        var reader = WireReader(bytes)
+        try merge(bytes)
+    }
+
+    /// Overwrites the fields that are in `bytes`.
+    package mutating func merge(_ bytes: Bytes) throws(WireError) {
+        var reader = WireReader(bytes, isLenient: true)
         while let field = try reader.next() {
-            switch field.number {
-            case 1: kind = PermissionKind(number: try reader.enumeration(field))
-            case 2: range.key = try reader.bytes(field).detached()
-            case 3: range.end = try reader.bytes(field).detached()
+            switch (field.number, field.type) {
+            case (1, .varint): kind = PermissionKind(number: try reader.enumeration(field))
+            case (2, .lengthDelimited): range.key = try reader.bytes(field).detached()
+            case (3, .lengthDelimited): range.end = try reader.bytes(field).detached()
             default: try reader.skip(field)
             }
         }
@@ -66,49 +73,44 @@ package struct Permission: Sendable, Equatable {
     }
 }
 
-extension String {
-    /// Whether both names have the same bytes. As in etcd, only then they are equal. For `==`, they can have different encodings of the
-    /// same letters.
-    package func isSameName(as other: String) -> Bool { utf8.elementsEqual(other.utf8) }
-}
-
 package struct User: Sendable, Equatable {
     package var name: Bytes
     /// The bcrypt hash; empty for users without a password.
     package var password: Bytes
     /// The names of the user's roles, sorted.
-    package var roles: [String]
+    package var roles: [Bytes]
     /// Whether the user was added without a password; nil in rows that etcd before 3.4 has written.
     package var hasNoPassword: Bool?
 
-    package init(name: Bytes, password: Bytes = Bytes(), roles: [String] = [], hasNoPassword: Bool? = nil) {
+    package init(name: Bytes, password: Bytes = Bytes(), roles: [Bytes] = [], hasNoPassword: Bool? = nil) {
         self.name = name
         self.password = password
         self.roles = roles
         self.hasNoPassword = hasNoPassword
     }
 
-    package func hasRole(_ role: String) -> Bool { roles.contains { $0.isSameName(as: role) } }
+    package func hasRole(_ role: Bytes) -> Bool { roles.contains(role) }
 
     package init(decoding bytes: Bytes) throws(WireError) {
         self.init(name: Bytes())
-        var reader = WireReader(bytes)
+        var reader = WireReader(bytes, isLenient: true)
         while let field = try reader.next() {
-            switch field.number {
-            case 1: name = try reader.bytes(field).detached()
-            case 2: password = try reader.bytes(field).detached()
-            case 3: roles.append(try reader.string(field))
-            case 4: hasNoPassword = try Self.decodeOptions(try reader.bytes(field))
+            switch (field.number, field.type) {
+            case (1, .lengthDelimited): name = try reader.bytes(field).detached()
+            case (2, .lengthDelimited): password = try reader.bytes(field).detached()
+            case (3, .lengthDelimited): roles.append(try reader.bytes(field).detached())
+            case (4, .lengthDelimited): hasNoPassword = try Self.hasNoPassword(inOptions: try reader.bytes(field)) ?? hasNoPassword ?? false
             default: try reader.skip(field)
             }
         }
     }
 
-    private static func decodeOptions(_ bytes: Bytes) throws(WireError) -> Bool {
-        var noPassword = false
-        var reader = WireReader(bytes)
+    /// Reads `UserAddOptions`; nil if they do not say whether the user has no password.
+    package static func hasNoPassword(inOptions bytes: Bytes) throws(WireError) -> Bool? {
+        var noPassword: Bool?
+        var reader = WireReader(bytes, isLenient: true)
         while let field = try reader.next() {
-            if field.number == 1 { noPassword = try reader.bool(field) } else { try reader.skip(field) }
+            if (field.number, field.type) == (1, .varint) { noPassword = try reader.bool(field) } else { try reader.skip(field) }
         }
         return noPassword
     }
@@ -139,11 +141,11 @@ package struct Role: Sendable, Equatable {
 
     package init(decoding bytes: Bytes) throws(WireError) {
         self.init(name: Bytes())
-        var reader = WireReader(bytes)
+        var reader = WireReader(bytes, isLenient: true)
         while let field = try reader.next() {
-            switch field.number {
-            case 1: name = try reader.bytes(field).detached()
-            case 2: permissions.append(try Permission(decoding: try reader.bytes(field)))
+            switch (field.number, field.type) {
+            case (1, .lengthDelimited): name = try reader.bytes(field).detached()
+            case (2, .lengthDelimited): permissions.append(try Permission(decoding: try reader.bytes(field)))
             default: try reader.skip(field)
             }
         }

@@ -4,18 +4,17 @@ package import EtcdBase
 
 /// The user who sent a request.
 package struct AuthSubject: Sendable, Equatable {
-    package var user: String
+    package var user: Bytes
     /// The auth revision at which the user was authenticated; 0 without a user.
     package var revision: UInt64
 
-    package init(user: String, revision: UInt64) {
+    package init(user: Bytes, revision: UInt64) {
         self.user = user
         self.revision = revision
     }
 
-    package static func == (left: AuthSubject, right: AuthSubject) -> Bool {
-        left.revision == right.revision && left.user.isSameName(as: right.user)
-    }
+    /// For certificates and signed tokens, whose names are text.
+    package init(user: String, revision: UInt64) { self.init(user: Bytes(user), revision: revision) }
 }
 
 extension AuthStore {
@@ -69,7 +68,7 @@ extension AuthStore {
 
     /// Whether the user may read the range now. Ignores the auth revision at which the user was authenticated, because a running
     /// watch continues when other permissions change.
-    package func isRangePermitted(_ user: String, _ range: KeyRange) -> Bool {
+    package func isRangePermitted(_ user: Bytes, _ range: KeyRange) -> Bool {
         do throws(AuthError) {
             try check(AuthSubject(user: user, revision: revision), .read, on: range)
             return true
@@ -79,7 +78,7 @@ extension AuthStore {
     }
 
     /// Returns the user whose password the caller is about to check.
-    package func userForPassword(_ name: String) throws(AuthError) -> User {
+    package func userForPassword(_ name: Bytes) throws(AuthError) -> User {
         guard isEnabled else { throw .notEnabled }
         guard let user = user(name) else { throw .failed }
         if user.hasNoPassword == true { throw .noPasswordUser }

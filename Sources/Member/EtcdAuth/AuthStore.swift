@@ -43,6 +43,7 @@ package struct AuthRow: Sendable, Equatable {
 
 package struct AuthStore: Sendable, Equatable {
     package static let rootName = "root"
+    package static let root = Bytes(rootName)
     package static let enabledKey: Bytes = "authEnabled"
     package static let revisionKey: Bytes = "authRevision"
     /// The longest name of a user or role, in bytes. The names are keys of the database, which accepts no longer ones.
@@ -74,21 +75,21 @@ package struct AuthStore: Sendable, Equatable {
     }
 
     private mutating func refreshGrants(ofAllWith role: Bytes) {
-        for user in users.values where user.roles.contains(where: { Bytes($0) == role }) { refreshGrants(of: user) }
+        for user in users.values where user.hasRole(role) { refreshGrants(of: user) }
     }
 
-    package func user(_ name: String) -> User? { users[Bytes(name)] }
-    package func role(_ name: String) -> Role? { roles[Bytes(name)] }
+    package func user(_ name: Bytes) -> User? { users[name] }
+    package func role(_ name: Bytes) -> Role? { roles[name] }
     package var userNames: [Bytes] { users.keys.sorted() }
     package var roleNames: [Bytes] { roles.keys.sorted() }
 
-    package func isRoot(_ user: User) -> Bool { user.roles.contains(Self.rootName) }
+    package func isRoot(_ user: User) -> Bool { user.roles.contains(Self.root) }
 
     // MARK: Enabling and disabling
 
     package mutating func enable() throws(AuthError) -> [AuthRow] {
         if isEnabled { return [] }
-        guard let root = user(Self.rootName) else { throw .rootUserMissing }
+        guard let root = user(Self.root) else { throw .rootUserMissing }
         guard isRoot(root) else { throw .rootRoleMissing }
         isEnabled = true
         return [AuthRow(table: .settings, key: Self.enabledKey, value: [1])]
@@ -117,22 +118,22 @@ package struct AuthStore: Sendable, Equatable {
     // MARK: Users
 
     /// - Parameter password: the hash; nil if the hash in the request could not be decoded.
-    package mutating func addUser(_ name: String, password: Bytes?, noPassword: Bool) throws(AuthError) -> [AuthRow] {
+    package mutating func addUser(_ name: Bytes, password: Bytes?, noPassword: Bool) throws(AuthError) -> [AuthRow] {
         if name.isEmpty { throw .userEmpty }
-        if name.utf8.count > Self.nameBytesMax { throw .nameTooLong }
+        if name.count > Self.nameBytesMax { throw .nameTooLong }
         if user(name) != nil { throw .userExists }
         if !noPassword && password == nil { throw .noPasswordUser }
-        return put(User(name: Bytes(name), password: noPassword ? Bytes() : password ?? Bytes(), hasNoPassword: noPassword))
+        return put(User(name: name, password: noPassword ? Bytes() : password ?? Bytes(), hasNoPassword: noPassword))
     }
 
-    package mutating func deleteUser(_ name: String) throws(AuthError) -> [AuthRow] {
-        if isEnabled && name == Self.rootName { throw .invalidManagement }
-        guard let user = users.removeValue(forKey: Bytes(name)) else { throw .userNotFound }
+    package mutating func deleteUser(_ name: Bytes) throws(AuthError) -> [AuthRow] {
+        if isEnabled && name == Self.root { throw .invalidManagement }
+        guard let user = users.removeValue(forKey: name) else { throw .userNotFound }
         grants[user.name] = nil
         return [AuthRow(table: .users, key: user.name, value: nil), raiseRevision()]
     }
 
-    package mutating func changePassword(_ name: String, password: Bytes?) throws(AuthError) -> [AuthRow] {
+    package mutating func changePassword(_ name: Bytes, password: Bytes?) throws(AuthError) -> [AuthRow] {
         guard var user = user(name) else { throw .userNotFound }
         if user.hasNoPassword == true {
             user.password = Bytes()
@@ -143,20 +144,20 @@ package struct AuthStore: Sendable, Equatable {
         return put(user)
     }
 
-    package mutating func grant(role: String, to name: String) throws(AuthError) -> [AuthRow] {
+    package mutating func grant(role: Bytes, to name: Bytes) throws(AuthError) -> [AuthRow] {
         guard var user = user(name) else { throw .userNotFound }
-        if role != Self.rootName && self.role(role) == nil { throw .roleNotFound }
+        if role != Self.root && self.role(role) == nil { throw .roleNotFound }
         if user.hasRole(role) { return [] }
         user.roles.append(role)
-        user.roles.sort { Bytes($0) < Bytes($1) }
+        user.roles.sort()
         return put(user)
     }
 
-    package mutating func revoke(role: String, from name: String) throws(AuthError) -> [AuthRow] {
-        if isEnabled && name == Self.rootName && role == Self.rootName { throw .invalidManagement }
+    package mutating func revoke(role: Bytes, from name: Bytes) throws(AuthError) -> [AuthRow] {
+        if isEnabled && name == Self.root && role == Self.root { throw .invalidManagement }
         guard var user = user(name) else { throw .userNotFound }
         let before = user.roles.count
-        user.roles.removeAll { $0.isSameName(as: role) }
+        user.roles.removeAll { $0 == role }
         if user.roles.count == before { throw .roleNotGranted }
         return put(user)
     }
@@ -169,20 +170,20 @@ package struct AuthStore: Sendable, Equatable {
 
     // MARK: Roles
 
-    package mutating func addRole(_ name: String) throws(AuthError) -> [AuthRow] {
+    package mutating func addRole(_ name: Bytes) throws(AuthError) -> [AuthRow] {
         if name.isEmpty { throw .roleEmpty }
-        if name.utf8.count > Self.nameBytesMax { throw .nameTooLong }
+        if name.count > Self.nameBytesMax { throw .nameTooLong }
         if role(name) != nil { throw .roleExists }
-        return put(Role(name: Bytes(name)))
+        return put(Role(name: name))
     }
 
-    package mutating func deleteRole(_ name: String) throws(AuthError) -> [AuthRow] {
-        if isEnabled && name == Self.rootName { throw .invalidManagement }
-        guard let role = roles.removeValue(forKey: Bytes(name)) else { throw .roleNotFound }
+    package mutating func deleteRole(_ name: Bytes) throws(AuthError) -> [AuthRow] {
+        if isEnabled && name == Self.root { throw .invalidManagement }
+        guard let role = roles.removeValue(forKey: name) else { throw .roleNotFound }
         var rows = [AuthRow(table: .roles, key: role.name, value: nil)]
         for key in userNames {
             guard var user = users[key], user.hasRole(name) else { continue }
-            user.roles.removeAll { $0.isSameName(as: name) }
+            user.roles.removeAll { $0 == name }
             users[key] = user
             refreshGrants(of: user)
             rows.append(AuthRow(table: .users, key: key, value: user.encoded))
@@ -190,7 +191,7 @@ package struct AuthStore: Sendable, Equatable {
         return rows + [raiseRevision()]
     }
 
-    package mutating func grant(_ permission: Permission?, to name: String) throws(AuthError) -> [AuthRow] {
+    package mutating func grant(_ permission: Permission?, to name: Bytes) throws(AuthError) -> [AuthRow] {
         guard let permission else { throw .permissionNotGiven }
         guard Self.isValid(permission.range) else { throw .invalidManagement }
         guard var role = role(name) else { throw .roleNotFound }
@@ -205,7 +206,7 @@ package struct AuthStore: Sendable, Equatable {
         return put(role)
     }
 
-    package mutating func revoke(_ range: KeyRange, from name: String) throws(AuthError) -> [AuthRow] {
+    package mutating func revoke(_ range: KeyRange, from name: Bytes) throws(AuthError) -> [AuthRow] {
         guard var role = role(name) else { throw .roleNotFound }
         let before = role.permissions.count
         role.permissions.removeAll { $0.range == range }

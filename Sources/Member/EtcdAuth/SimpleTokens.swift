@@ -12,7 +12,7 @@ package struct SimpleTokens: Sendable {
 
     /// How long a token is valid after its last use.
     package var lifetime: Duration
-    private var tokens: [String: (user: String, expiry: Instant)] = [:]
+    private var tokens: [String: (user: Bytes, expiry: Instant)] = [:]
 
     package init(lifetime: Duration = Self.defaultLifetime) {
         self.lifetime = lifetime > .zero ? lifetime : Self.defaultLifetime
@@ -32,19 +32,19 @@ package struct SimpleTokens: Sendable {
         return UInt64(parts[1])
     }
 
-    package mutating func assign(_ token: String, to user: String, now: Instant) {
+    package mutating func assign(_ token: String, to user: Bytes, now: Instant) {
         tokens[token] = (user, now + lifetime)
     }
 
     /// The user of the token, or nil if it is unknown or has expired. Each use extends its lifetime.
-    package mutating func user(of token: String, now: Instant) -> String? {
+    package mutating func user(of token: String, now: Instant) -> Bytes? {
         guard let name = name(of: token), let known = tokens[name], known.expiry >= now else { return nil }
         tokens[name] = (known.user, now + lifetime)
         return known.user
     }
 
-    /// The user of a token that is in memory, without extending its lifetime.
-    package func owner(of token: String) -> String? { name(of: token).flatMap { tokens[$0]?.user } }
+    /// The user of a token that is in memory, as text for reports, without extending its lifetime.
+    package func owner(of token: String) -> String? { name(of: token).flatMap { tokens[$0]?.user.description } }
 
     /// Whether the token is in memory. Expired tokens stay in memory until the next call of `expire`.
     package func isKnown(_ token: String) -> Bool { name(of: token) != nil }
@@ -58,7 +58,7 @@ package struct SimpleTokens: Sendable {
         return tokens[before] == nil ? nil : before
     }
 
-    package mutating func invalidate(user: String) {
+    package mutating func invalidate(user: Bytes) {
         tokens = tokens.filter { $0.value.user != user }
     }
 

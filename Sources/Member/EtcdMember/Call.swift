@@ -81,9 +81,9 @@ package struct CallMetadata: Sendable {
     private final class Identity: Sendable {
         let token: String?
         let certificateName: String?
-        let user: String?
+        let user: Bytes?
 
-        init(token: String?, certificateName: String?, user: String? = nil) {
+        init(token: String?, certificateName: String?, user: Bytes? = nil) {
             self.token = token
             self.certificateName = certificateName
             self.user = user
@@ -107,7 +107,7 @@ package struct CallMetadata: Sendable {
 
     /// The user whom a lock or election call has identified before it waits for other clients; nil for other calls. The token may
     /// expire during the wait, so it is not checked again.
-    var user: String? {
+    var user: Bytes? {
         get { identity?.user }
         set { identity = Identity(token: token, certificateName: certificateName, user: newValue) }
     }

@@ -8,16 +8,16 @@ package enum AuthEvent: Sendable {
     case enabled
     case alreadyEnabled
     case disabled
-    case userAdded(String)
-    case userDeleted(String, roles: [String])
-    case passwordChanged(String, roles: [String])
-    case roleGranted(String, to: String, roles: [String])
-    case roleAlreadyGranted(String, to: String, roles: [String])
-    case roleRevoked(String, from: String, before: [String], after: [String])
-    case roleCreated(String)
-    case roleDeleted(String)
-    case permissionGranted(Permission, to: String)
-    case permissionRevoked(KeyRange, from: String)
+    case userAdded(Bytes)
+    case userDeleted(Bytes, roles: [Bytes])
+    case passwordChanged(Bytes, roles: [Bytes])
+    case roleGranted(Bytes, to: Bytes, roles: [Bytes])
+    case roleAlreadyGranted(Bytes, to: Bytes, roles: [Bytes])
+    case roleRevoked(Bytes, from: Bytes, before: [Bytes], after: [Bytes])
+    case roleCreated(Bytes)
+    case roleDeleted(Bytes)
+    case permissionGranted(Permission, to: Bytes)
+    case permissionRevoked(KeyRange, from: Bytes)
     /// A request to delete the user root was refused, because authentication is enabled.
     case rootUserProtected
     /// A request to delete the role root was refused, because authentication is enabled.

@@ -22,7 +22,8 @@ extension StateMachine {
     }
 
     private mutating func apply(_ kind: RaftRequestKind, _ bytes: Bytes, _ entry: Entry, _ now: Instant) throws -> Reply {
-        let done = Reply(revision: 0)
+        let request = try AuthRequest(kind, decoding: bytes)
+        let name = request.name
         switch kind {
         case .authEnable:
             let was = auth.isEnabled
@@ -33,77 +34,59 @@ extension StateMachine {
             save(auth.disable())
             tokens.removeAll()
         case .authenticate:
-            let request = try Etcdserverpb_InternalAuthenticateRequest(decoding: bytes)
-            return try authenticate(request.name, prefix: request.simpleToken, now)
+            return try authenticate(name, prefix: request.tokenPrefix, now)
         case .authUserAdd:
-            let request = try Etcdserverpb_AuthUserAddRequest(decoding: bytes)
-            let noPassword = request.options.noPassword
-            let password =
-                noPassword ? nil : password(request.password, hashed: request.hashedPassword, of: request.name, in: entry)
-            save(try auth.addUser(request.name, password: password, noPassword: noPassword))
-            notify(.userAdded(request.name))
+            let password = request.noPassword ? nil : password(of: request, in: entry)
+            save(try auth.addUser(name, password: password, noPassword: request.noPassword))
+            notify(.userAdded(name))
         case .authUserDelete:
-            let name = try Etcdserverpb_AuthUserDeleteRequest(decoding: bytes).name
-            if auth.isEnabled, name == AuthStore.rootName { notify(.rootUserProtected) }
+            if auth.isEnabled, name == AuthStore.root { notify(.rootUserProtected) }
             let roles = auth.user(name)?.roles ?? []
             save(try auth.deleteUser(name))
             notify(.userDeleted(name, roles: roles))
             tokens.invalidate(user: name)
         case .authUserChangePassword:
-            let request = try Etcdserverpb_AuthUserChangePasswordRequest(decoding: bytes)
-            save(
-                try auth.changePassword(
-                    request.name,
-                    password: password(request.password, hashed: request.hashedPassword, of: request.name, in: entry)))
-            tokens.invalidate(user: request.name)
-            notify(.passwordChanged(request.name, roles: auth.user(request.name)?.roles ?? []))
+            save(try auth.changePassword(name, password: password(of: request, in: entry)))
+            tokens.invalidate(user: name)
+            notify(.passwordChanged(name, roles: auth.user(name)?.roles ?? []))
         case .authUserGrantRole:
-            let request = try Etcdserverpb_AuthUserGrantRoleRequest(decoding: bytes)
-            let before = auth.user(request.user)?.roles ?? []
-            save(try auth.grant(role: request.role, to: request.user))
-            let after = auth.user(request.user)?.roles ?? []
+            let before = auth.user(name)?.roles ?? []
+            save(try auth.grant(role: request.role, to: name))
+            let after = auth.user(name)?.roles ?? []
             notify(
                 before == after
-                    ? .roleAlreadyGranted(request.role, to: request.user, roles: after)
-                    : .roleGranted(request.role, to: request.user, roles: after))
+                    ? .roleAlreadyGranted(request.role, to: name, roles: after)
+                    : .roleGranted(request.role, to: name, roles: after))
         case .authUserRevokeRole:
-            let request = try Etcdserverpb_AuthUserRevokeRoleRequest(decoding: bytes)
-            if auth.isEnabled, request.name == AuthStore.rootName, request.role == AuthStore.rootName {
+            if auth.isEnabled, name == AuthStore.root, request.role == AuthStore.root {
                 notify(.rootMembershipProtected)
             }
-            let before = auth.user(request.name)?.roles ?? []
-            save(try auth.revoke(role: request.role, from: request.name))
-            let after = auth.user(request.name)?.roles ?? []
-            notify(.roleRevoked(request.role, from: request.name, before: before, after: after))
+            let before = auth.user(name)?.roles ?? []
+            save(try auth.revoke(role: request.role, from: name))
+            let after = auth.user(name)?.roles ?? []
+            notify(.roleRevoked(request.role, from: name, before: before, after: after))
         case .authRoleAdd:
-            let name = try Etcdserverpb_AuthRoleAddRequest(decoding: bytes).name
             save(try auth.addRole(name))
             notify(.roleCreated(name))
         case .authRoleDelete:
-            let name = try Etcdserverpb_AuthRoleDeleteRequest(decoding: bytes).role
-            if auth.isEnabled, name == AuthStore.rootName { notify(.rootRoleProtected) }
+            if auth.isEnabled, name == AuthStore.root { notify(.rootRoleProtected) }
             save(try auth.deleteRole(name))
             notify(.roleDeleted(name))
         case .authRoleGrantPermission:
-            let request = try Etcdserverpb_AuthRoleGrantPermissionRequest(decoding: bytes)
-            var permission: Permission?
-            if request.hasPerm { permission = try Permission(decoding: try request.perm.encodedBytes()) }
-            save(try auth.grant(permission, to: request.name))
-            if let permission { notify(.permissionGranted(permission, to: request.name)) }
+            save(try auth.grant(request.granted, to: name))
+            if let permission = request.granted { notify(.permissionGranted(permission, to: name)) }
         case .authRoleRevokePermission:
-            let request = try Etcdserverpb_AuthRoleRevokePermissionRequest(decoding: bytes)
-            let range = KeyRange(key: Bytes(request.key), end: Bytes(request.rangeEnd))
-            save(try auth.revoke(range, from: request.role))
-            notify(.permissionRevoked(range, from: request.role))
-        default: return try response(kind, bytes)
+            save(try auth.revoke(request.revoked, from: name))
+            notify(.permissionRevoked(request.revoked, from: name))
+        default: return try response(kind, about: name)
         }
-        return done
+        return Reply(revision: 0)
     }
 
     /// Responds to a query of users and roles. Current members don't put such queries into the log, but earlier ones do.
     package func authResponse(_ kind: RaftRequestKind, _ request: Bytes) throws(EtcdError) -> Reply {
         do {
-            return try response(kind, request)
+            return try response(kind, about: AuthRequest(kind, decoding: request).name)
         } catch let error as AuthError {
             throw EtcdError(error)
         } catch {
@@ -111,7 +94,7 @@ extension StateMachine {
         }
     }
 
-    private func response(_ kind: RaftRequestKind, _ bytes: Bytes) throws -> Reply {
+    private func response(_ kind: RaftRequestKind, about name: Bytes) throws -> Reply {
         switch kind {
         case .authStatus:
             var writer = WireWriter()
@@ -119,16 +102,15 @@ extension StateMachine {
             writer.field(3, auth.revision)
             return Reply(revision: 0, body: writer.bytes)
         case .authUserGet:
-            guard let user = auth.user(try Etcdserverpb_AuthUserGetRequest(decoding: bytes).name) else { throw AuthError.userNotFound }
+            guard let user = auth.user(name) else { throw AuthError.userNotFound }
             var writer = WireWriter()
             for role in user.roles { writer.explicit(2, role) }
             return Reply(revision: 0, body: writer.bytes)
         case .authRoleGet:
-            let name = try Etcdserverpb_AuthRoleGetRequest(decoding: bytes).role
             guard let role = auth.role(name) else { throw AuthError.roleNotFound }
             let everything = Permission(kind: .readWrite, range: KeyRange(key: Bytes(), end: [0]))
             var writer = WireWriter()
-            for permission in name == AuthStore.rootName ? [everything] : role.permissions {
+            for permission in name == AuthStore.root ? [everything] : role.permissions {
                 writer.explicit(2, permission.encoded)
             }
             return Reply(revision: 0, body: writer.bytes)
@@ -148,7 +130,7 @@ extension StateMachine {
 
     /// Assigns a simple token to the user, on every member. The member that proposed the request has compared the password.
     private mutating func authenticate(
-        _ name: String, prefix: String, _ now: Instant
+        _ name: Bytes, prefix: String, _ now: Instant
     ) throws(AuthError) -> Reply {
         guard auth.isEnabled else { throw .notEnabled }
         guard let user = auth.user(name), user.hasNoPassword != true else { throw .failed }
@@ -168,13 +150,13 @@ extension StateMachine {
     ///
     /// Members before 3.5 proposed plain passwords. These are hashed here, with a salt derived from the entry, so that all
     /// members store the same hash. A salt has to be unique, but not secret.
-    private func password(_ plain: String, hashed: String, of user: String, in entry: Entry) -> Bytes? {
-        if plain.isEmpty || !hashed.isEmpty { return Base64.decode(hashed) }
+    private func password(of request: AuthRequest, in entry: Entry) -> Bytes? {
+        if request.password.isEmpty || !request.hashedPassword.isEmpty { return Base64.decode(request.hashedPassword) }
         // Hashing is slow, so it is skipped for users without a password.
-        if self.auth.user(user)?.hasNoPassword == true { return nil }
+        if self.auth.user(request.name)?.hasNoPassword == true { return nil }
         var seed = Array("\(entry.index) \(entry.term) ".utf8)
-        seed += Array(user.utf8)
-        return limits.hashPassword?(plain, Array(sha1(seed).prefix(16)))
+        seed += request.name.array
+        return limits.hashPassword?(request.password, Array(sha1(seed).prefix(16)))
     }
 
     private mutating func save(_ rows: [AuthRow]) {

@@ -95,11 +95,20 @@ package enum Quota {
             operations.reduce(0) { total, operation in
                 switch operation {
                 case .put(let put): total + cost(put)
-                case .txn(let nested): total + cost(nested)
+                case .txn(let nested): total + (nested.isDeferred ? costOfBothBranches(nested) : cost(nested))
                 case .range, .deleteRange, .none: total
                 }
             }
         }
         return max(sum(request.success), sum(request.failure))
+    }
+
+    /// An upper bound that needs no recursion. It is 0 exactly if the cost is, which is all that members must agree on.
+    private static func costOfBothBranches(_ request: TxnRequest) -> UInt64 {
+        var total: UInt64 = 0
+        for txn in request.withNested {
+            for case .put(let put) in txn.success + txn.failure { total += cost(put) }
+        }
+        return total
     }
 }

@@ -18,7 +18,7 @@ extension StateMachine {
         case .put(let put): try check(put, subject)
         case .range(let range): try auth.check(subject, .read, on: KeyRange(key: range.key, end: range.rangeEnd))
         case .deleteRange(let delete): try check(delete, subject)
-        case .txn(let txn): try check(txn, subject)
+        case .txn(let txn): for level in txn.withNested { try check(level: level, subject) }
         case .leaseRevoke(let revoke): try checkAttachedKeys(revoke.id, subject)
         case .encoded(let kind, let bytes): try check(kind, bytes, subject)
         // As in etcd, entries with these requests need no permission. There is no `default`, so that the compiler reports a new request.
@@ -40,7 +40,7 @@ extension StateMachine {
         if delete.prevKV { try auth.check(subject, .read, on: range) }
     }
 
-    private mutating func check(_ txn: TxnRequest, _ subject: AuthSubject?) throws(AuthError) {
+    private mutating func check(level txn: TxnRequest, _ subject: AuthSubject?) throws(AuthError) {
         for compare in txn.compare {
             try auth.check(subject, .read, on: KeyRange(key: compare.key, end: compare.rangeEnd))
         }
@@ -50,8 +50,7 @@ extension StateMachine {
                 case .range(let range): try auth.check(subject, .read, on: KeyRange(key: range.key, end: range.rangeEnd))
                 case .put(let put): try check(put, subject)
                 case .deleteRange(let delete): try check(delete, subject)
-                case .txn(let nested): try check(nested, subject)
-                case .none: break
+                case .txn, .none: break
                 }
             }
         }
@@ -134,15 +133,9 @@ extension StateMachine {
         switch kind {
         case .authenticate, .authStatus: return
         case .authUserGet:
-            if let subject, let request = try? Etcdserverpb_AuthUserGetRequest(decoding: bytes),
-                request.name.isSameName(as: subject.user)
-            {
-                return
-            }
+            if let subject, let name = try? AuthRequest(kind, decoding: bytes).name, name == subject.user { return }
         case .authRoleGet:
-            if let subject, let request = try? Etcdserverpb_AuthRoleGetRequest(decoding: bytes),
-                auth.user(subject.user)?.hasRole(request.role) == true
-            {
+            if let subject, let name = try? AuthRequest(kind, decoding: bytes).name, auth.user(subject.user)?.hasRole(name) == true {
                 return
             }
         case .authEnable, .authDisable, .authUserAdd, .authUserDelete, .authUserChangePassword, .authUserGrantRole, .authUserRevokeRole,
@@ -211,12 +204,8 @@ extension InternalRaftRequest.Body {
 extension TxnRequest {
     fileprivate var writtenLeases: Set<LeaseID> {
         var leases: Set<LeaseID> = []
-        for operation in success + failure {
-            switch operation {
-            case .put(let put): if put.lease != 0 { leases.insert(put.lease) }
-            case .txn(let nested): leases.formUnion(nested.writtenLeases)
-            case .range, .deleteRange, .none: break
-            }
+        for txn in withNested {
+            for case .put(let put) in txn.success + txn.failure where put.lease != 0 { leases.insert(put.lease) }
         }
         return leases
     }

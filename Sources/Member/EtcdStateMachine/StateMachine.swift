@@ -34,6 +34,8 @@ package struct StateMachine: ~Copyable {
     /// The last applied entry with data. It identifies the history of this state: other entries can have the same index and term, for
     /// example after the data directory was replaced with an older copy. Nil after a leader's snapshot.
     package var lastRequest: Entry?
+    /// The last entry that could not be applied; nil if there was none since the start, or since a leader's snapshot.
+    package private(set) var lastSkippedIndex: LogIndex?
     /// The database's size after the last commit, for the quota.
     package var databaseSizeBytes: UInt64 = 0
     /// The operations of the applied requests since the process started.
@@ -129,11 +131,7 @@ package struct StateMachine: ~Copyable {
             do throws(WireError) {
                 request = try InternalRaftRequest(decoding: entry.data)
             } catch {
-                if error == .nestedTooDeeply {
-                    skip("nested too deeply, or with a malformed group")
-                } else {
-                    applyLegacy(entry)
-                }
+                applyLegacy(entry)
                 return true
             }
         }
@@ -177,7 +175,10 @@ package struct StateMachine: ~Copyable {
     }
 
     /// Reports that the current entry cannot be applied.
-    mutating func skip(_ reason: String) { events.append(.malformedEntry(index: progress.index, reason: reason)) }
+    mutating func skip(_ reason: String) {
+        lastSkippedIndex = progress.index
+        events.append(.malformedEntry(index: progress.index, reason: reason))
+    }
 
     /// - Returns: nil if the entry needs more slices or waits for a job.
     private mutating func apply(
@@ -194,6 +195,9 @@ package struct StateMachine: ~Copyable {
             setDowngrade(set.enabled ? DowngradeState(targetVersion: set.version, isEnabled: true) : DowngradeState())
             return Reply(revision: 0)
         case .alarm(let alarm): return applyAlarm(alarm)
+        case .none:
+            skip("no known request")
+            return Reply(revision: 0)
         default: break
         }
         progress.subject = request.header.flatMap { header in
@@ -221,7 +225,7 @@ package struct StateMachine: ~Copyable {
         case .leaseRevoke(let revoke): return try begin(LeaseRevocation(revoke.id))
         case .leaseCheckpoint(let checkpoints): return applyCheckpoints(checkpoints, now: now)
         case .encoded(let kind, let bytes): return try applyEncoded(kind, bytes, of: entry, now: now)
-        // The first switch has applied all of these except `none`. There is no `default`, so that the compiler reports a new request.
+        // The first switch has applied all of these. There is no `default`, so that the compiler reports a new request.
         case .none, .clusterVersionSet, .clusterMemberAttributesSet, .downgradeInfoSet, .alarm: return Reply(revision: 0)
         }
     }

@@ -30,7 +30,7 @@ struct TxnPath: Sendable {
             branches.append(holds)
             waiting.removeLast()
             succeeded = 0
-            for case .txn(let nested) in (holds ? request.success : request.failure).reversed() { waiting.append(nested) }
+            for case .txn(let nested) in (holds ? request.success : request.failure).reversed() { waiting.append(nested.expanded) }
         }
         return true
     }

@@ -18,7 +18,7 @@ private struct TxnCursor: Sendable {
     private let branches: [Bool]
     private var entered = 0
     /// Whether the responses of finished nested transactions are kept.
-    var keepsNestedResponses = true
+    var keepsNestedResponses = false
 
     init(_ request: TxnRequest, _ path: TxnPath) {
         branches = path.branches
@@ -46,7 +46,7 @@ private struct TxnCursor: Sendable {
             if levels[last].next < levels[last].operations.count {
                 let operation = levels[last].operations[levels[last].next]
                 levels[last].next += 1
-                if case .txn(let nested) = operation { enter(nested) }
+                if case .txn(let nested) = operation { enter(nested.expanded) }
                 return operation
             } else if last > 0 {
                 var response = levels.removeLast().response
@@ -135,7 +135,10 @@ struct TxnWrite: SlicedWrite {
             case .deleteRange(let delete):
                 keys += state.keyCount(delete)
                 if KeyRange(key: delete.key, end: delete.rangeEnd).isUnbounded { deletedFrom = min(deletedFrom ?? delete.key, delete.key) }
-            case .txn, .none: break
+            case .txn(let nested):
+                // No client of this member nests so deeply, and the response could exhaust the stack.
+                if nested.isDeferred { reads = ResponseReads(isWanted: false) }
+            case .none: break
             }
         }
         if !missingKeys.isEmpty { state.request(.loadRows(missingKeys, view)) }

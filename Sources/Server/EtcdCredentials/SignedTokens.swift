@@ -39,7 +39,7 @@ package struct SignedTokens: Sendable {
         let header = #"{"alg":"\#(key.method.rawValue)","typ":"JWT"}"#
         let expiry = Int64((now + lifetimeSeconds).rounded(.down))
         do {
-            let name = String(decoding: try JSONEncoder().encode(subject.user), as: UTF8.self)
+            let name = String(decoding: try JSONEncoder().encode("\(subject.user)"), as: UTF8.self)
             let claims = #"{"exp":\#(expiry),"revision":\#(subject.revision),"username":\#(name)}"#
             let text = Self.encode(Array(header.utf8)) + "." + Self.encode(Array(claims.utf8))
             return text + "." + Self.encode(try key.sign(Array(text.utf8)))

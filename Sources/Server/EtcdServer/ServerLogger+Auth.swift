@@ -9,8 +9,8 @@ import EtcdStateMachine
 
 extension ServerLogger {
     func write(_ event: AuthEvent) {
-        func user(_ name: String) -> LogField { .string("user-name", name) }
-        func roles(_ names: [String]) -> LogField { .strings("user-roles", names) }
+        func user(_ name: Bytes) -> LogField { .string("user-name", name.description) }
+        func roles(_ names: [Bytes]) -> LogField { .strings("user-roles", names.map(\.description)) }
         func range(_ range: KeyRange) -> [LogField] {
             [.string("key", "\(range.key)"), .string("range-end", "\(range.end)")]
         }
@@ -22,31 +22,31 @@ extension ServerLogger {
         case .userDeleted(let name, let names): info("deleted a user", [user(name), roles(names)])
         case .passwordChanged(let name, let names): info("changed a password of a user", [user(name), roles(names)])
         case .roleGranted(let role, let name, let names):
-            info("granted a role to a user", [user(name), roles(names), .string("added-role-name", role)])
+            info("granted a role to a user", [user(name), roles(names), .string("added-role-name", role.description)])
         case .roleAlreadyGranted(let role, let name, let names):
-            warn("ignored grant role request to a user", [user(name), roles(names), .string("duplicate-role-name", role)])
+            warn("ignored grant role request to a user", [user(name), roles(names), .string("duplicate-role-name", role.description)])
         case .roleRevoked(let role, let name, let before, let after):
             info(
                 "revoked a role from a user",
                 [
-                    user(name), .strings("old-user-roles", before), .strings("new-user-roles", after),
-                    .string("revoked-role-name", role),
+                    user(name), .strings("old-user-roles", before.map(\.description)), .strings("new-user-roles", after.map(\.description)),
+                    .string("revoked-role-name", role.description),
                 ])
-        case .roleCreated(let name): info("created a role", [.string("role-name", name)])
-        case .roleDeleted(let name): info("deleted a role", [.string("role-name", name)])
+        case .roleCreated(let name): info("created a role", [.string("role-name", name.description)])
+        case .roleDeleted(let name): info("deleted a role", [.string("role-name", name.description)])
         case .permissionGranted(let permission, let role):
             // etcd logs the role's name as `user-name`.
             info(
                 "granted/updated a permission to a user",
                 [user(role), .string("permission-name", permission.kind.name)] + range(permission.range))
         case .permissionRevoked(let revoked, let role):
-            info("revoked a permission on range", [.string("role-name", role)] + range(revoked))
-        case .rootUserProtected: error("cannot delete 'root' user", [user(AuthStore.rootName)])
+            info("revoked a permission on range", [.string("role-name", role.description)] + range(revoked))
+        case .rootUserProtected: error("cannot delete 'root' user", [user(AuthStore.root)])
         case .rootRoleProtected: error("cannot delete 'root' role", [.string("role-name", AuthStore.rootName)])
         case .rootMembershipProtected:
             error(
                 "'root' user cannot revoke 'root' role",
-                [user(AuthStore.rootName), .string("role-name", AuthStore.rootName)])
+                [user(AuthStore.root), .string("role-name", AuthStore.rootName)])
         }
     }
 }

@@ -112,8 +112,8 @@ extension Simulation {
 
     private func digest(_ auth: AuthStore) -> UInt64 {
         var writer = WireWriter()
-        for name in auth.userNames { writer.explicit(1, auth.user(name.description)?.encoded ?? Bytes()) }
-        for name in auth.roleNames { writer.explicit(2, auth.role(name.description)?.encoded ?? Bytes()) }
+        for name in auth.userNames { writer.explicit(1, auth.user(name)?.encoded ?? Bytes()) }
+        for name in auth.roleNames { writer.explicit(2, auth.role(name)?.encoded ?? Bytes()) }
         return digest(writer.bytes)
     }
 

@@ -45,18 +45,18 @@ struct AuthStoreTests {
     func nameLength() throws {
         var store = AuthStore()
         let longest = String(repeating: "é", count: AuthStore.nameBytesMax / 2)
-        _ = try store.addUser(longest, password: nil, noPassword: true)
-        _ = try store.addRole(longest)
+        _ = try store.addUser(Bytes(longest), password: nil, noPassword: true)
+        _ = try store.addRole(Bytes(longest))
         let before = store
-        #expect(throws: AuthError.nameTooLong) { try store.addUser(longest + "x", password: nil, noPassword: true) }
-        #expect(throws: AuthError.nameTooLong) { try store.addRole(longest + "x") }
+        #expect(throws: AuthError.nameTooLong) { try store.addUser(Bytes(longest + "x"), password: nil, noPassword: true) }
+        #expect(throws: AuthError.nameTooLong) { try store.addRole(Bytes(longest + "x")) }
         #expect(store == before)
     }
 
     /// Go etcd compares bytes, and all members of a cluster must have the same users.
     @Test("roles and users are different if their names have other bytes, even for the same letters")
     func encodings() throws {
-        let (composed, decomposed) = ("caf\u{e9}", "cafe\u{301}")
+        let (composed, decomposed): (Bytes, Bytes) = ("caf\u{e9}", "cafe\u{301}")
         var store = AuthStore()
         _ = try store.addUser("u", password: nil, noPassword: true)
         for role in [composed, decomposed] {

@@ -28,7 +28,7 @@ struct RangeGrantsTests {
         _ = try store.grant(role: "root", to: "root")
         _ = try store.addUser("u", password: nil, noPassword: true)
         var allowed: Set<UInt8> = []
-        for role in ["r", "s"] {
+        for role in ["r", "s"] as [Bytes] {
             _ = try store.addRole(role)
             _ = try store.grant(role: role, to: "u")
             for _ in 0..<Int.random(in: 0..<3, using: &generator) {

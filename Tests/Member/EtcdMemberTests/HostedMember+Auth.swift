@@ -14,7 +14,7 @@ extension HostedMember {
             isEnabled: true, revision: 2, users: [User(name: "root", roles: ["root"]), User(name: "u", roles: ["r"])],
             roles: [Role(name: "root"), Role(name: "r", permissions: [permission])])
         for (token, user) in [("t.1", "u"), ("t.2", "root")] {
-            state.replica.apply.state.tokens.assign(token, to: user, now: Instant(nanoseconds: time))
+            state.replica.apply.state.tokens.assign(token, to: Bytes(user), now: Instant(nanoseconds: time))
         }
         return (CallMetadata(token: "t.1"), CallMetadata(token: "t.2"))
     }

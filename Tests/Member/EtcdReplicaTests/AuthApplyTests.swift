@@ -212,7 +212,7 @@ struct AuthApplyTests {
         for seed in UInt64(1)...2 {
             let member = try SimulatedMember(SimulatedDisk(seed: seed))
             var found: [Bytes] = []
-            func password(_ name: String) throws -> Bytes { try #require(try auth(member).user(name)).password }
+            func password(_ name: String) throws -> Bytes { try #require(try auth(member).user(Bytes(name))).password }
             for name in ["a", "b"] {
                 var add = Etcdserverpb_AuthUserAddRequest()
                 add.name = name

@@ -110,7 +110,7 @@ final class SimulatedMember {
     func propose(_ kind: RaftRequestKind, _ body: Bytes, user: String = "", authRevision: UInt64 = 0) -> UInt64 {
         nextRequest += 1
         let id = prefix | nextRequest
-        let header = RequestHeader(id: id, username: user, authRevision: authRevision)
+        let header = RequestHeader(id: id, username: Bytes(user), authRevision: authRevision)
         replica?.consensus.propose(Proposal(data: InternalRaftRequest.encode(header: header, kind: kind, request: body)))
         return id
     }

@@ -30,7 +30,7 @@ private struct CommittedRequests {
 
     mutating func apply(_ kind: RaftRequestKind, _ request: Bytes, by user: String, authRevision: UInt64? = nil) throws {
         index += 1
-        let header = RequestHeader(id: 1000 + index, username: user, authRevision: authRevision ?? reference.access.revision)
+        let header = RequestHeader(id: 1000 + index, username: Bytes(user), authRevision: authRevision ?? reference.access.revision)
         let entry = Entry(term: 1, index: index, data: InternalRaftRequest.encode(header: header, kind: kind, request: request))
         _ = try reference.apply(entry)
         try checker.applied(index, ClientNumber.find(in: entry.data), reference)

@@ -59,7 +59,7 @@ extension MemberState {
         switch tokenKind {
         case .none: return nil
         case .simple: return replica.apply.state.tokens.owner(of: token)
-        case .signed: return verifiedTokens.subject(of: token, now: unixTime)?.user
+        case .signed: return verifiedTokens.subject(of: token, now: unixTime)?.user.description
         }
     }
 
@@ -67,7 +67,7 @@ extension MemberState {
     func isTokenKnown(_ token: String) -> Bool { replica.apply.state.tokens.isKnown(token) }
 
     /// Whether the user may read the range now. Always true while authentication is off.
-    func isRangePermitted(_ user: String, _ range: KeyRange) -> Bool { replica.apply.state.auth.isRangePermitted(user, range) }
+    func isRangePermitted(_ user: Bytes, _ range: KeyRange) -> Bool { replica.apply.state.auth.isRangePermitted(user, range) }
 
     /// The response to a request that reads users or roles.
     func authResponse(_ kind: RaftRequestKind, _ request: Bytes) throws(EtcdError) -> Reply {
@@ -77,7 +77,7 @@ extension MemberState {
     /// Returns the user who wants to log in with a password. If the login is refused, reports that to the host.
     func userForPassword(_ name: String) throws(EtcdError) -> User {
         do throws(AuthError) {
-            return try replica.apply.state.auth.userForPassword(name)
+            return try replica.apply.state.auth.userForPassword(Bytes(name))
         } catch {
             record(.loginRefused(user: name, error))
             throw EtcdError(error)

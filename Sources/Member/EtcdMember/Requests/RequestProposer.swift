@@ -146,7 +146,7 @@ final class RequestProposer {
         let id = proposals.newID()
         var header = RequestHeader(id: id)
         if member.isAuthEnabled {
-            header.username = AuthStore.rootName
+            header.username = AuthStore.root
             header.authRevision = member.authRevision
         }
         let data = InternalRaftRequest(header: header, body: body).encoded()

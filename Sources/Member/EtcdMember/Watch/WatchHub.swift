@@ -170,7 +170,7 @@ package final class WatchHub {
             send(WatchResponse(watchID: -1, created: true, canceled: true, cancelReason: reason), revision: current, to: stream)
         }
         if request.startRevision < 0 { return refuse(EtcdError.compacted.message) }
-        let user: String?
+        let user: Bytes?
         do throws(EtcdError) {
             try member.authorize(.range(range), stream.metadata)
             user = try member.identify(stream.metadata)?.user

@@ -24,7 +24,7 @@ final class Watcher: WatchTableMember {
     unowned let stream: WatchStream
     let startRevision: Int64
     /// The user that created the watch; nil if authentication has been off since then.
-    var user: String?
+    var user: Bytes?
     let wantsPrevious: Bool
     let skipsPuts: Bool
     let skipsDeletes: Bool
@@ -43,7 +43,7 @@ final class Watcher: WatchTableMember {
     /// Whether the watch began in the past, and has not been synced since.
     var isReplaying = false
 
-    init(_ request: WatchCreateRequest, id: Int64, range: KeyRange, stream: WatchStream, user: String?, nextRevision: Int64) {
+    init(_ request: WatchCreateRequest, id: Int64, range: KeyRange, stream: WatchStream, user: Bytes?, nextRevision: Int64) {
         self.id = id
         self.range = range
         self.stream = stream

@@ -29,8 +29,8 @@ package struct CompactionRequest: WireMessage {
         sink.field(2, physical)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): revision = try reader.int64(field)
@@ -63,11 +63,11 @@ package struct CompactionResponse: WireMessage {
         sink.message(1, header)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             default: try reader.skip(field)
             }
         }

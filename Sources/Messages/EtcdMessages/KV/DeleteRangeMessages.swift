@@ -32,8 +32,8 @@ package struct DeleteRangeRequest: WireMessage {
         sink.field(3, prevKV)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited): key = try reader.bytes(field)
@@ -74,13 +74,13 @@ package struct DeleteRangeResponse: WireMessage {
         sink.encoded(3, prevKVs)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             case (2, .varint): deleted = try reader.int64(field)
-            case (3, .lengthDelimited): prevKVs.append(try reader.checked(field, as: KeyValue.self, depth: depth))
+            case (3, .lengthDelimited): prevKVs.append(try reader.checked(field, as: KeyValue.self, rules: rules))
             default: try reader.skip(field)
             }
         }

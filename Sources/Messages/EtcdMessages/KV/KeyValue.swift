@@ -68,8 +68,8 @@ package struct KeyValue: WireMessage {
         sink.field(6, lease)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited): key = try reader.bytes(field)

@@ -51,8 +51,8 @@ package struct PutRequest: WireMessage {
         sink.field(6, ignoreLease)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited): key = try reader.bytes(field)
@@ -93,13 +93,13 @@ package struct PutResponse: WireMessage {
         if let prevKV { sink.explicit(2, prevKV) }
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             case (2, .lengthDelimited):
-                prevKV = joined(prevKV, try reader.checked(field, as: KeyValue.self, depth: depth))
+                prevKV = joined(prevKV, try reader.checked(field, as: KeyValue.self, rules: rules))
             default: try reader.skip(field)
             }
         }

@@ -78,8 +78,8 @@ package struct RangeRequest: WireMessage {
         sink.field(13, maxCreateRevision)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited): key = try reader.bytes(field)

@@ -37,12 +37,12 @@ package struct RangeResponse: WireMessage {
         sink.field(4, count)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
-            case (2, .lengthDelimited): kvs.append(try reader.checked(field, as: KeyValue.self, depth: depth))
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
+            case (2, .lengthDelimited): kvs.append(try reader.checked(field, as: KeyValue.self, rules: rules))
             case (3, .varint): more = try reader.bool(field)
             case (4, .varint): count = try reader.int64(field)
             default: try reader.skip(field)

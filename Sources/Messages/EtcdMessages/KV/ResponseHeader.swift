@@ -35,8 +35,8 @@ package struct ResponseHeader: WireMessage {
         sink.field(4, raftTerm)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): clusterID = try reader.uint64(field)

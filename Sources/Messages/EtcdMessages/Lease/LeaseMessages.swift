@@ -30,8 +30,8 @@ package struct LeaseGrantRequest: WireMessage {
         sink.field(2, id)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): ttl = try reader.int64(field)
@@ -75,11 +75,11 @@ package struct LeaseGrantResponse: WireMessage {
         sink.field(4, error)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             case (2, .varint): id = try reader.int64(field)
             case (3, .varint): ttl = try reader.int64(field)
             case (4, .lengthDelimited): error = try reader.string(field)
@@ -111,8 +111,8 @@ package struct LeaseRevokeRequest: WireMessage {
         sink.field(1, id)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): id = try reader.int64(field)
@@ -144,11 +144,11 @@ package struct LeaseRevokeResponse: WireMessage {
         sink.message(1, header)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             default: try reader.skip(field)
             }
         }
@@ -181,8 +181,8 @@ package struct LeaseCheckpoint: WireMessage {
         sink.field(2, remainingTTL)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): id = try reader.int64(field)
@@ -215,11 +215,11 @@ package struct LeaseCheckpointRequest: WireMessage {
         sink.messages(1, checkpoints)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): checkpoints.append(try reader.element(field, depth: depth))
+            case (1, .lengthDelimited): checkpoints.append(try reader.element(field, rules: rules))
             default: try reader.skip(field)
             }
         }
@@ -248,11 +248,11 @@ package struct LeaseCheckpointResponse: WireMessage {
         sink.message(1, header)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             default: try reader.skip(field)
             }
         }
@@ -281,8 +281,8 @@ package struct LeaseKeepAliveRequest: WireMessage {
         sink.field(1, id)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): id = try reader.int64(field)
@@ -321,11 +321,11 @@ package struct LeaseKeepAliveResponse: WireMessage {
         sink.field(3, ttl)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             case (2, .varint): id = try reader.int64(field)
             case (3, .varint): ttl = try reader.int64(field)
             default: try reader.skip(field)
@@ -364,8 +364,8 @@ package struct LeaseRecord: WireMessage {
         sink.field(3, remainingTTL)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): id = try reader.int64(field)

@@ -36,8 +36,8 @@ package struct AlarmRequest: WireMessage {
         sink.field(3, alarm.wireValue)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): action = AlarmAction(rawValue: try reader.enumeration(field))
@@ -74,8 +74,8 @@ package struct AlarmMember: WireMessage {
         sink.field(2, alarm.wireValue)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): memberID = try reader.uint64(field)
@@ -111,12 +111,12 @@ package struct AlarmResponse: WireMessage {
         sink.messages(2, alarms)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
-            case (2, .lengthDelimited): alarms.append(try reader.element(field, depth: depth))
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
+            case (2, .lengthDelimited): alarms.append(try reader.element(field, rules: rules))
             default: try reader.skip(field)
             }
         }

@@ -26,8 +26,8 @@ package struct ClusterVersionSetRequest: WireMessage {
         sink.field(1, version)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited): version = try reader.string(field)
@@ -62,8 +62,8 @@ package struct MemberAttributes: WireMessage {
         sink.texts(2, clientURLs)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited): name = try reader.string(field)
@@ -99,12 +99,12 @@ package struct ClusterMemberAttributesSetRequest: WireMessage {
         sink.message(2, attributes)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): memberID = try reader.uint64(field)
-            case (2, .lengthDelimited): try reader.merge(field, into: &attributes, depth: depth)
+            case (2, .lengthDelimited): try reader.merge(field, into: &attributes, rules: rules)
             default: try reader.skip(field)
             }
         }
@@ -137,8 +137,8 @@ package struct DowngradeInfoSetRequest: WireMessage {
         sink.field(2, version)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): enabled = try reader.bool(field)

@@ -1,7 +1,7 @@
 // The content of a normal Raft entry: a header and one request.
 //
-// Frequent requests are decoded here. Requests about users and roles stay encoded until they are needed, and are then read with
-// the generated messages. Go applies at most one request of an entry. If an entry contains several, which no member writes, the
+// Frequent requests are decoded here. Requests about users and roles stay encoded until they are needed, and are then read as
+// an `AuthRequest`. Go applies at most one request of an entry. If an entry contains several, which no member writes, the
 // last one counts.
 
 package import EtcdBase
@@ -10,7 +10,7 @@ package import EtcdWireFormat
 /// The payload of a normal raft entry.
 package struct InternalRaftRequest: WireMessage {
     package enum Body: Sendable, Equatable {
-        /// No request is set. etcd logs this and ignores the entry.
+        /// No known request is set.
         case none
         case range(RangeRequest)
         case put(PutRequest)
@@ -43,7 +43,11 @@ package struct InternalRaftRequest: WireMessage {
 
     package init() { self.init(header: nil) }
 
-    package init(decoding bytes: Bytes) throws(WireError) { self = try .parsed(bytes, depthMax: entryDepthMax) }
+    package init(decoding bytes: Bytes) throws(WireError) {
+        self = try .parsed(bytes, rules: .entry)
+        if case .txn(let txn) = body, txn.withNested.contains(where: { $0.isDeferred }) { throw .truncated }
+    }
+
     package func encoded() -> Bytes { serialized() }
     package var encodedSize: Int { measured() }
 
@@ -66,21 +70,23 @@ package struct InternalRaftRequest: WireMessage {
         }
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
+        var hasMethod = false
         while let field = try reader.next() {
+            if field.number == 2 { hasMethod = true }
             switch (field.number, field.type) {
             case (1, .varint): legacyID = try reader.uint64(field)
-            case (Self.headerField, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (Self.headerField, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             case (let number, let type):
-                guard let kind = RaftRequestKind(rawValue: number) else {
+                guard let kind = RaftRequestKind(rawValue: number), type == .lengthDelimited || hasMethod else {
                     try reader.skip(field)
                     continue
                 }
-                // Members up to 3.5 also put requests of the v2 store into entries. This error reveals such an entry: its field 5
-                // is a bool, while the requests of an `InternalRaftRequest` are always length-delimited.
+                // Members up to 3.5 also put requests of the v2 store into entries. This error reveals such an entry: its field 2
+                // is a method and its field 5 a bool, while the requests of an `InternalRaftRequest` are always length-delimited.
                 guard type == .lengthDelimited else { throw .unexpectedWireType }
-                try body.merge(kind, field, from: &reader, depth: depth)
+                try body.merge(kind, field, from: &reader, rules: rules)
             }
         }
     }
@@ -133,68 +139,68 @@ extension InternalRaftRequest.Body {
     }
 
     mutating func merge(
-        _ kind: RaftRequestKind, _ field: WireReader.Field, from reader: inout WireReader, depth: Int
+        _ kind: RaftRequestKind, _ field: WireReader.Field, from reader: inout WireReader, rules: DecodingRules
     ) throws(WireError) {
         switch kind {
         case .range:
             var request = RangeRequest()
             if case .range(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .range(request)
         case .put:
             var request = PutRequest()
             if case .put(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .put(request)
         case .deleteRange:
             var request = DeleteRangeRequest()
             if case .deleteRange(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .deleteRange(request)
         case .txn:
             var request = TxnRequest()
             if case .txn(let present) = self { (request, self) = (present, .none) }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .txn(request)
         case .compaction:
             var request = CompactionRequest()
             if case .compaction(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .compaction(request)
         case .leaseGrant:
             var request = LeaseGrantRequest()
             if case .leaseGrant(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .leaseGrant(request)
         case .leaseRevoke:
             var request = LeaseRevokeRequest()
             if case .leaseRevoke(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .leaseRevoke(request)
         case .alarm:
             var request = AlarmRequest()
             if case .alarm(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .alarm(request)
         case .leaseCheckpoint:
             var request = LeaseCheckpointRequest()
             if case .leaseCheckpoint(let present) = self { (request, self) = (present, .none) }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .leaseCheckpoint(request)
         case .clusterVersionSet:
             var request = ClusterVersionSetRequest()
             if case .clusterVersionSet(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .clusterVersionSet(request)
         case .clusterMemberAttributesSet:
             var request = ClusterMemberAttributesSetRequest()
             if case .clusterMemberAttributesSet(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .clusterMemberAttributesSet(request)
         case .downgradeInfoSet:
             var request = DowngradeInfoSetRequest()
             if case .downgradeInfoSet(let present) = self { request = present }
-            try reader.merge(field, into: &request, depth: depth)
+            try reader.merge(field, into: &request, rules: rules)
             self = .downgradeInfoSet(request)
         default:
             var present: Bytes?

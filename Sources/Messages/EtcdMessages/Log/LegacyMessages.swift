@@ -24,8 +24,8 @@ package struct LogMetadata: WireMessage {
         sink.explicit(2, clusterID)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): memberID = try reader.uint64(field)
@@ -65,7 +65,7 @@ package struct LegacyRequest: Sendable, Equatable {
 
     package init(decoding bytes: Bytes) throws(WireError) {
         self.init()
-        var reader = WireReader(bytes)
+        var reader = WireReader(bytes, isLenient: true)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): id = try reader.uint64(field)

@@ -7,12 +7,12 @@ package import EtcdWireFormat
 package struct RequestHeader: WireMessage {
     /// The identifier by which the proposer recognizes its request when the entry is applied.
     package var id: UInt64
-    /// The user who sent the request; empty if authentication is off.
-    package var username: String
+    /// The user who sent the request; empty if authentication is off. In entries of Go etcd before 3.7, it need not be UTF-8.
+    package var username: Bytes
     /// The revision of the auth store when the request was proposed.
     package var authRevision: UInt64
 
-    package init(id: UInt64 = 0, username: String = "", authRevision: UInt64 = 0) {
+    package init(id: UInt64 = 0, username: Bytes = Bytes(), authRevision: UInt64 = 0) {
         self.id = id
         self.username = username
         self.authRevision = authRevision
@@ -34,12 +34,12 @@ package struct RequestHeader: WireMessage {
         sink.field(3, authRevision)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): id = try reader.uint64(field)
-            case (2, .lengthDelimited): username = try reader.string(field)
+            case (2, .lengthDelimited): username = try rules.isLenient ? reader.bytes(field).detached() : Bytes(reader.string(field))
             case (3, .varint): authRevision = try reader.uint64(field)
             default: try reader.skip(field)
             }

@@ -134,7 +134,7 @@ package enum RequestText {
     package static func entry(_ request: InternalRaftRequest) -> String {
         var header = CompactText(.plain)
         header.unsigned("ID", request.header?.id ?? request.legacyID)
-        header.string("username", request.header?.username ?? "")
+        header.bytes("username", request.header?.username ?? "")
         header.unsigned("auth_revision", request.header?.authRevision ?? 0)
         let (text, isRedacted) = body(request.body)
         if isRedacted { return "header:<\(header.text)> \(text)" }

@@ -3,7 +3,7 @@
 // A message lists its fields once, in ascending order, to a `FieldSink`. One sink measures and the other writes, so the length
 // before a nested message always matches its bytes. Reading merges into the present content, as protobuf requires if a singular
 // message field occurs twice. The other rules are those of Go's protobuf: unknown fields and known fields of another wire type
-// are skipped, the last scalar counts, strings must be UTF-8.
+// are skipped, the last scalar counts, strings must be UTF-8. `DecodingRules.entry` accepts more.
 
 import EtcdBase
 package import EtcdWireFormat
@@ -19,6 +19,8 @@ protocol FieldSink {
     mutating func explicit(_ number: Int, _ value: Bytes)
     mutating func explicit(_ number: Int, _ value: String)
     mutating func message(_ number: Int, _ value: some WireMessage)
+    /// Adds fields that are already encoded.
+    mutating func append(_ bytes: Bytes)
 }
 
 /// A message that the direct codec can read and write. The conforming types have `package` members that call the helpers below,
@@ -27,9 +29,8 @@ protocol WireMessage: Sendable, Equatable {
     init()
     /// Passes all fields to `sink`, in ascending order of their numbers.
     func write(to sink: inout some FieldSink)
-    /// Merges an encoded message into this one. `depth` grows with each level of nesting, and must stay below
-    /// `nestingDepthMax`.
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError)
+    /// Merges an encoded message into this one.
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError)
 }
 
 /// The deepest nesting of messages, including the outermost one. Deeper input is refused, so that hostile nesting cannot
@@ -37,9 +38,21 @@ protocol WireMessage: Sendable, Equatable {
 /// levels.
 let nestingDepthMax = 100
 
-/// The same limit for entries of the log, which every member must apply. A member of Go etcd proposes as many levels of transactions as
-/// `--max-txn-ops` allows, 128 by default.
-let entryDepthMax = 300
+/// What a decoder accepts.
+struct DecodingRules {
+    /// The rules of Go etcd 3.7, but with less nesting.
+    static var strict: DecodingRules { DecodingRules(levels: nestingDepthMax, isLenient: false) }
+    /// For entries of the log, which every member must apply. A member of Go etcd proposes as many levels of transactions as
+    /// `--max-txn-ops` allows. Those of its default, 128, are decoded at once, and deeper ones are deferred.
+    static var entry: DecodingRules { DecodingRules(levels: 300, isLenient: true) }
+
+    /// How many levels of messages may be decoded, including the current one.
+    let levels: Int
+    /// As in `WireReader`.
+    let isLenient: Bool
+
+    func reader(_ bytes: Bytes) -> WireReader { WireReader(bytes, isLenient: isLenient) }
+}
 
 extension WireError {
     /// The error for messages that are nested deeper than `nestingDepthMax`.
@@ -62,9 +75,9 @@ extension WireMessage {
     }
 
     @inline(__always)
-    static func parsed(_ bytes: Bytes, depthMax: Int = nestingDepthMax) throws(WireError) -> Self {
+    static func parsed(_ bytes: Bytes, rules: DecodingRules = .strict) throws(WireError) -> Self {
         var message = Self()
-        try message.merge(bytes, depth: nestingDepthMax - depthMax)
+        try message.merge(bytes, rules: rules)
         return message
     }
 }
@@ -105,6 +118,7 @@ struct SizeSink: FieldSink {
     mutating func explicit(_ number: Int, _ value: Bytes) { lengthDelimited(number, value.count) }
     mutating func explicit(_ number: Int, _ value: String) { lengthDelimited(number, value.utf8.count) }
     mutating func message(_ number: Int, _ value: some WireMessage) { lengthDelimited(number, value.measured()) }
+    mutating func append(_ bytes: Bytes) { size += bytes.count }
 }
 
 extension WireWriter: FieldSink {
@@ -135,33 +149,33 @@ extension FieldSink {
 
 extension WireReader {
     /// Merges a nested message into `value`.
-    mutating func merge<M: WireMessage>(_ field: Field, into value: inout M, depth: Int) throws(WireError) {
+    mutating func merge<M: WireMessage>(_ field: Field, into value: inout M, rules: DecodingRules) throws(WireError) {
         let content = try bytes(field)
-        guard depth + 1 < nestingDepthMax else { throw .nestedTooDeeply }
-        try value.merge(content, depth: depth + 1)
+        guard rules.levels > 1 else { throw .nestedTooDeeply }
+        try value.merge(content, rules: DecodingRules(levels: rules.levels - 1, isLenient: rules.isLenient))
     }
 
     /// Merges a nested message into `value`, or into a new message if `value` is nil.
     ///
     /// A message must be moved out of its place before it is merged, here and in enums. Otherwise each repetition of the field would
     /// copy its arrays, and the time would grow with the square of the request's size.
-    mutating func merge<M: WireMessage>(_ field: Field, into value: inout M?, depth: Int) throws(WireError) {
+    mutating func merge<M: WireMessage>(_ field: Field, into value: inout M?, rules: DecodingRules) throws(WireError) {
         var message = value.take() ?? M()
-        try merge(field, into: &message, depth: depth)
+        try merge(field, into: &message, rules: rules)
         value = message
     }
 
     /// Reads one element of a repeated message field.
-    mutating func element<M: WireMessage>(_ field: Field, depth: Int) throws(WireError) -> M {
+    mutating func element<M: WireMessage>(_ field: Field, rules: DecodingRules) throws(WireError) -> M {
         var message = M()
-        try merge(field, into: &message, depth: depth)
+        try merge(field, into: &message, rules: rules)
         return message
     }
 
     /// Returns a nested message in its encoded form, after checking that it can be decoded as an `M`.
-    mutating func checked<M: WireMessage>(_ field: Field, as type: M.Type, depth: Int) throws(WireError) -> Bytes {
+    mutating func checked<M: WireMessage>(_ field: Field, as type: M.Type, rules: DecodingRules) throws(WireError) -> Bytes {
         var copy = self
-        let _: M = try copy.element(field, depth: depth)
+        let _: M = try copy.element(field, rules: rules)
         return try bytes(field)
     }
 }

@@ -55,8 +55,8 @@ package struct Compare: WireMessage {
         sink.field(64, rangeEnd)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): result = CompareResult(rawValue: try reader.enumeration(field))

@@ -28,29 +28,29 @@ package enum ResponseOp: WireMessage {
         }
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited):
                 var operation = RangeResponse()
                 if case .range(let present) = self { (operation, self) = (present, .none) }
-                try reader.merge(field, into: &operation, depth: depth)
+                try reader.merge(field, into: &operation, rules: rules)
                 self = .range(operation)
             case (2, .lengthDelimited):
                 var operation = PutResponse()
                 if case .put(let present) = self { operation = present }
-                try reader.merge(field, into: &operation, depth: depth)
+                try reader.merge(field, into: &operation, rules: rules)
                 self = .put(operation)
             case (3, .lengthDelimited):
                 var operation = DeleteRangeResponse()
                 if case .deleteRange(let present) = self { (operation, self) = (present, .none) }
-                try reader.merge(field, into: &operation, depth: depth)
+                try reader.merge(field, into: &operation, rules: rules)
                 self = .deleteRange(operation)
             case (4, .lengthDelimited):
                 var operation = TxnResponse()
                 if case .txn(let present) = self { (operation, self) = (present, .none) }
-                try reader.merge(field, into: &operation, depth: depth)
+                try reader.merge(field, into: &operation, rules: rules)
                 self = .txn(operation)
             default: try reader.skip(field)
             }

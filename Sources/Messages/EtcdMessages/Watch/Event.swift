@@ -33,13 +33,13 @@ package struct Event: WireMessage {
         sink.message(3, prevKV)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): type = EventType(rawValue: try reader.enumeration(field))
-            case (2, .lengthDelimited): try reader.merge(field, into: &kv, depth: depth)
-            case (3, .lengthDelimited): try reader.merge(field, into: &prevKV, depth: depth)
+            case (2, .lengthDelimited): try reader.merge(field, into: &kv, rules: rules)
+            case (3, .lengthDelimited): try reader.merge(field, into: &prevKV, rules: rules)
             default: try reader.skip(field)
             }
         }

@@ -63,8 +63,8 @@ package struct WatchCreateRequest: WireMessage {
         sink.field(8, fragment)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited): key = try reader.bytes(field)
@@ -110,22 +110,22 @@ package enum WatchRequest: WireMessage {
         }
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .lengthDelimited):
                 var request = WatchCreateRequest()
                 if case .create(let present) = self { (request, self) = (present, .none) }
-                try reader.merge(field, into: &request, depth: depth)
+                try reader.merge(field, into: &request, rules: rules)
                 self = .create(request)
             case (2, .lengthDelimited):
                 var request = WatchCancelRequest()
                 if case .cancel(let watchID) = self { request.watchID = watchID }
-                try reader.merge(field, into: &request, depth: depth)
+                try reader.merge(field, into: &request, rules: rules)
                 self = .cancel(watchID: request.watchID)
             case (3, .lengthDelimited):
-                let _: WatchProgressRequest = try reader.element(field, depth: depth)
+                let _: WatchProgressRequest = try reader.element(field, rules: rules)
                 self = .progress
             default: try reader.skip(field)
             }
@@ -139,8 +139,8 @@ private struct WatchCancelRequest: WireMessage {
 
     func write(to sink: inout some FieldSink) { sink.field(1, watchID) }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
             case (1, .varint): watchID = try reader.int64(field)
@@ -154,8 +154,8 @@ private struct WatchCancelRequest: WireMessage {
 private struct WatchProgressRequest: WireMessage {
     func write(to sink: inout some FieldSink) {}
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() { try reader.skip(field) }
     }
 }

@@ -71,11 +71,11 @@ package struct WatchResponse: WireMessage {
         sink.encoded(Self.eventsField, events)
     }
 
-    mutating func merge(_ bytes: Bytes, depth: Int) throws(WireError) {
-        var reader = WireReader(bytes)
+    mutating func merge(_ bytes: Bytes, rules: DecodingRules) throws(WireError) {
+        var reader = rules.reader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .lengthDelimited): try reader.merge(field, into: &header, depth: depth)
+            case (1, .lengthDelimited): try reader.merge(field, into: &header, rules: rules)
             case (2, .varint): watchID = try reader.int64(field)
             case (3, .varint): created = try reader.bool(field)
             case (4, .varint): canceled = try reader.bool(field)
@@ -83,7 +83,7 @@ package struct WatchResponse: WireMessage {
             case (6, .lengthDelimited): cancelReason = try reader.string(field)
             case (7, .varint): fragment = try reader.bool(field)
             case (Self.eventsField, .lengthDelimited):
-                events.append(try reader.checked(field, as: Event.self, depth: depth))
+                events.append(try reader.checked(field, as: Event.self, rules: rules))
             default: try reader.skip(field)
             }
         }

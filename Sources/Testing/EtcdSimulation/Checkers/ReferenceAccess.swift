@@ -65,8 +65,10 @@ struct ReferenceAccess {
     /// - Parameter isRevocation: whether the entry revokes a lease, which administrators may do at any auth revision.
     func allows(_ header: RequestHeader?, _ rights: [AccessRight], isRevocation: Bool) -> Bool {
         if !isEnabled || rights.isEmpty { return true }
-        guard let header, isRevocation && isAdministrator(header.username) || header.authRevision >= revision else { return false }
-        return rights.allSatisfy { allows(Caller(user: header.username, loginIndex: .max), $0) }
+        guard let header, isRevocation && isAdministrator(header.username.description) || header.authRevision >= revision else {
+            return false
+        }
+        return rights.allSatisfy { allows(Caller(user: header.username.description, loginIndex: .max), $0) }
     }
 
     private func allows(_ user: String, _ range: KeyRange, _ isSuitable: (PermissionKind) -> Bool) -> Bool {
@@ -92,7 +94,7 @@ struct ReferenceAccess {
 
     /// Applies a request that concerns users or roles. A request that etcd would refuse changes nothing.
     mutating func apply(_ kind: RaftRequestKind, _ request: Bytes, _ header: RequestHeader?, at index: LogIndex) throws {
-        if kind == .authenticate || (isEnabled && !isAdministrator(header?.username ?? "")) { return }
+        if kind == .authenticate || (isEnabled && !isAdministrator(header?.username.description ?? "")) { return }
         switch kind {
         case .authEnable: if isAdministrator(AuthStore.rootName) { isEnabled = true }
         case .authDisable:
