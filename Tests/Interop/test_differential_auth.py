@@ -17,6 +17,7 @@ import harness
 from cluster import Cluster
 from harness import b64
 from test_differential import plain
+from test_recovery import CTL, ctl
 
 RECORDING = Path(__file__).with_name("differential_auth.json")
 RECORDED_SEEDS = [1, 2]
@@ -154,6 +155,17 @@ def test_an_invalid_permission_stays_out_of_the_log(tmp_path):
         assert ours.post("/v3/auth/role/grant", {"name": "r", "perm": INVALID_RANGE})[1]["message"] == "etcdserver: invalid auth management"
         status, role = go.post("/v3/auth/role/get", {"role": "r"})
         assert status == 200 and "perm" not in role, role
+
+
+@pytest.mark.skipif(harness.go_version() >= (3, 5, 8) or not CTL, reason="needs Go etcd before 3.5.8, and CTL_UNDER_TEST")
+def test_check_upgrade_warns_of_a_stored_invalid_permission(tmp_path):
+    with Cluster(tmp_path, ("go",)) as cluster:
+        for path, body in ("add", {}), ("grant", {"perm": INVALID_RANGE}):
+            assert cluster.members[0].post(f"/v3/auth/role/{path}", {"name": "r", **body})[0] == 200
+        output = ctl(cluster, "check", "upgrade", "--to", "3.5")
+        assert "WARN  permissions" in output and 'role "r" from "b" to "a"' in output
+        ctl(cluster, "role", "revoke-permission", "r", "b", "a")
+        assert "PASS  permissions" in ctl(cluster, "check", "upgrade", "--to", "3.5")
 
 
 if __name__ == "__main__":

@@ -8,6 +8,8 @@ package struct CheckFinding: Sendable, Equatable {
     package enum Outcome: String, Sendable {
         case passed = "PASS"
         case failed = "FAIL"
+        /// Something should be repaired, but does not make the command fail.
+        case warned = "WARN"
         /// The check could not run, or does not apply.
         case skipped = "SKIP"
     }
@@ -25,6 +27,10 @@ package struct CheckFinding: Sendable, Equatable {
 
     package static func failed(_ check: String, _ message: String, repair: String) -> CheckFinding {
         CheckFinding(check: check, outcome: .failed, message: message, repair: repair)
+    }
+
+    package static func warned(_ check: String, _ message: String, repair: String) -> CheckFinding {
+        CheckFinding(check: check, outcome: .warned, message: message, repair: repair)
     }
 
     package static func skipped(_ check: String, _ message: String) -> CheckFinding {

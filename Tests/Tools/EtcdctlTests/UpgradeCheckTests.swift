@@ -41,7 +41,7 @@ struct UpgradeCheckTests {
     @Test("a healthy cluster passes")
     func passes() throws {
         let findings = UpgradeChecks.findings([report(1), report(2), report(3)], alarms: [], target: SemanticVersion(3, 7))
-        #expect(findings.map(\.check) == ["responses", "members", "versions", "hashes", "alarms", "space", "clocks"])
+        #expect(findings.map(\.check) == ["responses", "members", "versions", "hashes", "alarms", "space", "clocks", "permissions"])
         #expect(!findings.contains { $0.outcome == .failed })
         try findings.requireSuccess()
     }
@@ -159,5 +159,16 @@ struct UpgradeCheckTests {
                 + #"{"check":"b","result":"FAIL","finding":"bad","repair":"mend"}]}"# + "\n")
         #expect(throws: CommandExit.self) { try findings.requireSuccess() }
         #expect(throws: CommandExit.self) { try findings.text(format: "protobuf") }
+    }
+
+    @Test("permissions with empty ranges get a warning, even if only one member has them")
+    func permissions() {
+        func outcome(_ key: Bytes, _ end: Bytes, of role: String = "r") -> CheckFinding.Outcome {
+            let permission = Authpb_Permission.with { ($0.key, $0.rangeEnd) = (key.data, end.data) }
+            return UpgradeChecks.permissions([report(1), report(2) { $0.roles = [(role, [permission])] }]).outcome
+        }
+        #expect([outcome("b", "a"), outcome("b", "b"), outcome("", "b")].allSatisfy { $0 == .warned })
+        #expect([outcome("b", ""), outcome("b", "c"), outcome("b", [0]), outcome("", [0], of: "root")].allSatisfy { $0 == .passed })
+        #expect(UpgradeChecks.permissions([report(1) { $0.rolesFailure = "permission denied" }]).outcome == .skipped)
     }
 }

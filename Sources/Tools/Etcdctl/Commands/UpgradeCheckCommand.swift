@@ -72,6 +72,14 @@ enum UpgradeCheckCommand {
         guard let endpoint = report.endpoint else { return report }
         if !member.isLearner {
             report.members = try? await context.client.call(.memberList, .with { $0.linearizable = false }, at: endpoint).members
+            do {
+                for name in try await context.client.call(.roleList, .init(), at: endpoint).roles {
+                    let role = try await context.client.call(.roleGet, .with { $0.role = name }, at: endpoint)
+                    report.roles.append((name, role.perm))
+                }
+            } catch {
+                report.rolesFailure = failed(error).message ?? ""
+            }
         }
         report.page = try? await MetricsPage.fetch(at: endpoint, security: context.client.configuration.security)
         return report

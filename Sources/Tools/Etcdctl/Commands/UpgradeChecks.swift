@@ -18,6 +18,10 @@ struct MemberReport: Sendable {
     /// The hash of the member's keys at a revision that all members have; nil if it is unavailable, as on learners.
     var hash: Etcdserverpb_HashKVResponse?
     var page: MetricsPage?
+    /// The permissions of each role. Learners report none.
+    var roles: [(name: String, permissions: [Authpb_Permission])] = []
+    /// The reason why not all roles could be read; nil if they could.
+    var rolesFailure: String?
 
     init(_ member: Etcdserverpb_Member) { self.member = member }
 
@@ -33,7 +37,7 @@ enum UpgradeChecks {
         let responding = reports.filter { $0.failure == nil }
         return [
             responses(reports), members(responding), versions(responding, target: target), hashes(responding),
-            Self.alarms(alarms, reports), space(responding), clocks(responding),
+            Self.alarms(alarms, reports), space(responding), clocks(responding), permissions(responding),
         ]
     }
 
@@ -204,6 +208,29 @@ enum UpgradeChecks {
         if full.isEmpty { return .passed("space", "at most \(percent(fullest)) of the quota is used") }
         return .failed(
             "space", full.map { "\($0.name) uses \(percent($0.share)) of its quota" }.joined(separator: ", "), repair: freeing)
+    }
+
+    // MARK: Permissions
+
+    /// Finds permissions that only Go etcd before 3.5.8 grants. A newer member refuses the same entry, so its auth revision would lag.
+    static func permissions(_ reports: [MemberReport]) -> CheckFinding {
+        var invalid: Set<String> = []
+        // Members report a permission with an empty key for the role root, which is not stored.
+        for role in reports.flatMap(\.roles) where role.name != "root" {
+            for permission in role.permissions {
+                let range = KeyRange(key: Bytes(permission.key), end: Bytes(permission.rangeEnd))
+                if !range.key.isEmpty, range.isSingleKey || range.isUnbounded || range.end > range.key { continue }
+                let (key, end) = (range.key.description.debugDescription, range.end.description.debugDescription)
+                invalid.insert("role \(role.name.debugDescription) from \(key) to \(end)")
+            }
+        }
+        if !invalid.isEmpty {
+            return .warned(
+                "permissions", "etcd 3.5.8 and newer refuse to grant these empty ranges: " + invalid.sorted().joined(separator: ", "),
+                repair: "etcdctl role revoke-permission ROLE KEY END, and grant none during the upgrade: the members would differ")
+        }
+        if let failure = reports.compactMap(\.rolesFailure).first { return .skipped("permissions", "roles cannot be read (\(failure))") }
+        return reports.isEmpty ? .skipped("permissions", "no member lists its roles") : .passed("permissions", "all ranges are valid")
     }
 
     // MARK: Clocks
