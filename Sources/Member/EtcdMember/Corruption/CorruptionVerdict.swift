@@ -31,21 +31,35 @@ package enum CorruptionVerdict: Sendable, Equatable {
     }
 }
 
+/// When the voters are asked: at once, and again after longer and longer pauses.
+struct ComparisonAttempts: Sendable {
+    /// The last attempt comes five minutes after the first, because a member with a large store needs minutes to compute its hash.
+    private static let countMax = 7
+    private static let firstDelay = Duration.seconds(5)
+
+    private var count = 0
+    private var next = Instant(nanoseconds: 0)
+
+    /// Counts an attempt if one is due.
+    mutating func begin(now: Instant) -> Bool {
+        guard count < Self.countMax, now >= next else { return false }
+        next = now + Self.firstDelay * (1 << count)
+        count += 1
+        return true
+    }
+}
+
 /// Compares this member's hash after one compaction with those of the other voters. Voters that have not responded are asked again,
 /// after longer and longer pauses.
 package struct CompactionComparison: Sendable {
     /// Members of older releases compute other hashes, or compute the hash again for each request.
-    private static let clusterVersionMin = SemanticVersion(3, 6)
-    /// The last attempt comes five minutes after the first, because a member with a large store needs minutes to compute its hash.
-    private static let attemptsMax = 7
-    private static let firstDelay = Duration.seconds(5)
+    static let clusterVersionMin = SemanticVersion(3, 6)
 
     private let localID: MemberID
     /// This member's hash at its newest compaction.
     package private(set) var own: HashKVResult?
     private var others: [MemberID: HashKVResult] = [:]
-    private var attempts = 0
-    private var nextAttempt = Instant(nanoseconds: 0)
+    private var attempts = ComparisonAttempts()
 
     package init(localID: MemberID) {
         self.localID = localID
@@ -67,12 +81,9 @@ package struct CompactionComparison: Sendable {
     ) -> [MemberID] {
         update(newest: newest)
         guard own != nil, let clusterVersion, clusterVersion >= Self.clusterVersionMin else { return [] }
-        guard attempts < Self.attemptsMax, now >= nextAttempt, verdict(voters: voters) == .unknown else { return [] }
+        guard verdict(voters: voters) == .unknown else { return [] }
         let missing = voters.filter { $0 != localID && others[$0] == nil }
-        if missing.isEmpty { return [] }
-        nextAttempt = now + Self.firstDelay * (1 << attempts)
-        attempts += 1
-        return missing
+        return !missing.isEmpty && attempts.begin(now: now) ? missing : []
     }
 
     /// Records the hash of another voter.
@@ -92,7 +103,8 @@ package struct CompactionComparison: Sendable {
     /// - Parameter before: why the member was corrupt before the comparison; nil if it was not.
     package func corruption(before: MemberCorruption?, voters: [MemberID]) -> MemberCorruption? {
         switch verdict(voters: voters) {
-        case .sound: nil
+        // Equal keys say nothing about later revisions, or about users and roles.
+        case .sound: voters == [localID] || (own?.revision ?? 0) >= (before?.revision ?? 0) ? nil : before
         case .corrupt: before ?? MemberCorruption(revision: own?.revision ?? 0)
         case .unknown: before
         }

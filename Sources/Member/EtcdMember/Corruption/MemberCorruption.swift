@@ -10,12 +10,15 @@ package struct MemberCorruption: Sendable, Equatable {
     package let revision: Int64
 
     package init(revision: Int64) { self.revision = revision }
+
+    /// A majority had a higher auth revision. No hash of keys can disprove that, so its revision is one that no compaction reaches.
+    package static let authRevision = MemberCorruption(revision: .max)
 }
 
 extension MemberCorruption: CustomStringConvertible {
     package var description: String {
-        "this member serves no reads until it is replaced with `etcdctl member replace`, because its keys at revision \(revision) "
-            + "differ from those of a majority"
+        "this member serves no reads until it is replaced with `etcdctl member replace`, because its "
+            + (self == .authRevision ? "users and roles" : "keys at revision \(revision)") + " differ from those of a majority"
     }
 }
 

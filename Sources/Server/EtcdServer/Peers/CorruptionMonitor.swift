@@ -29,6 +29,10 @@ final class CorruptionMonitor {
         var hash: UInt64
         var compactRevision: Int64
         var revision: Int64
+
+        func result(at requested: Int64) -> HashKVResult {
+            HashKVResult(hash: UInt32(truncatingIfNeeded: hash), compactRevision: compactRevision, revision: requested)
+        }
     }
 
     enum HashOutcome {

@@ -10,6 +10,7 @@ import NIOHTTP1
 struct PeerFanout {
     let client: PeerHTTPClient
     let timeout: TimeAmount
+    var urls: (ClusterMember) -> [String] = \.peerURLs
 
     /// - Parameter done: gets the response of each member, or nil if there was none, in the order of `members`.
     func send(
@@ -18,7 +19,7 @@ struct PeerFanout {
     ) {
         let collection = Collection(members, done)
         for (position, member) in members.enumerated() {
-            client.request(method, oneOf: member.peerURLs, path: path, headers: headers, body: body, timeout: timeout) {
+            client.request(method, oneOf: urls(member), path: path, headers: headers, body: body, timeout: timeout) {
                 collection.take(position, $0)
             }
         }

@@ -1,6 +1,6 @@
-// Checks this member's own data, without any flag: compares the hash at each compaction with those of the other voters, and checks
-// the database file once after the start. A member whose keys differ from those of a majority stops serving reads, and damage in
-// the file is only reported. Unlike `CorruptionMonitor`, which has etcd's checks, this raises no alarm.
+// Checks this member's own data, without any flag: compares them with those of the other voters after each compaction and each skipped
+// entry, and checks the database file once after the start. A member whose data differ from those of a majority stops serving reads,
+// and damage in the file is only reported. Unlike `CorruptionMonitor`, which has etcd's checks, this raises no alarm.
 
 import Dispatch
 import EtcdBBolt
@@ -9,11 +9,13 @@ import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
 import EtcdMembership
+import EtcdPeerTransport
 import EtcdRaft
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdStateMachine
 import NIOCore
+import NIOHTTP1
 import NIOPosix
 
 /// Confined to the member's event loop.
@@ -25,6 +27,7 @@ final class SelfCheck {
     private let hashes: CorruptionMonitor
     private let note: CorruptionNote
     private var comparison: CompactionComparison
+    private var skipComparison = SkipComparison()
     private var hasCheckedDatabase = false
     /// The time from which on this member hands leadership over again.
     private var nextHandOver = Instant(nanoseconds: 0)
@@ -52,6 +55,7 @@ final class SelfCheck {
     func run() {
         if !hasCheckedDatabase { checkDatabase() }
         if member.hasDamagedData { giveUpLeadership() }
+        compareAfterSkip()
         let voters = member.membership.voters
         let asked = comparison.votersToAsk(
             newest: newestHash, voters: voters.map(\.id), clusterVersion: member.membership.clusterVersion, now: MemberHost.now())
@@ -60,11 +64,7 @@ final class SelfCheck {
             guard let self else { return }
             // A leader's snapshot may have replaced this member's keys since the request.
             comparison.update(newest: newestHash)
-            for case .hash(let theirs) in responses {
-                let hash = HashKVResult(
-                    hash: UInt32(truncatingIfNeeded: theirs.hash), compactRevision: theirs.compactRevision, revision: own.revision)
-                comparison.received(hash, from: theirs.id)
-            }
+            for case .hash(let theirs) in responses { comparison.received(theirs.result(at: own.revision), from: theirs.id) }
             decide()
         }
     }
@@ -73,6 +73,53 @@ final class SelfCheck {
         let before = member.state.corruption
         let after = comparison.corruption(before: before, voters: member.membership.voters.map(\.id))
         if after != before { member.post(.corruptionChanged(after)) }
+    }
+
+    /// Compares this member's data with those of the voters, if it has skipped an entry and an attempt is due.
+    func compareAfterSkip() {
+        let others = member.membership.voters.filter { $0.id != member.memberID }
+        guard !others.isEmpty, member.state.corruption == nil, let client = member.transport?.client,
+            skipComparison.begin(skipped: member.state.lastSkippedIndex, now: MemberHost.now())
+        else { return }
+        let (revision, isVoter) = (member.view.latestRevision, others.count < member.membership.voters.count)
+        let fanout = PeerFanout(client: client, timeout: member.requestTimeout, urls: \.clientURLs)
+        hashes.requestPeerHashes(revision, from: others) { [weak self] responses in
+            fanout.send(others, "GET", "/metrics") { pages in
+                let summaries = zip(responses, pages).map { response, page in
+                    let auth = page.response.flatMap { SkipComparison.authRevision(of: page.member.id, inMetrics: $0.body) } ?? 0
+                    guard case .hash(let theirs) = response else { return DataSummary(authRevision: auth) }
+                    return DataSummary(revision: theirs.revision, authRevision: auth, hash: theirs.result(at: revision))
+                }
+                self?.summarize(hashAt: revision) { self?.decide(own: $0, others: summaries, isVoter: isVoter) }
+            }
+        }
+    }
+
+    /// - Parameter finish: gets this member's data when it has applied all committed entries, or nil if it cannot tell.
+    private func summarize(hashAt revision: Int64, _ finish: @escaping (DataSummary?) -> Void) {
+        member.whenCurrent { [unowned member] outcome in
+            guard case .success = outcome else { return finish(nil) }
+            let (latest, auth) = (member.view.latestRevision, member.state.authRevision)
+            member.hash(member.view, at: revision) { outcome in
+                // A compaction at this revision has its own kind of hash, which the others may not have had yet.
+                let hash = member.view.compactRevision < revision ? try? outcome.get() : nil
+                finish(DataSummary(revision: latest, authRevision: auth, hash: hash))
+            }
+        }
+    }
+
+    private func decide(own: DataSummary?, others: [DataSummary], isVoter: Bool) {
+        let corruption = skipComparison.finish(
+            own: own, others: others, isVoter: isVoter, clusterVersion: member.membership.clusterVersion,
+            skipped: member.state.lastSkippedIndex)
+        if let corruption { return member.post(.corruptionChanged(corruption)) }
+        guard own != nil else { return }
+        member.logger.info(
+            "found no majority with other data after a skipped entry",
+            [
+                localID, .int("voters-asked", others.count), .int("hashes", others.count { $0.hash != nil }),
+                .int("auth-revisions", others.count { $0.authRevision != 0 }),
+            ])
     }
 
     /// Hands leadership to another member, because the snapshots of this one would spread its data. A member that replaces it could
