@@ -2,7 +2,7 @@
 
 import Crypto
 import EtcdBase
-import FoundationEssentials
+package import FoundationEssentials
 import SwiftASN1
 import X509
 
@@ -11,7 +11,7 @@ package enum SelfSignedCertificate {
     /// - Parameter hosts: the names and addresses that the certificate is valid for. They may include ports, which are ignored.
     /// - Returns: the paths, and whether they are new.
     package static func files(
-        in directory: String, hosts: [String], validYears: UInt64
+        in directory: String, hosts: [String], validYears: UInt64, now: Date = Date()
     ) throws -> (certificate: String, key: String, areNew: Bool) {
         let (certificatePath, keyPath) = (directory + "/cert.pem", directory + "/key.pem")
         let manager = FileManager.default
@@ -19,7 +19,7 @@ package enum SelfSignedCertificate {
             return (certificatePath, keyPath, false)
         }
         try manager.createDirectory(atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
-        let (certificate, key) = try make(hosts: hosts, validYears: validYears)
+        let (certificate, key) = try make(hosts: hosts, validYears: validYears, now: now)
         for (path, text) in [(certificatePath, certificate), (keyPath, key)] {
             guard manager.createFile(atPath: path, contents: Data(text.utf8), attributes: [.posixPermissions: 0o600]) else {
                 throw TLSError("cannot write \(path)")
@@ -28,10 +28,11 @@ package enum SelfSignedCertificate {
         return (certificatePath, keyPath, true)
     }
 
-    private static func make(hosts: [String], validYears: UInt64) throws -> (certificate: String, key: String) {
+    private static func make(hosts: [String], validYears: UInt64, now: Date) throws -> (certificate: String, key: String) {
         let key = P521.Signing.PrivateKey()
         let name = try DistinguishedName { OrganizationName("etcd") }
-        let now = Date()
+        // swift-certificates rounds to the nearest second. If that were the next one, the first handshakes would fail.
+        let now = Date(timeIntervalSince1970: now.timeIntervalSince1970.rounded(.down))
         let names: [GeneralName] = hosts.map { host in
             let bare = withoutPort(host)
             if let address = IPAddress(bare) { return .ipAddress(ASN1OctetString(contentBytes: address.bytes[...])) }
