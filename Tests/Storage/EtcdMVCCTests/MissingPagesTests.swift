@@ -26,6 +26,19 @@ struct MissingPagesTests {
         return store.currentView(backend)
     }
 
+    @Test("the size of current rows is known without the disk, and takes no memory")
+    func sizes() throws {
+        var view = try Self.view()
+        var cost = ReadCost()
+        // At revision 21, each key has its first row, which is as large as its second.
+        let (current, older) = (RangeRequest(key: "k", rangeEnd: "l"), RangeRequest(key: "k", rangeEnd: "l", revision: 21))
+        let expected = try view.size(of: older, cost: &cost)
+        view.waitsForDisk = false
+        #expect(try view.size(of: current, cost: &cost) == expected)
+        #expect(throws: MVCCError.notInMemory) { try view.size(of: older, cost: &cost) }
+        #expect(MemoryLayout<KeyHistory>.size == 32 + MemoryLayout<RevisionList>.size)
+    }
+
     @Test("reads of rows say that they need the disk, and succeed if they may wait for it")
     func rows() throws {
         let reads: [(String, (StoreView) throws(MVCCError) -> Bool)] = [

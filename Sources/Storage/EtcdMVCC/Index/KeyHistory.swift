@@ -25,6 +25,9 @@ struct KeyHistory: Sendable, Equatable {
     /// Whether the key is attached to a lease. False after a tombstone. Stored here, this needs no additional memory, because the
     /// next property needs an aligned address.
     private(set) var hasLease: Bool
+    /// The size of the row of `latest`, so that the size of a response is known without reading it. It also fills a gap. 0 if the row
+    /// is too large for this number, or was written before the index was loaded.
+    private(set) var rowBytes: UInt16 = 0
     /// The main revision that created the key in its current generation (since it last did not exist). 0 after a tombstone.
     private(set) var createRevision: Int64
     /// The number of puts in the current generation. 0 after a tombstone.
@@ -77,6 +80,9 @@ struct KeyHistory: Sendable, Equatable {
         older.append(latest)
         latest = RevisionMark(revision, isTombstone: false)
     }
+
+    /// To be called after each put.
+    mutating func rowWritten(bytes: Int) { rowBytes = UInt16(exactly: bytes) ?? 0 }
 
     mutating func restorePut(_ revision: Revision, createRevision: Int64, version: Int64, hasLease: Bool) {
         self.hasLease = hasLease

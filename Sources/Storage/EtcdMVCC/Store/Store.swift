@@ -85,18 +85,18 @@ package struct Store: ~Copyable {
     package mutating func put(_ key: Bytes, value: Bytes, lease: LeaseID, to backend: inout Backend) {
         precondition(isInTransaction)
         let revision = Revision(main: nextRevision, sub: Int64(changes.count))
-        var (createRevision, version): (Int64, Int64) = (0, 0)
+        var row = Bytes()
         index.update(key) { history in
             if history == nil {
                 history = KeyHistory(put: revision, hasLease: lease != 0)
             } else {
                 history?.put(revision, hasLease: lease != 0)
             }
-            createRevision = history?.createRevision ?? 0
-            version = history?.version ?? 0
+            row = Self.encode(
+                key: key, value: value, createRevision: history?.createRevision ?? 0, modRevision: revision.main,
+                version: history?.version ?? 0, lease: lease)
+            history?.rowWritten(bytes: row.count)
         }
-        let row = Self.encode(
-            key: key, value: value, createRevision: createRevision, modRevision: revision.main, version: version, lease: lease)
         backend.putRevision(RevisionKey(revision), value: row)
         changes.append(StoreChange(key: key, revision: revision, isDelete: false, row: row))
         if hasManyChanges { recordChange(of: key...key) }

@@ -95,9 +95,20 @@ extension StoreView {
     /// - Throws: `costExceeded` if the range has too many keys, or the same errors as `range`.
     package func size(of request: RangeRequest, cost: inout ReadCost) throws(MVCCError) -> Int {
         let revision = try resolve(request.revision)
-        let marks = try revisions(request.range, at: revision, limit: 0, countsAll: false, cost: &cost).found
         var bytes = 0
-        for mark in marks {
+        var unknown: [Revision] = []
+        index.forEach(request.range) { _, history in
+            guard cost.countKey() else { return false }
+            guard let mark = history.revision(at: revision) else { return true }
+            if history.rowBytes > 0, mark == history.latest.revision {
+                bytes += Int(history.rowBytes) + Self.rowOverhead
+            } else {
+                unknown.append(mark)
+            }
+            return true
+        }
+        try cost.check()
+        for mark in unknown {
             let isFound = try onBackend { () throws(BBoltError) in
                 try rows.withValue(at: mark) { bytes += $0.count + Self.rowOverhead }
             }
