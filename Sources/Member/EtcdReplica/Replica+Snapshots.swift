@@ -50,11 +50,11 @@ extension Replica {
     /// Lets Raft remove old entries again when the receivers of snapshots have caught up. While clients write, thousands of entries
     /// follow a snapshot before it has arrived. If they were removed then, its receiver would need another snapshot, again and again.
     mutating func releaseLog(_ status: RaftStatus, now: Instant) {
-        let (applied, kept) = (apply.appliedIndex, configuration.catchUpEntries)
+        let lastRemovable = consensus.retained.lastRemovable
         sending.forgetReceivers(now: now) { id in
             // A member without progress was removed, or this member does not lead any more.
             guard let match = status.progress[id]?.match else { return true }
-            return match >= applied || applied - match <= kept
+            return match >= lastRemovable
         }
         consensus.keepsLog = sending.needsLog
     }

@@ -48,15 +48,13 @@ package struct ReplicaOutbox: ~Copyable, Sendable {
 
 package struct ReplicaConfiguration: Sendable {
     package var snapshotCount: UInt64
-    package var catchUpEntries: UInt64
     package var electionTicks: Int
     /// The most entries that are applied in one call of `process`, so that ticks and sockets are not delayed for long. An entry
     /// that touches many keys counts once for each key.
     package static let entriesPerIteration = 4096
 
-    package init(snapshotCount: UInt64, catchUpEntries: UInt64, electionTicks: Int) {
+    package init(snapshotCount: UInt64, electionTicks: Int) {
         self.snapshotCount = snapshotCount
-        self.catchUpEntries = catchUpEntries
         self.electionTicks = electionTicks
     }
 }

@@ -291,6 +291,8 @@ package final class EtcdServer {
             learnersMax: Int(configuration.cluster.maxLearners), minimumLeaseTTL: minimumTTL,
             seed: .random(in: 0...UInt64.max), unsafeNoSync: configuration.storage.unsafeNoFsync)
         settings.existingCluster = existing
+        // An operator who asks for a number of entries gets it, also with the flag's older name.
+        if configuration.explicitlySet.contains(where: { $0.hasSuffix("snapshot-catchup-entries") }) { settings.catchUpBytes = .max }
         let gates = configuration.featureGates
         if gates.isEnabled(.leaseCheckpoint) {
             settings.leaseCheckpointInterval = configuration.storage.effectiveLeaseCheckpointInterval

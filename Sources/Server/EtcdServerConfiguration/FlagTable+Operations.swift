@@ -134,7 +134,7 @@ extension FlagTable {
             "snapshot-catchup-entries",
             .uint64(\.raft.snapshotCatchUpEntries),
             .features,
-            "Number of log entries before a snapshot to keep for slow followers."
+            "Number of log entries before a snapshot to keep for slow followers. If not set, they take at most 128 MiB."
         ),
         .init(
             "force-new-cluster",

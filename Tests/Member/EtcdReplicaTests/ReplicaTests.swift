@@ -31,13 +31,14 @@ final class SimulatedMember {
     /// The snapshots for followers.
     var snapshots: [OutgoingSnapshot] = []
 
-    init(_ disk: SimulatedDisk, forcing: Bool = false, ceiling: UInt64 = 20) throws {
+    init(_ disk: SimulatedDisk, forcing: Bool = false, ceiling: UInt64 = 20, catchUpBytes: Int = .max) throws {
         self.disk = disk
         var settings = BootstrapSettings(
             name: "a", memberDirectory: "d/member", walDirectory: "d/member/wal", snapshotDirectory: "d/member/snap",
             initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: forcing,
             electionTicks: 10, preVote: true, snapshotCount: ceiling, catchUpEntries: 5, quotaBytes: 0, learnersMax: 1,
             minimumLeaseTTL: 2, seed: 1, unsafeNoSync: false)
+        settings.catchUpBytes = catchUpBytes
         // A start reads the whole file, also its preallocated part.
         settings.logSegmentSizeBytes = 64 << 10
         settings.databaseGrowStepBytes = 64 << 10
@@ -287,10 +288,24 @@ struct ReplicaTests {
         #expect(again.revision == 61)
     }
 
+    @Test("large entries stay in memory up to a size, and small ones up to a number")
+    func retainedEntries() throws {
+        let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max, catchUpBytes: 2500)
+        func retained(afterPuts count: Int, bytes: Int) throws -> UInt64 {
+            for _ in 0..<count { _ = member.put("k", Bytes([UInt8](repeating: 0, count: bytes))) }
+            try member.settle()
+            let window = member.replica?.consensus.window ?? (first: 1, last: 0)
+            return window.last + 1 - window.first
+        }
+        #expect(try retained(afterPuts: 20, bytes: 1000) == 2)
+        #expect(try retained(afterPuts: 200, bytes: 1) == 5)
+        #expect(try retained(afterPuts: 2, bytes: 3000) == 0)
+    }
+
     /// A busy leader used to remove these entries before the follower had acknowledged the snapshot. It then sent the next snapshot.
-    @Test("after a snapshot was sent, its receiver still gets the entries that follow", arguments: [true, false])
-    func logAfterSnapshot(catchesUp: Bool) throws {
-        let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max)
+    @Test("after a snapshot was sent, its receiver still gets the entries that follow", arguments: [true, false], [50, Int.max])
+    func logAfterSnapshot(catchesUp: Bool, catchUpBytes: Int) throws {
+        let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max, catchUpBytes: catchUpBytes)
         let learner = ConfChange(
             id: 1, type: .addLearnerNode, nodeID: 7, context: #"{"id":7,"peerURLs":["http://127.0.0.1:2381"],"isLearner":true}"#)
         member.replica?.consensus.proposeConfigurationChange(learner)

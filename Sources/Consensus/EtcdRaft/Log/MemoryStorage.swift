@@ -82,6 +82,9 @@ package struct MemoryStorage: Sendable {
         return Array(slice)
     }
 
+    /// The size of the data of the entry at `index`, which must exist.
+    package func dataBytes(at index: LogIndex) -> Int { entries[index].data.count }
+
     /// The entries at `indexes`, which must all exist, without a copy.
     func slice(_ indexes: Range<LogIndex>) -> ArraySlice<Entry> { entries.slice(indexes) }
 

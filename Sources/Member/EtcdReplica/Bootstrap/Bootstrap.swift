@@ -327,12 +327,11 @@ package struct Bootstrap {
         let (localID, clusterID) = (state.membership.localID, state.membership.clusterID)
         let replica = Replica(
             consensus: Consensus(
-                raft: raft, applied: applied, catchUpEntries: settings.catchUpEntries, readIndexSeed: settings.seed),
+                raft: raft, applied: applied, catchUpEntries: settings.catchUpEntries, catchUpBytes: settings.catchUpBytes,
+                readIndexSeed: settings.seed),
             apply: Applier(state: state, localPrefix: localID & 0xffff),
             confState: snapshot.confState, snapshotIndex: snapshot.index,
-            configuration: ReplicaConfiguration(
-                snapshotCount: settings.snapshotCount, catchUpEntries: settings.catchUpEntries,
-                electionTicks: settings.electionTicks))
+            configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks))
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
         return BootstrappedMember(
             replica: replica, log: WALWriter(log: log, snapshots: snapshots),

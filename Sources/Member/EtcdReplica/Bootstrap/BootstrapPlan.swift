@@ -19,6 +19,8 @@ package struct BootstrapSettings: Sendable {
     package var preVote: Bool
     package var snapshotCount: UInt64
     package var catchUpEntries: UInt64
+    /// The most memory for these entries. etcd's 5,000 fit into it if they have the size of a pod of Kubernetes.
+    package var catchUpBytes = 128 << 20
     package var quotaBytes: UInt64
     package var learnersMax: Int
     /// The shortest time to live that a lease can get, in seconds.

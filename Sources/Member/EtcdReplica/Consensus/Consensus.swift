@@ -100,12 +100,10 @@ package struct ConsensusOutbox: ~Copyable, Sendable {
     }
 }
 
-/// Raft as the replica uses it. It has more than 15 properties because proposals and read indexes wait here while Raft cannot
-/// take them.
+/// Raft as the replica uses it. Proposals and read indexes wait here while Raft cannot take them.
 package struct Consensus: ~Copyable {
-    /// How many applied entries stay in memory for followers that lag; etcd's `snapshot-catchup-entries`.
-    private let catchUpEntries: UInt64
-    /// Applied entries are removed from memory in steps of at least this many.
+    private(set) var retained: RetainedEntries
+    /// Small applied entries are removed from memory in steps of at least this many.
     private static let compactionStep: UInt64 = 100
     /// A read index that Raft has not confirmed is requested again after this time.
     private static let readIndexRetry: Duration = .milliseconds(500)
@@ -149,8 +147,8 @@ package struct Consensus: ~Copyable {
     /// - Parameter readIndexSeed: must be new for every start. It determines the contexts of requests for read indexes. If another
     ///   member or an earlier run of this member had used the same context, the response to its request could confirm a wrong index
     ///   here.
-    package init(raft: consuming RaftNode, applied: LogIndex, catchUpEntries: UInt64, readIndexSeed: UInt64) {
-        self.catchUpEntries = catchUpEntries
+    package init(raft: consuming RaftNode, applied: LogIndex, catchUpEntries: UInt64, catchUpBytes: Int = .max, readIndexSeed: UInt64) {
+        retained = RetainedEntries(countMax: catchUpEntries, bytesMax: catchUpBytes)
         self.applied = applied
         var random = SeededRandom(seed: readIndexSeed ^ raft.basicStatus.id)
         nextReadIndexRequest = random.next()
@@ -328,16 +326,16 @@ package struct Consensus: ~Copyable {
     }
 
     /// Removes old entries from memory.
-    /// - Parameter entries: the least number of entries to remove. If there are fewer, this does nothing.
+    /// - Parameter entries: the least number of small entries to remove. If there are fewer, this does nothing.
     private mutating func shortenWindow(atLeast entries: UInt64) {
-        guard !keepsLog, applied > catchUpEntries else { return }
-        let keepFrom = applied - catchUpEntries
-        guard keepFrom >= raft.storage.firstIndex + entries, let term = term(at: applied) else { return }
+        retained.advance(to: applied, in: raft.storage)
+        let least = retained.areLarge ? 1 : entries
+        guard !keepsLog, retained.lastRemovable >= raft.storage.firstIndex + least, let term = term(at: applied) else { return }
         // Raft offers a snapshot of the applied state to followers that need a removed entry. The replica creates the snapshot only
         // when Raft sends it.
         raft.storage.snapshotOffer = .given(
             Snapshot(metadata: SnapshotMetadata(confState: confState, index: applied, term: term)))
-        try? raft.storage.compact(to: keepFrom)
+        try? raft.storage.compact(to: retained.lastRemovable)
     }
 
     package func term(at index: LogIndex) -> Term? {
