@@ -164,7 +164,6 @@ final class MemberHost {
         }
         // Before the next iteration, the event loop must handle messages of other members and send heartbeats.
         if iterations.hasMore { schedule.add(.applying, .afterSockets) { self.iterate() } }
-        if let pause = iterations.pause { schedule.add(.writePause, .after(TimeAmount(pause))) { self.iterate() } }
         scheduleCompactionSlice()
         schedule.batches.batchEnded(now: Self.now().nanoseconds)
     }

@@ -329,12 +329,8 @@ extension Simulation {
             try carryOut(effects, of: member)
         } while member.running?.hasWork == true
         if member.state?.replica.apply.state.isWriting == true { counts.pausedWrites += 1 }
-        if member.running?.hasMore == true {
-            scheduleIteration(member)
-        } else if let pause = member.running?.pause {
-            counts.floodPauses += 1
-            scheduler.schedule(.pauseEnds(slot: member.slot, incarnation: member.incarnation), after: VirtualTime(pause.wholeNanoseconds))
-        }
+        if member.running?.hasMore == true { scheduleIteration(member) }
+        if member.running?.hasWaitingWrites == true { counts.floodPauses += 1 }
     }
 
     private func applyAgain(_ member: SimulatedMember) throws(Violation) {

@@ -128,8 +128,6 @@ package final class Simulation {
             try onMember(slot, incarnation, event) { (member) throws(Violation) in tick(member) }
         case .iteration(let slot, let incarnation):
             try onMember(slot, incarnation, event) { (member) throws(Violation) in try iterate(member) }
-        case .pauseEnds(let slot, let incarnation):
-            try onMember(slot, incarnation, event) { (member) throws(Violation) in scheduleIteration(member) }
         case .writeLog(let slot, let incarnation):
             try onMember(slot, incarnation, event) { (member) throws(Violation) in writeLog(member) }
         case .logWritten(let slot, let incarnation):

@@ -208,7 +208,7 @@ package struct SimulationCounts: Sendable, Hashable {
     package var shrunkFiles = 0
     /// The number of iterations that ended in the middle of an entry, with only some of its changes made.
     package var pausedWrites = 0
-    /// The number of iterations after which a flood had to pause, because sparse callers had written.
+    /// The number of iterations after which writes had to wait for their turn at the log.
     package var floodPauses = 0
     /// Calls for locks and elections that were repeated with the same lease.
     package var repeatedCalls = 0

@@ -101,7 +101,6 @@ final class HostedMember {
     /// Runs an iteration, and further ones while the member has work or log and database have results. Waits for the end of pauses.
     func run(_ events: [MemberEvent]) throws {
         var events = events
-        var pause: Duration?
         repeat {
             guard let effects = member?.handle(events, now: Instant(nanoseconds: time)) else { return }
             events = []
@@ -125,9 +124,7 @@ final class HostedMember {
                 logRequests = []
             }
             if !effects.commit.isEmpty { events.append(.committed(try commit?.receive(effects.commit) ?? [])) }
-            pause = endsWithMore || member?.hasWork == true || !events.isEmpty ? nil : member?.pause
-            time += UInt64(pause?.wholeNanoseconds ?? 0)
-        } while member?.hasWork == true || !events.isEmpty || (!endsWithMore && member?.hasMore == true) || pause != nil
+        } while member?.hasWork == true || !events.isEmpty || (!endsWithMore && member?.hasMore == true)
     }
 
     /// Writes everything applied to the database, and lets the disk report this percentage of its pages as not in memory.

@@ -31,25 +31,29 @@ struct LogWindowTests {
         #expect(fill(&window, ["a"], at: 32.1, taking: 0.0001) == LogWindow.bytesMax)
     }
 
-    @Test("several callers get a window that fits the duration of a write", arguments: [(0.0003, 2), (0.005, 16), (0.1, 128)])
-    func severalCallers(duration: Double, proposals: Int) {
-        var window = LogWindow()
-        for round in 0..<2 { _ = fill(&window, ["a", "b"], at: 1 + 0.2 * Double(round), taking: duration) }
-        #expect(fill(&window, ["a", "b"], at: 2, taking: duration) == proposals * Self.proposalBytes)
+    /// Lets two callers write fifty batches to a log that needs `latency` seconds for each, besides the time for its bytes.
+    /// - Returns: the duration of the last batch.
+    private func settle(_ window: inout LogWindow, from start: Double, latency: Double, bytesPerSecond: Double) -> Double {
+        var (now, duration) = (start, 0.0)
+        for _ in 0..<50 {
+            var trial = window
+            duration = latency + Double(fill(&trial, ["a", "b"], at: now, taking: 0)) / bytesPerSecond
+            _ = fill(&window, ["a", "b"], at: now, taking: duration)
+            now += duration
+        }
+        return duration
     }
 
-    @Test("the narrow window takes as many proposals as the typical write needs, although some are much faster")
-    func unevenDisk() {
+    @Test("with several callers, a write waits a few milliseconds, whatever the disk's rate", arguments: [100e6, 400e6, 1200e6])
+    func severalCallers(bytesPerSecond: Double) {
         var window = LogWindow()
-        _ = fill(&window, ["a", "b"], at: 1, taking: 0.0003)
-        for round in 1...100 { _ = fill(&window, ["a", "b"], at: 1 + 0.01 * Double(round), taking: round == 1 ? 0.0003 : 0.005) }
-        window.sparseCallerWrote(isAdmitted: true)
-        var count = 0
-        while window.hasCapacity {
-            window.add(UInt64(count), bytes: 100)
-            count += 1
-        }
-        #expect((190...200).contains(count))
+        #expect((0.005...0.009).contains(settle(&window, from: 1, latency: 0.0003, bytesPerSecond: bytesPerSecond)))
+    }
+
+    @Test("with distant members, a write waits about as long as it travels")
+    func distantMembers() {
+        var window = LogWindow()
+        #expect((0.06...0.07).contains(settle(&window, from: 1, latency: 0.03, bytesPerSecond: 100e6)))
     }
 
     @Test("writes that wait behind others do not enlarge the window, but a disk that has become slower does")
@@ -57,8 +61,8 @@ struct LogWindowTests {
         var window = LogWindow()
         // The first multiple of ten seconds is at 8 by the clock.
         window.unixOffset = 1_000_000_002_000_000_000
-        for seconds in [1, 1.5] { _ = fill(&window, ["a", "b"], at: seconds, taking: 0.0003) }
-        for second in 2...8 { #expect(fill(&window, ["a", "b"], at: Double(second), taking: 0.005) == LogWindow.bytesMin) }
-        #expect(fill(&window, ["a", "b"], at: 9, taking: 0.005) == 16 * Self.proposalBytes)
+        _ = settle(&window, from: 1, latency: 0.0003, bytesPerSecond: 100e6)
+        #expect(settle(&window, from: 2, latency: 0.03, bytesPerSecond: 100e6) < 0.033)
+        #expect(settle(&window, from: 8, latency: 0.03, bytesPerSecond: 100e6) > 0.06)
     }
 }

@@ -10,8 +10,11 @@ import Testing
 
 @Suite("Proposals on their way through Raft")
 struct ProposalTrackerTests {
-    private let proposals = ProposalTracker(.test)
+    private let limiter = ClientLimiter()
+    private let proposals: ProposalTracker
     private let follower = RaftBasicStatus(id: 2, lead: 1)
+
+    init() { proposals = ProposalTracker(.test, limiter) }
 
     private func propose(_ id: UInt64, at now: Instant = .seconds(100), hasLeader: Bool = true) {
         proposals.propose(
@@ -78,9 +81,9 @@ struct ProposalTrackerTests {
     private func flood() {
         proposals.leaderElected(RaftBasicStatus(id: 2, lead: 2, role: .leader), now: .seconds(1))
         let many = RecordingClient(address: "many")
-        for id in 1...100 { propose(UInt64(id), many, bytes: 100) }
+        for id in 1...100 { propose(UInt64(id), many, bytes: 2000) }
         propose(5000, RecordingClient(address: "first"), bytes: 100)
-        for id in 101...1000 { propose(UInt64(id), many, bytes: 100) }
+        for id in 101...1000 { propose(UInt64(id), many, bytes: 2000) }
     }
 
     /// Takes the proposals for Raft, and applies them.
@@ -90,16 +93,35 @@ struct ProposalTrackerTests {
         return ids
     }
 
-    @Test("a small write of a sparse caller does not wait, and a flood then gets small batches for a short time")
-    func sparseCaller() {
+    @Test("a caller that writes little goes before a flood, whatever the size of its write", arguments: [100, 100_000])
+    func lightWriter(bytes: Int) {
         flood()
-        _ = applyBatch()
-        #expect(proposals.takeRequests().proposals.count == 32 && !proposals.hasRequests)
-        propose(5001, RecordingClient(address: "few"), bytes: 100)
-        propose(5002, RecordingClient(address: "large"), bytes: SparseWriters.proposalBytesMax + 1)
-        #expect(proposals.takeRequests().proposals.map(\.requestID) == [5001])
-        _ = expire(.seconds(100.11))
-        #expect(proposals.takeRequests().proposals.count > 800)
+        for _ in 0..<2 { _ = applyBatch() }
+        propose(5001, RecordingClient(address: "few"), bytes: bytes)
+        #expect(applyBatch().first == 5001)
+    }
+
+    @Test("beside light writers, a flood waits only while the log has something to write")
+    func noPauses() {
+        flood()
+        var count = 0
+        // No time passes.
+        for id in 5001...5020 {
+            propose(UInt64(id), RecordingClient(address: "\(id)"), bytes: 100)
+            count += applyBatch().count { $0 <= 1000 }
+        }
+        #expect(count == 1000)
+    }
+
+    @Test("callers get shares of the log by their weights", arguments: [1, 4, 499])
+    func weights(weight: Int) {
+        var rule = ClientLimits.Rule()
+        (rule.address, rule.weight) = ("10.*", weight)
+        limiter.set(ClientLimits([rule]))
+        proposals.isDatabaseBehind = true
+        for id in 1...2000 { propose(UInt64(id), RecordingClient(address: id <= 1000 ? "10.0.0.1" : "11.0.0.1"), bytes: 100) }
+        proposals.isDatabaseBehind = false
+        #expect(applyBatch().prefix(1000).count { $0 > 1000 } == 1000 / (weight + 1))
     }
 
     @Test("the steps of a call wait in the turn of its caller, and keep their place")
@@ -107,7 +129,7 @@ struct ProposalTrackerTests {
         flood()
         _ = applyBatch()
         let client = RecordingClient(address: "few")
-        let large = Proposal(requestID: 5001, data: Bytes([UInt8](repeating: 0, count: SparseWriters.proposalBytesMax + 1)))
+        let large = Proposal(requestID: 5001, data: Bytes([UInt8](repeating: 0, count: 20_000)))
         proposals.propose(large, kind: .deleteRange, for: .step(.unlock(client)), now: .seconds(100), hasLeader: true)
         propose(5002, client, bytes: 100)
         proposals.advance(to: .seconds(101))
@@ -124,75 +146,16 @@ struct ProposalTrackerTests {
         #expect(!proposals.hasRequests)
     }
 
-    @Test("a caller is no longer sparse when its writes overlap, also after they have ended together")
-    func busyCaller() {
-        flood()
-        _ = applyBatch()
-        _ = proposals.takeRequests()
-        let client = RecordingClient(address: "second")
-        for id in 2001...2020 { propose(UInt64(id), client, bytes: 100) }
-        #expect(applyBatch().count == SparseWriters.overlappingMax)
-        var writers = SparseWriters()
-        for id in 1...20 { _ = writers.record(UInt64(id), bytes: 1, from: client.caller, now: .seconds(1)) { $0 < id } }
-        let later = [1.5, 2].map { writers.record(30, bytes: 1, from: client.caller, now: .seconds($0)) { _ in false } }
-        #expect(later == [false, true])
-    }
-
-    @Test("a caller that writes one value after the other is busy after many bytes")
-    func manyBytes() {
-        var writers = SparseWriters()
-        let sparse = (1...20).count {
-            writers.record($0, bytes: 16 << 10, from: RecordingClient(address: "a").caller, now: .seconds(1)) { _ in false }
-        }
-        #expect(sparse == SparseWriters.tickBytesMax / (16 << 10))
-    }
-
-    @Test("a proposal without an outcome keeps only its own place, and only admitted callers count for the shares")
-    func lostSparseProposal() {
-        var writers = SparseWriters()
-        let (small, large) = (RecordingClient(address: "small").caller, RecordingClient(address: "large").caller)
-        for caller in [small, large] { _ = writers.record(1, bytes: 1, from: caller, now: .seconds(1)) { _ in false } }
-        let admitted = (1...100).count { writers.admit($0, from: small) { $0 == 1 } }
-        let counts = (0..<2).map { _ in writers.tick(now: .seconds(1)) { _ in false } }
-        #expect(admitted == 100 && counts == [1, 0])
-    }
-
-    @Test("very many sparse callers neither stop a busy one nor keep the batches small")
-    func manySparseCallers() {
+    @Test("very many light writers do not stop a busy one")
+    func manyLightWriters() {
         flood()
         _ = applyBatch()
         for id in 2001...2100 { propose(UInt64(id), RecordingClient(address: "\(id)"), bytes: 100) }
         let batch = applyBatch()
-        #expect(batch.count { $0 > 2000 } == 100 && batch.count { $0 <= 1000 } > 800)
+        #expect(batch.count { (2001...2100).contains($0) } == 100 && batch.count { $0 <= 1000 } > 50)
     }
 
-    @Test("large values of a busy caller get one share of 200 MB a second", arguments: [(1, 100, 0), (3, 50, 3), (20, 25, 0)])
-    func pacing(sparseCallers: Int, megabytesPerSecond: Int, lateMilliseconds: Int) throws {
-        proposals.leaderElected(RaftBasicStatus(id: 2, lead: 2, role: .leader), now: .seconds(1))
-        let many = RecordingClient(address: "many")
-        for id in 1...200 { propose(UInt64(id), many, bytes: 100_000) }
-        for id in 1...sparseCallers { propose(UInt64(1000 + id), RecordingClient(address: "\(id)"), bytes: 100) }
-        _ = applyBatch()
-        var now = Instant.seconds(100)
-        _ = expire(now)
-        var count = 0
-        while now < .seconds(100.08) {
-            while proposals.hasRequests {
-                let batch = proposals.takeRequests().proposals
-                for proposal in batch { _ = proposals.applied(proposal.requestID, now: now) }
-                count += batch.count
-            }
-            now = now + (try #require(proposals.pause)) + .milliseconds(lateMilliseconds)
-            proposals.advance(to: now)
-        }
-        // The caller also makes up for 4 ms before the beginning.
-        #expect(abs(count - megabytesPerSecond * 84 / 100) <= 2)
-        // The sparse callers have stopped writing.
-        proposals.advance(to: .seconds(100.11))
-        #expect(proposals.pause == nil && proposals.hasRequests)
-    }
-
-    @Test("sparse callers wait like all others while the database is behind")
+    @Test("light writers wait like all others while the database is behind")
     func databaseBehind() {
         flood()
         _ = applyBatch()

@@ -48,8 +48,8 @@ package struct Member: ~Copyable {
     /// applied, requests to be handled, or watchers to be notified.
     package var hasMore: Bool { !hasFailed && (state.replica.hasMore || services.turns.hasWaiting || services.watches.hasMore) }
 
-    /// The time after which the host must begin another iteration, because writes wait for it; nil if none do.
-    package var pause: Duration? { hasFailed ? nil : services.shared.proposals.pause }
+    /// Whether writes wait for their turn at the log.
+    package var hasWaitingWrites: Bool { services.shared.proposals.hasWaiting }
 
     private var hasSteps: Bool {
         services.hasRequests || (state.replica.consensus.hasWork && !state.replica.hasMore)

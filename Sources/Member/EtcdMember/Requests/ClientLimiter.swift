@@ -50,7 +50,7 @@ final class ClientLimiter {
     private var callers: [CallerName: Caller] = [:]
     /// When there are this many callers, the idle ones are removed before the next one is added.
     private var sweepCount = sweepCountMin
-    /// Whether there are any limits. Everything else may only be used if there are.
+    /// Whether there are any limits. Everything but `weight` may only be used if there are.
     private(set) var isOn = false
 
     /// Replaces the limits of the callers. Their rates and leases are counted anew.
@@ -60,7 +60,7 @@ final class ClientLimiter {
         callers = [:]
     }
 
-    func weight(of caller: CallerName) -> Int { max(1, rule(for: caller)?.weight ?? 1) }
+    func weight(of caller: CallerName) -> Int { isOn ? max(1, rule(for: caller)?.weight ?? 1) : 1 }
     func connectionsMax(of caller: CallerName) -> Int { rule(for: caller)?.connections ?? .max }
     func watchesMax(of caller: CallerName) -> Int { rule(for: caller)?.watches ?? .max }
 

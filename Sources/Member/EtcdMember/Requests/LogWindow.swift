@@ -4,36 +4,18 @@ import EtcdBase
 
 /// Counts the bytes of proposals that Raft has got and that are not applied yet.
 ///
-/// A single caller gets a large window, so that the disk is always busy. While several callers write, the window is the duration of the
-/// fastest recent write times a fixed rate. So it stays large with slow disks and distant members, whose writes all take long. TCP's
-/// BBR finds its window in a similar way (Cardwell and others, 2016).
-///
-/// While a sparse caller writes (`SparseWriters`), the window is narrow: it also limits the number of proposals, because each needs
-/// processor time. A write of the sparse caller then finds little before it in the log, and on the member's threads.
-/// The busy callers together then also get no more of the fixed rate than each sparse one. Otherwise their large values would keep the
-/// disk busy with commits of the database, for which the log's syncs have to wait.
+/// A single caller gets a large window, so that the disk is always busy. While several callers write, the window has the batch that is
+/// being written and the next one, and the other proposals wait where callers take turns. Its size follows the measured durations of
+/// writes, as that of FAST TCP follows round trips (Wei, Jin, Low and Hegde, 2006). So it is large with fast disks and with distant
+/// members, and no rate is fixed.
 struct LogWindow {
     /// The window of a single caller. A disk writes that much in a small part of a second.
     static let bytesMax = 8 << 20
     /// The smallest window. Hundreds of small writes fit into it, and share one sync.
     static let bytesMin = 128 << 10
-    /// The time in which an ordinary disk writes a byte: 200 MB a second.
-    private static let nanosecondsPerByte: UInt64 = 5
-    /// The narrow window takes at least this many proposals, and one for each `nanosecondsPerProposal` of a typical write. Busy callers
-    /// can thus make 40,000 a second, also with a disk whose syncs are often much slower than its fastest. On a member that cannot apply
-    /// so many, the number grows until the limit for bytes holds.
-    private static let countMin = 32, nanosecondsPerProposal: UInt64 = 25_000
-    /// The window stays narrow for this long after a write of a sparse caller. So one that rarely writes hardly slows the others.
-    private static let narrowTime = Duration.milliseconds(100)
-    /// The rate is divided into at most this many shares. Busy callers thus keep 25 MB a second, more than `etcdctl check perf` needs
-    /// for its largest load.
-    private static let sharesMax = 8
-    /// Busy callers may be this far ahead of their rate, so that small proposals are written in batches.
-    private static let burstTime = Duration.milliseconds(1)
-    /// Busy callers may make up for this much time in which they were behind their rate, because timers and iterations can be late.
-    private static let catchUpTime = Duration.milliseconds(4)
-    /// The longest pause, because large writes of sparse callers wait for its end, too. Very large values thus exceed the rate.
-    private static let pauseMax = Duration.milliseconds(5)
+    /// A write may always wait this long behind others, which is also CoDel's target (RFC 8289). With a disk that syncs much faster,
+    /// shorter batches would cost processor time and gain little.
+    private static let queueNanoseconds: UInt64 = 5_000_000
     /// The window is shared for this many seconds after the caller has changed. Many clients write only every ten or fifteen seconds, to
     /// show that they are alive.
     private static let sharedSeconds: Int64 = 30
@@ -53,14 +35,8 @@ struct LogWindow {
     }
 
     private var bytes = 0
-    private var count = 0
-    private var narrowEnd = Instant(nanoseconds: 0)
-    /// When the proposals so far would have been written at the rate for busy callers.
-    private var paced = Instant(nanoseconds: 0)
-    /// The number of sparse callers that have written recently.
-    var sparseCallers = 0
-    /// A moving average of the durations of writes, in nanoseconds. The newest one counts a sixteenth.
-    private var typical: UInt64 = 0
+    /// The size of the window while it is shared.
+    private var sharedBytesMax = bytesMin
     /// The last caller that has found the window busy.
     private var lastCaller: CallerName?
     private var sharing: Sharing?
@@ -71,29 +47,14 @@ struct LogWindow {
 
     var isEmpty: Bool { bytes == 0 }
 
-    /// Whether several callers have written recently while the window was busy.
-    var isShared: Bool { sharing != nil }
-
-    /// Whether the smallest narrow window would be full.
-    private var isBusy: Bool { bytes >= Self.bytesMin || count >= Self.countMin }
+    /// Whether the smallest window would be full.
+    private var isBusy: Bool { bytes >= Self.bytesMin }
 
     /// Whether another proposal may enter the log.
     var hasCapacity: Bool {
-        guard bytes < Self.bytesMax else { return false }
-        guard let sharing else { return true }
-        guard bytes < Self.bytesMin || bytes < (sharing.fastest ?? 0) / Self.nanosecondsPerByte else { return false }
-        return narrowEnd <= now || (pause == nil && (count < Self.countMin || count < typical / Self.nanosecondsPerProposal))
+        guard let sharing else { return bytes < Self.bytesMax }
+        return bytes < (sharing.fastest == nil ? Self.bytesMin : sharedBytesMax)
     }
-
-    /// Not nil while the busy callers have used their share of the rate. After this time, there is room for a batch again.
-    var pause: Duration? {
-        guard now < narrowEnd, paced > now + Self.burstTime else { return nil }
-        return paced - now - Self.burstTime / 2
-    }
-
-    /// To be called for each proposal of a sparse caller.
-    /// - Parameter isAdmitted: false if there are too many of them. A narrow window would then only slow down all callers.
-    mutating func sparseCallerWrote(isAdmitted: Bool) { narrowEnd = isAdmitted ? now + Self.narrowTime : now }
 
     /// To be called for each new proposal.
     /// - Parameter caller: evaluated only if the window is busy. Unknown for the member's own proposals, which do not count.
@@ -109,7 +70,7 @@ struct LogWindow {
     /// To be called when writes of other members' clients were applied. These clients are further callers.
     mutating func othersWrote(now: Instant) {
         advance(to: now)
-        if bytes >= Self.bytesMin { extendSharing() }
+        if isBusy { extendSharing() }
     }
 
     private mutating func extendSharing() {
@@ -120,31 +81,34 @@ struct LogWindow {
     /// Counts a proposal that Raft gets.
     mutating func add(_ id: UInt64, bytes size: Int) {
         bytes += size
-        if size > 0 { count += 1 }
-        if now < narrowEnd {
-            let nanoseconds = size * Int(Self.nanosecondsPerByte) * min(1 + sparseCallers, Self.sharesMax)
-            if paced + Self.catchUpTime < now { paced = now + (.zero - Self.catchUpTime) }
-            paced = min(paced + .nanoseconds(nanoseconds), now + Self.burstTime + Self.pauseMax)
-        }
         if sharing?.measured == nil { sharing?.measured = (id, now) }
     }
 
     /// Stops counting a proposal that was applied or has timed out.
     /// - Parameter size: 0 if the proposal does not count.
     mutating func remove(_ id: UInt64, bytes size: Int, now: Instant) {
-        bytes -= size
-        if size > 0 { count -= 1 }
         advance(to: now)
-        guard let measured = sharing?.measured, measured.id == id else { return }
-        let duration = now.nanoseconds &- measured.begun.nanoseconds
-        typical = typical == 0 ? duration : typical - typical / 16 + duration / 16
+        if let measured = sharing?.measured, measured.id == id { resize(writeTook: max(1, now.nanoseconds &- measured.begun.nanoseconds)) }
+        bytes -= size
+    }
+
+    /// Moves the size halfway to the one with which a write would take the wanted time. With the added `bytesMin`, the windows of
+    /// members that share a log become equal.
+    private mutating func resize(writeTook duration: UInt64) {
         let fastest = min(sharing?.fastest ?? .max, duration)
+        // The first write has the smallest window, and says nothing about larger ones.
+        if sharing?.fastest != nil {
+            let wanted = Double(fastest) + Double(max(fastest, Self.queueNanoseconds))
+            // A write that happened to be fast at most doubles the window.
+            let fitting = Int(min(Double(bytes) * wanted / Double(duration), Double(3 * sharedBytesMax - Self.bytesMin)))
+            sharedBytesMax = min(Self.bytesMax, (sharedBytesMax + Self.bytesMin + fitting) / 2)
+        }
         sharing?.fastest = fastest
         sharing?.measured = nil
     }
 
     /// Forgets all proposals, callers and measurements.
-    mutating func reset(now: Instant) { (bytes, count, typical, lastCaller, sharing, self.now) = (0, 0, 0, nil, nil, now) }
+    mutating func reset(now: Instant) { (bytes, sharedBytesMax, lastCaller, sharing, self.now) = (0, Self.bytesMin, nil, nil, now) }
 
     mutating func advance(to now: Instant) {
         self.now = now

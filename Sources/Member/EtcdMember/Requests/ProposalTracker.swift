@@ -12,7 +12,7 @@ import EtcdReplica
 /// in flight when a leader was lost are not proposed again, because they may have been committed.
 ///
 /// The log writes everything that it gets, in order. So if a client sends large writes faster than the disk takes them, they wait
-/// here, where the callers take turns. Small writes of callers that write little do not wait.
+/// here, where the callers take turns by their weights. One that writes little is therefore next.
 ///
 /// While the leader stays the same, a caller's proposals keep their order, except for urgent ones.
 final class ProposalTracker {
@@ -84,6 +84,9 @@ final class ProposalTracker {
     /// so long, because their connections time out sooner.
     private static let overdueTimeMax = Duration.seconds(60)
 
+    /// The cost of a byte for a caller with the weight 1. It is so high that no weight rounds it to nothing.
+    private static let byteCost = 1024
+
     private let timeoutNanoseconds: UInt64
     private let electionTimeout: Duration
     private var lastID: UInt64
@@ -96,7 +99,7 @@ final class ProposalTracker {
     private var waiting = FairQueue<CallerName, UInt64>()
     /// The proposals that this member has passed to Raft and not applied yet.
     private var window = LogWindow()
-    private var sparseWriters = SparseWriters()
+    private let limiter: ClientLimiter
     /// Whether this member leads. The proposals of other members may get lost on their way to the leader.
     private var isLeader = false
     /// Whether so many changes wait for the database that further proposals have to wait, on every member.
@@ -106,7 +109,8 @@ final class ProposalTracker {
     private var requests = Requests()
     private(set) var isStopped = false
 
-    init(_ settings: ServiceSettings) {
+    init(_ settings: ServiceSettings, _ limiter: ClientLimiter) {
+        self.limiter = limiter
         timeoutNanoseconds = UInt64(max(0, settings.requestTimeout.wholeNanoseconds))
         electionTimeout = settings.electionTimeout
         // etcd's layout of request IDs: 16 bits of the member's ID, 40 bits of the start time and a
@@ -136,9 +140,6 @@ final class ProposalTracker {
         window.arrived(from: recipient.caller, now: now)
         if !hasLeader {
             parked.append(.proposal(proposal))
-        } else if window.isShared, kind != .compaction, admitSparse(proposal, from: recipient.caller, now: now) {
-            // A compaction may have its outcome only after minutes, and would keep its place among the sparse proposals.
-            requests.proposals.append(proposal)
         } else if hasLogCapacity, waiting.isEmpty {
             passToLog(proposal, &call)
         } else {
@@ -147,19 +148,6 @@ final class ProposalTracker {
         }
         pending[proposal.requestID] = call
     }
-
-    /// Records a new proposal for `sparseWriters`.
-    /// - Returns: whether it enters the log at once, because it is small and its caller writes little.
-    private func admitSparse(_ proposal: Proposal, from caller: CallerName, now: Instant) -> Bool {
-        let (id, bytes) = (proposal.requestID, proposal.data.count)
-        guard caller != .unknown, sparseWriters.record(id, bytes: bytes, from: caller, now: now, isPending: isPending) else { return false }
-        guard bytes <= SparseWriters.proposalBytesMax, !isDatabaseBehind, waiting.size(of: caller) == 0 else { return false }
-        let isAdmitted = sparseWriters.admit(id, from: caller, isPending: isPending)
-        window.sparseCallerWrote(isAdmitted: isAdmitted)
-        return isAdmitted
-    }
-
-    private func isPending(_ id: UInt64) -> Bool { pending.index(forKey: id) != nil }
 
     private var hasLogCapacity: Bool { !isDatabaseBehind && window.hasCapacity }
 
@@ -177,10 +165,10 @@ final class ProposalTracker {
 
     /// Passes on waiting proposals, as far as the log can take them.
     private func continueWaiting() {
-        while hasLogCapacity, let (_, id) = waiting.popFirst() {
+        while hasLogCapacity, let (caller, id) = waiting.popFirst() {
             // Nil if the proposal has timed out.
             let proposal = pending[id]?.waiting.take()
-            waiting.charge(proposal?.data.count ?? 0)
+            waiting.charge((proposal?.data.count ?? 0) * Self.byteCost / limiter.weight(of: caller))
             guard let proposal, var call = pending[id] else { continue }
             passToLog(proposal, &call)
             pending[id] = call
@@ -200,8 +188,8 @@ final class ProposalTracker {
         return Pending(kind: kind, recipient: recipient, begun: now, deadline: deadline, reservation: reservation)
     }
 
-    /// After this time, waiting proposals may continue without any other event; nil if they wait for something else, or there are none.
-    var pause: Duration? { waiting.isEmpty ? nil : window.pause }
+    /// Whether proposals wait until the log or the database has written others.
+    var hasWaiting: Bool { !waiting.isEmpty }
 
     /// To be called at the beginning of each step.
     func advance(to now: Instant) { window.advance(to: now) }
@@ -245,7 +233,6 @@ final class ProposalTracker {
     /// - Parameter timeoutError: returns the error for a proposal that began at the given time, unless a leader was lost since.
     func expire(now: Instant, timeoutError: (Instant) -> EtcdError) -> [(Pending, EtcdError)] {
         window.advance(to: now)
-        window.sparseCallers = sparseWriters.tick(now: now, isPending: isPending)
         if !isLeader, !window.isEmpty { stopCountingLostProposals(now: now) }
         let late = pending.filter { $0.value.deadline <= now }.sorted { $0.key < $1.key }
         guard !late.isEmpty else { return [] }
@@ -319,7 +306,6 @@ final class ProposalTracker {
         // Proposals of an earlier term may never be applied.
         if !window.isEmpty { for id in pending.keys { pending[id]?.logBytes = 0 } }
         window.reset(now: now)
-        sparseWriters = SparseWriters()
         release(status)
     }
 

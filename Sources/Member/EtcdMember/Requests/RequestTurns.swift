@@ -123,7 +123,7 @@ package final class RequestTurns {
         guard let (caller, turn) = waiting.popFirst() else { return false }
         let before = cost
         take(turn)
-        waiting.charge((cost - before) / (limiter.isOn ? limiter.weight(of: caller) : 1))
+        waiting.charge((cost - before) / limiter.weight(of: caller))
         if !heldBack.isEmpty, waiting.size(of: caller) <= Self.callerBytesMax / 2, let turns = heldBack.removeValue(forKey: caller) {
             turns.forEach(take)
         }

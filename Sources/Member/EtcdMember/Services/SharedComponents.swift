@@ -20,7 +20,7 @@ struct SharedComponents {
         recorder = RequestRecorder(settings)
         processorUsage = ProcessorUsage(clock: member.clock)
         jobs = WorkerJobs(processorUsage)
-        proposals = ProposalTracker(settings)
+        proposals = ProposalTracker(settings, limiter)
         reads = ReadIndexQueue(settings, recorder, continuations)
         admission = AdmissionControl(RequestTurns(limiter), continuations)
         authorizer = CallAuthorizer(member, reads, admission, jobs, continuations)

@@ -58,9 +58,6 @@ final class MemberIterations {
     /// Whether another iteration should begin as soon as the event loop has served its sockets.
     var hasMore: Bool { member.hasMore }
 
-    /// The time after which another iteration must begin; nil if the member only waits for events.
-    var pause: Duration? { member.pause }
-
     /// Fails all waiting and all later requests.
     func stop() -> Effects { member.stop() }
 

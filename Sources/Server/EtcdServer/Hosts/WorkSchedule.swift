@@ -16,8 +16,6 @@ final class WorkSchedule {
         static let passingToLog = Work(rawValue: 1 << 3)
         /// The end of a pause in which the database does not shrink.
         static let shrinkingPause = Work(rawValue: 1 << 4)
-        /// The end of a pause in which writes of busy callers wait.
-        static let writePause = Work(rawValue: 1 << 5)
     }
 
     enum Start {

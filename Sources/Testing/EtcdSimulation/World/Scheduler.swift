@@ -76,7 +76,6 @@ struct Scheduler {
 enum Event {
     case tick(slot: Int, incarnation: Int)
     case iteration(slot: Int, incarnation: Int)
-    case pauseEnds(slot: Int, incarnation: Int)
     case writeLog(slot: Int, incarnation: Int)
     case logWritten(slot: Int, incarnation: Int)
     case writeFile(slot: Int, incarnation: Int)
