@@ -1,5 +1,6 @@
 import EtcdTransportSecurity
 import Foundation
+import SwiftASN1
 import Testing
 import X509
 
