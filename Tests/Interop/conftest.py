@@ -10,6 +10,12 @@ sys.path.insert(0, str(Path(__file__).parent))
 import harness
 import verdicts
 
+# The files that `make test` runs, on debug programs. The others move much data or wait long, and run in `make test-release`.
+UNOPTIMISED = {
+    "access_log", "addresses", "clients", "cluster", "configuration_files", "differential", "differential_auth", "documentation",
+    "etcdctl", "etcdctl_newer", "etcdutl_ours", "harness", "http_fields", "package_graph", "released", "start", "tls",
+}
+
 # With several processes, pytest ignores the signal in each, and the programs that tests start would inherit this.
 if "PYTEST_XDIST_WORKER" in os.environ:
     signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -27,7 +33,11 @@ def member(tmp_path):
     member.kill()
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
+    for item in items:
+        if item.path.stem.removeprefix("test_") in UNOPTIMISED and not item.get_closest_marker("alone"):
+            item.add_marker(pytest.mark.unoptimised)
     if not harness.OURS:
         for item in items:
             item.add_marker(pytest.mark.skip(reason="ETCD_UNDER_TEST names no member to test"))

@@ -9,7 +9,7 @@ import time
 import pytest
 
 import harness
-from cluster import Cluster, ClusterMember, ClusterWriters, retry
+from cluster import QUICK_ELECTIONS, Cluster, ClusterMember, ClusterWriters, retry
 from harness import b64
 from test_disk import check
 
@@ -68,7 +68,7 @@ def test_ids_match_go(tmp_path):
 
 @pytest.mark.parametrize("kinds", MIXES, ids=mix_name)
 def test_acknowledged_writes_survive_killed_leaders(tmp_path, kinds):
-    with Cluster(tmp_path, kinds) as cluster, ClusterWriters(cluster) as writers:
+    with Cluster(tmp_path, kinds, extra=QUICK_ELECTIONS) as cluster, ClusterWriters(cluster) as writers:
         for _ in range(3):
             time.sleep(1)
             leader = cluster.leader()

@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 import harness
-from cluster import Cluster, retry
+from cluster import QUICK_ELECTIONS, Cluster, retry
 from network import PartitionedCluster, Relay
 from test_grpc import field
 
@@ -47,7 +47,7 @@ def leaderless(cluster, member):
 
 def test_requests_that_require_a_leader_fail_without_one(tmp_path):
     """Streams that require a leader end three election timeouts after the cluster has lost it. Other streams stay open."""
-    with Cluster(tmp_path) as cluster:
+    with Cluster(tmp_path, extra=QUICK_ELECTIONS) as cluster:
         alone = cluster.members[0]
         grant = alone.post("/v3/lease/grant", {"TTL": "600"})[1]
         watch = field(1, field(1, b"k"))
@@ -100,7 +100,7 @@ def test_metrics_and_health_are_served_before_the_first_election(tmp_path):
 
 
 def test_a_restarted_survivor_serves_reads_and_snapshots(tmp_path):
-    with Cluster(tmp_path) as cluster:
+    with Cluster(tmp_path, extra=QUICK_ELECTIONS) as cluster:
         alone = cluster.members[0]
         alone.put("k", "v")
         cluster.wait_equal()
