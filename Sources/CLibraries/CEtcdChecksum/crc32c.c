@@ -77,24 +77,37 @@ uint32_t cchecksum_crc32c(uint32_t crc, const void *data, size_t length) {
     return cchecksum_crc32c_portable(crc, data, length);
 }
 
-#elif defined(__aarch64__) && defined(__ARM_FEATURE_CRC32)
+#elif defined(__aarch64__) && (defined(__ARM_FEATURE_CRC32) || defined(__linux__))
 
-#include <arm_acle.h>
+// Compilers for Linux assume ARMv8.0, where the instructions are optional.
+#if defined(__ARM_FEATURE_CRC32)
+#define HAS_CRC_INSTRUCTIONS 1
+#else
+#include <sys/auxv.h>
+#define HAS_CRC_INSTRUCTIONS (getauxval(AT_HWCAP) & HWCAP_CRC32)
+#endif
 
-uint32_t cchecksum_crc32c(uint32_t crc, const void *data, size_t length) {
+__attribute__((target("crc"))) static uint32_t crc32c_arm(uint32_t crc, const void *data, size_t length) {
     const uint8_t *bytes = data;
     uint32_t state = ~crc;
     while (length >= 8) {
         uint64_t word;
         memcpy(&word, bytes, 8);
-        state = __crc32cd(state, word);
+        state = __builtin_arm_crc32cd(state, word);
         bytes += 8;
         length -= 8;
     }
     while (length-- > 0) {
-        state = __crc32cb(state, *bytes++);
+        state = __builtin_arm_crc32cb(state, *bytes++);
     }
     return ~state;
+}
+
+uint32_t cchecksum_crc32c(uint32_t crc, const void *data, size_t length) {
+    if (HAS_CRC_INSTRUCTIONS) {
+        return crc32c_arm(crc, data, length);
+    }
+    return cchecksum_crc32c_portable(crc, data, length);
 }
 
 #else
