@@ -16,12 +16,13 @@ package enum TextTable {
         func blanks(_ count: Int) -> String { String(repeating: " ", count: count) }
         let head = zip(titles, widths).map { title, width -> String in
             let free = width - title.count
-            return " " + blanks(free / 2) + title + blanks(free - free / 2) + " "
+            return " \(blanks(free / 2))\(title)\(blanks(free - free / 2)) "
         }
         var text = line("┌", "┬", "┐") + "│" + head.joined(separator: "│") + "│\n"
         if !rows.isEmpty { text += line("├", "┼", "┤") }
         for row in rows {
-            text += "│" + zip(row, widths).map { " " + blanks($1 - $0.count) + $0 + " " }.joined(separator: "│") + "│\n"
+            let cells = zip(row, widths).map { cell, width in " \(blanks(width - cell.count))\(cell) " }
+            text += "│\(cells.joined(separator: "│"))│\n"
         }
         return text + line("└", "┴", "┘")
     }

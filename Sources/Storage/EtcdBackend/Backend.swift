@@ -30,9 +30,9 @@ package struct Backend: ~Copyable {
     package private(set) var consistentTerm: Term
 
     package init(reader: ReadTransaction) throws(BBoltError) {
+        let stored = try StoredMeta(reader)
         self.reader = reader
         keyBucket = KeyBucket(reader)
-        let stored = try StoredMeta(reader)
         consistentIndex = stored.consistentIndex
         consistentTerm = stored.term
     }

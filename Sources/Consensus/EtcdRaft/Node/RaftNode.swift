@@ -20,8 +20,9 @@ package import EtcdBase
 package import EtcdRaftMessages
 
 package struct RaftNode: ~Copyable, Sendable {
-    let id: MemberID
-    let configuration: RaftConfiguration
+    // These two never change. With `let`, Swift 6.2 refuses the mutating calls in the initializer.
+    private(set) var id: MemberID
+    private(set) var configuration: RaftConfiguration
     var log: ReplicatedLog
     var tracker: ProgressTracker
     var reads = ReadIndexQueue()

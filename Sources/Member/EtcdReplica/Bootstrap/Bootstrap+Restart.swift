@@ -39,13 +39,7 @@ extension Bootstrap {
         var state = try loadState(
             committer.beginRead(), localID: identity.memberID, clusterID: identity.clusterID, keyIndex: isUsable ? keyIndex : nil,
             isComplete: committer.isUnchanged)
-        state.lastRequest = contents.entries.last { $0.index <= meta.consistentIndex && !$0.data.isEmpty }
-        let history = history(snapshot, contents, meta)
-        do throws(StateLoadError) {
-            if let correction = try state.correctMembership(by: history) { record(.membershipCorrected(correction)) }
-        } catch {
-            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)")
-        }
+        try complete(&state, snapshot, contents, meta)
         let position = SnapshotMetadata(confState: state.membership.confState, index: snapshot.index, term: snapshot.term)
         var plan = RestartPlan(
             hardState: contents.hardState, entries: contents.entries, start: position, applied: meta.consistentIndex)
@@ -64,6 +58,19 @@ extension Bootstrap {
         // fill the disk, so that the member could not receive another one.
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         return assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
+    }
+
+    /// Adds what only the WAL knows to the state from the database.
+    private func complete(
+        _ state: inout StateMachine, _ snapshot: WALSnapshot, _ contents: WALContents, _ meta: StoredMeta
+    ) throws(BootstrapError) {
+        state.lastRequest = contents.entries.last { $0.index <= meta.consistentIndex && !$0.data.isEmpty }
+        let history = history(snapshot, contents, meta)
+        do throws(StateLoadError) {
+            if let correction = try state.correctMembership(by: history) { record(.membershipCorrected(correction)) }
+        } catch {
+            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)")
+        }
     }
 
     private func mapLogError<R: ~Copyable>(_ failure: String, _ body: () throws(WALError) -> R) throws(BootstrapError) -> R {

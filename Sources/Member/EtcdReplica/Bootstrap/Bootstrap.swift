@@ -54,7 +54,9 @@ package struct BootstrappedMember: ~Copyable {
     package consuming func split<R>(
         _ body: (consuming Replica, consuming sending WALWriter, consuming sending BackendWriter) throws -> R
     ) rethrows -> R {
-        try body(replica, log, commit)
+        // Swift 6.2 refuses to take a value apart within one call.
+        let replica = self.replica, log = self.log, commit = self.commit
+        return try body(replica, log, commit)
     }
 }
 

@@ -93,23 +93,4 @@ func json(_ message: some SwiftProtobuf.Message) throws -> String {
 }
 
 /// A table with a frame around its cells.
-func table(_ header: [String], _ rows: [[String]]) -> String {
-    let titles = header.map { $0.uppercased().replacing("_", with: " ") }
-    let widths = titles.indices.map { column in
-        max(titles[column].count, rows.map { $0[column].count }.max() ?? 0)
-    }
-    func line(_ left: String, _ middle: String, _ right: String) -> String {
-        left + widths.map { String(repeating: "─", count: $0 + 2) }.joined(separator: middle) + right + "\n"
-    }
-    func blanks(_ count: Int) -> String { String(repeating: " ", count: count) }
-    let head = zip(titles, widths).map { title, width -> String in
-        let free = width - title.count
-        return " " + blanks(free / 2) + title + blanks(free - free / 2) + " "
-    }
-    var text = line("┌", "┬", "┐") + "│" + head.joined(separator: "│") + "│\n"
-    if !rows.isEmpty { text += line("├", "┼", "┤") }
-    for row in rows {
-        text += "│" + zip(row, widths).map { " " + blanks($1 - $0.count) + $0 + " " }.joined(separator: "│") + "│\n"
-    }
-    return text + line("└", "┴", "┘")
-}
+func table(_ header: [String], _ rows: [[String]]) -> String { TextTable.drawing(header, rows) }
