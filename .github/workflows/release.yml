@@ -51,7 +51,7 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make python3 curl gh skopeo
+      - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make python3 curl gh jq skopeo
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
@@ -73,6 +73,13 @@ jobs:
           repository="ghcr.io/${GITHUB_REPOSITORY,,}"
           # The tags that people follow move only after the signing.
           make -s image-push REPOSITORY="$repository" TAGS="$(date -u +%Y%m%d)" | xargs cosign sign --yes --recursive
+          for statement in ./*/release/*.provenance.json; do
+            image="$repository@sha256:$(jq -r '.subject[0].digest.sha256' "$statement")"
+            jq .predicate "$statement" >predicate.json
+            cosign attest --yes --type slsaprovenance1 --predicate predicate.json "$image"
+            cosign attest --yes --type spdxjson --predicate "${statement%.provenance.json}.spdx.json" "$image"
+            cosign attest --yes --type cyclonedx --predicate "${statement%.provenance.json}.cyclonedx.json" "$image"
+          done
           make image-push REPOSITORY="$repository" TAGS=latest
           if [ "$GITHUB_EVENT_NAME" = push ]; then make image-push REPOSITORY="$repository"; fi
       - if: github.event_name == 'push'
