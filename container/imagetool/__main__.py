@@ -27,6 +27,7 @@ def main():
     join = commands.add_parser("index", help="one index of the releases of several architectures")
     join.add_argument("releases", type=Path, nargs="+")
     join.add_argument("--key", type=Path)
+    join.add_argument("--folder", type=Path, default=recipe.WORK / "index")
     commands.add_parser("audit", help="published fixes that the pins and the built images lack")
     commands.add_parser("update-lock", help="lock files as the archives are today")
     arguments = parser.parse_args()
@@ -53,7 +54,7 @@ def main():
     elif arguments.command == "push":
         registry.push(arguments.repository, arguments.tags)
     elif arguments.command == "index":
-        index.join(arguments.releases, recipe.WORK / "index", arguments.key)
+        index.join(arguments.releases, arguments.folder, arguments.key)
     elif arguments.command == "audit":
         audit.main()
     elif arguments.command == "update-lock":

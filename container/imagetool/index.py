@@ -5,6 +5,7 @@ from pathlib import Path
 
 from . import layout, signing, verify
 from .layout import REFERENCE, Layout
+from .release import image_name
 
 
 def join(releases: list[Path], folder: Path, key: Path | None) -> None:
@@ -12,6 +13,11 @@ def join(releases: list[Path], folder: Path, key: Path | None) -> None:
     variants = [sorted(path.parent.name for path in release.glob("*/index.json")) for release in releases]
     if not variants[0] or any(names != variants[0] for names in variants):
         raise SystemExit(f"the releases must have the same images, and have {variants}")
+    if folder.resolve() in [release.resolve() for release in releases]:
+        raise SystemExit(f"{folder} is one of the releases: the index needs a folder of its own")
+    # A push takes every image of the folder, so none of an earlier index may stay.
+    for variant in ["distroless", "dev"]:
+        shutil.rmtree(folder / image_name(variant), ignore_errors=True)
     for name in variants[0]:
         parts = [Layout(release / name) for release in releases]
         if problems := [f"{part.path}: {problem}" for part in parts for problem in verify.check_blobs(part)]:
@@ -21,7 +27,6 @@ def join(releases: list[Path], folder: Path, key: Path | None) -> None:
             raise SystemExit(f"two of the releases have {name} for the same architecture")
         if len({config["config"]["Labels"]["org.opencontainers.image.revision"] for config in configs}) != 1:
             raise SystemExit(f"the releases have {name} from different commits")
-        shutil.rmtree(folder / name, ignore_errors=True)
         target = Layout(folder / name)
         target.create()
         images = []
