@@ -1,6 +1,6 @@
 # The targets that audit and publish a release. The Makefile includes this file.
 
-.PHONY: image-audit image-push release-files release release-index conda-tools
+.PHONY: image-audit image-push release-files release release-index conda-tools test-install test-dependent test-arm
 
 image-audit: ## Fail if Debian has newer versions of pinned packages, or of those in the built images
 	$(IMAGETOOL) audit
@@ -17,11 +17,23 @@ release: ## Build, audit, sign and check a release: KEY=private key (PEM, ECDSA 
 	openssl pkey -in "$(KEY)" -pubout -out .build-image/release.pub
 	$(IMAGETOOL) check .build-image/release.pub
 
-release-index: ## Join the releases of two architectures in .build-image/index: RELEASES=folders, KEY=private key (optional)
-	$(IMAGETOOL) index $(if $(KEY),--key "$(KEY)") $(RELEASES)
+release-index: ## Join the releases of two architectures in INDEX (default .build-image/index): RELEASES=folders, KEY=private key (optional)
+	$(IMAGETOOL) index $(if $(KEY),--key "$(KEY)") $(if $(INDEX),--folder "$(INDEX)") $(RELEASES)
 
 image-push: ## Push the images with their signatures: REPOSITORY=host/name, TAGS=others than the usual ones
 	$(IMAGETOOL) push $(REPOSITORY) $(TAGS)
+
+test-install: ## Run the programs of `make install` outside the checkout
+	MAKE="$(MAKE)" Tests/Image/outside.sh install
+
+test-dependent: tools ## Build and run a program that names the last commit by a git URL
+	SWIFT="$(SWIFT)" DEBUG_FLAGS="$(DEBUG_FLAGS)" Tests/Image/outside.sh dependent
+
+test-arm: programs ## Build for arm64 on x86-64, and run a cluster of both architectures with qemu-user; needs root
+	@dev/install-tools.sh arm64
+	dev/test-environment.sh
+	SWIFT="$(SWIFT)" container/cross-arm64.sh
+	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PYTHONPATH=Tests/Interop .venv/bin/python -m pytest -q -p verdicts --timeout 600 Tests/Image/emulated_arm64.py
 
 conda-tools:
 	@dev/install-conda-tools.sh
