@@ -1,5 +1,6 @@
 """Tests a release with the tools that people use on it: scanners, a registry, dpkg, tar and the checker of workflows."""
 
+import gzip
 import json
 import os
 import shutil
@@ -13,6 +14,7 @@ from test_signatures import ATTESTATIONS, COSIGN, OFFLINE
 
 from conftest import ROOT
 from imagetool import audit, index, packages, recipe
+from imagetool.archive import Archive
 from imagetool.layout import Layout
 
 
@@ -51,23 +53,64 @@ def test_the_audit_names_only_the_fixes_after_a_version():
     assert audit.fixed_since("1:1.2-1+deb12u10", log) == []
 
 
+def test_the_audit_finds_a_fix_in_the_security_archive(tmp_path):
+    lines = ""
+    for suite, version in [(recipe.DEBIAN_NAME, "1.0-1"), (f"{recipe.DEBIAN_NAME}-security", "1.0-1+deb12u1")]:
+        tree, file, lists = tmp_path / suite, tmp_path / f"{suite}.deb", tmp_path / f"dists/{suite}/main/binary-arm64"
+        for folder in [tree / "DEBIAN", tree / "usr/share/doc/sample", lists]:
+            folder.mkdir(mode=0o755, parents=True)
+        control = f"Package: sample\nVersion: {version}\nArchitecture: arm64\nMaintainer: nobody\nDescription: sample\n"
+        (tree / "DEBIAN/control").write_text(control)
+        log = f"sample ({version}) {suite}; urgency=high\n\n  * CVE-2026-1000\n"
+        (tree / "usr/share/doc/sample/changelog.Debian.gz").write_bytes(gzip.compress(log.encode()))
+        output("dpkg-deb", "--build", tree, file)
+        (lists / "Packages").write_text(f"{control}Filename: {file.name}\nSize: {file.stat().st_size}\nSHA256: {packages.sha256(file)}\n")
+        lines += f"deb [trusted=yes] copy:{tmp_path} {suite} main\n"
+    debian = Archive("arm64", lines, tmp_path / "apt")
+    assert audit.outdated(debian, [("sample", version, version) for version in ["1.0-1", "1.0-1+deb12u1"]]) == [
+        "sample 1.0-1 is older than 1.0-1+deb12u1, which fixes CVE-2026-1000"]
+    with pytest.raises(SystemExit, match="-security"):
+        Archive("arm64", lines.splitlines()[0], tmp_path / "apt")
+
+
 @pytest.mark.parametrize("architecture", recipe.ARCHITECTURES)
 def test_all_packages_are_pinned(architecture):
     assert sorted(pin["name"] for pin in packages.locked(architecture)) == sorted(packages.names())
+
+
+def other_machines_image(ours, folder, revision=None):
+    """Writes a release with the same configuration as `ours`, but for the other architecture."""
+    config = ours.load(ours.load(ours.image())["config"])
+    config["architecture"] = next(name for name in recipe.ARCHITECTURES if name != recipe.ARCHITECTURE)
+    if revision:
+        config["config"]["Labels"]["org.opencontainers.image.revision"] = revision
+    other = Layout(folder / "swift-etcd")
+    other.create()
+    other.add_image(bytes(1024), config, {}, recipe.VERSION)
+    return other
+
+
+def test_an_index_refuses_releases_that_do_not_belong_together(signed, tmp_path):
+    release = signed[0]
+    other_machines_image(Layout(release / "swift-etcd"), tmp_path / "older", revision="0" * 40)
+    damaged = other_machines_image(Layout(release / "swift-etcd"), tmp_path / "damaged")
+    damaged.blob_path(damaged.load(damaged.image())["layers"][0]["digest"]).write_bytes(b"other")
+    for second, reason in [(release, "same architecture"), ("older", "different commits"), ("damaged", "altered"), ("none", "same images")]:
+        with pytest.raises(SystemExit, match=reason):
+            index.join([release, tmp_path / second], tmp_path / "index", None)
+    with pytest.raises(SystemExit, match="folder of its own"):
+        index.join([release, tmp_path / "older"], tmp_path / "older", None)
 
 
 def test_a_pushed_image_keeps_signatures_and_attestations(signed, tmp_path):
     if not (COSIGN and shutil.which("skopeo") and shutil.which("docker-registry")):
         pytest.skip("needs cosign, skopeo and docker-registry")
     release, private, public = signed
-    # The release of another machine: the same configuration, but for its architecture.
-    ours, other = Layout(release / "swift-etcd"), Layout(tmp_path / "other/swift-etcd")
-    other.create()
-    architecture = next(name for name in recipe.ARCHITECTURES if name != recipe.ARCHITECTURE)
-    other.add_image(bytes(1024), {**ours.load(ours.load(ours.image())["config"]), "architecture": architecture}, {}, recipe.VERSION)
-    index.join([release, tmp_path / "other"], tmp_path / "index", private)
-    with pytest.raises(SystemExit, match="same architecture"):
-        index.join([release, release], tmp_path / "twice", None)
+    ours = Layout(release / "swift-etcd")
+    other_machines_image(ours, tmp_path / "other")
+    (tmp_path / "index/swift-etcd-dev").mkdir(parents=True)
+    output("make", "-C", ROOT, "release-index", f"RELEASES={release} {tmp_path}/other", f"KEY={private}", f"INDEX={tmp_path}/index")
+    assert os.listdir(tmp_path / "index") == ["swift-etcd"]
     address, log = f"127.0.0.1:{ports()[0]}", tmp_path / "log"
     (tmp_path / "config.yml").write_text(json.dumps(
         {"version": "0.1", "storage": {"filesystem": {"rootdirectory": str(tmp_path / "store")}}, "http": {"addr": address}}))
@@ -110,11 +153,33 @@ def test_the_programs_of_the_tar_archive_run(release, tmp_path):
     assert output(tmp_path / "etcdutl", "version").startswith("etcdutl version: ")
 
 
-def test_apt_upgrades_the_package_on_a_clean_debian(release, tmp_path):
+def inside(root, script):
+    """Runs a script in `root`, with a network of its own. All its processes end with it."""
+    return output(
+        "unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh",
+        "unshare", "--pid", "--kill-child", f"--root={root}", "--mount-proc",
+        "env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "/bin/sh", "-ec", script)
+
+
+def serves(root, folder):
+    """Whether the programs in `folder` start a member with etcd's defaults, and store a key."""
+    return inside(root, f"""
+        cd "$(mktemp -d)"
+        {folder}/etcd 2>log &
+        until {folder}/etcdctl endpoint health; do kill -0 $! || {{ cat log; exit 1; }}; sleep 0.1; done
+        {folder}/etcdctl put key value
+        {folder}/etcdctl get key""").endswith("OK\nkey\nvalue\n")
+
+
+def test_archive_and_upgraded_package_work_on_a_clean_debian(release, tmp_path):
     base = recipe.WORK / "debian-base.tar"
     if os.geteuid() != 0 or not base.exists():
         pytest.skip("needs root, and the Debian that `make image` installs for the -dev image")
     output("tar", "-xf", base, "-C", tmp_path)
+    # An installer or a container runtime would write this file.
+    (tmp_path / "etc/hosts").write_text("127.0.0.1 localhost\n")
+    output("tar", "-xf", next(release.glob("*.tar.gz")), "--strip-components=1", "-C", tmp_path / "opt")
+    assert serves(tmp_path, "/opt")
     shutil.copy(next(release.glob("*.deb")), tmp_path / "new.deb")
     shutil.copy(packages.download("systemd-standalone-sysusers"), tmp_path / "sysusers.deb")
     # The same package under etcd's number stands for the one to be upgraded.
@@ -122,8 +187,9 @@ def test_apt_upgrades_the_package_on_a_clean_debian(release, tmp_path):
         dpkg-deb -R new.deb old && sed -i 's/^Version: .*/Version: 3.7.1-1/' old/DEBIAN/control && dpkg-deb -Znone -b old old.deb &&
         apt-get install -y ./old.deb ./sysusers.deb && echo ETCD_NAME=kept >>/etc/default/etcd && apt-get install -y ./new.deb &&
         id etcd && tail -1 /etc/default/etcd && dpkg-query -W swift-etcd && etcdctl version"""
-    text = output("unshare", "--net", "--pid", "--fork", f"--root={tmp_path}", "--mount-proc", "sh", "-c", script, TMPDIR="/tmp")
+    text = inside(tmp_path, script)
     assert f"ETCD_NAME=kept\nswift-etcd\t1:{recipe.PROJECT_VERSION}-1\netcdctl version: " in text
+    assert serves(tmp_path, "/usr/bin")
 
 
 def test_the_workflows_are_valid():

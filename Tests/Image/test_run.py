@@ -371,3 +371,21 @@ def test_settings_of_all_deployments_are_accepted(runtime, start, volume, argume
     fatal = [line for line in log.splitlines() if '"level":"fatal"' in line]
     assert "/etc/etcd/server.crt" in fatal[-1], log[-2000:]
     assert "unrecognized" not in log and "not defined" not in log
+
+
+def test_the_command_of_chainguards_image_works_as_root(runtime):
+    if runtime.kind != "podman":
+        pytest.skip("needs podman")
+    # The container has only a loopback of its own, so the image's default ports are free.
+    name = runtime.podman(
+        "run", "--detach", "--user", "0", "--network", "none", *LIMITS, "--entrypoint", "/usr/bin/etcd", runtime.image,
+        "--data-dir", "/etcd-data").strip()
+    try:
+        end = time.monotonic() + START_SECONDS
+        while runtime.run(name, "/usr/bin/etcdctl", "endpoint", "health").returncode != 0:
+            assert time.monotonic() < end, runtime.log(name)
+        assert runtime.run(name, "/usr/bin/etcdctl", "put", "key", "value").stdout == "OK\n"
+        assert runtime.run(name, "/usr/bin/etcdctl", "get", "key").stdout == "key\nvalue\n"
+        assert os.path.isfile(f"/proc/{runtime.pid(name)}/root/etcd-data/member/snap/db")
+    finally:
+        runtime.remove(name)
