@@ -49,6 +49,10 @@ class LoopDisk:
     def detach(self):
         # On a busy machine, the system may still be closing the files of a killed member.
         harness.wait_for(lambda: not self.mount.is_mount() or subprocess.run(["umount", str(self.mount)]).returncode == 0)
+        # A mount namespace that another test has made meanwhile has a copy of the mount, so the next mount would get the dead file
+        # system again. Removing the mount point ends all copies.
+        self.mount.rmdir()
+        self.mount.mkdir()
 
 
 @needs_root
