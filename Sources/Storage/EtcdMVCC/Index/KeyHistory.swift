@@ -82,7 +82,7 @@ struct KeyHistory: Sendable, Equatable {
     }
 
     /// To be called after each put.
-    mutating func rowWritten(bytes: Int) { rowBytes = UInt16(exactly: bytes) ?? 0 }
+    mutating func setRowBytes(_ bytes: Int) { rowBytes = UInt16(exactly: bytes) ?? 0 }
 
     mutating func restorePut(_ revision: Revision, createRevision: Int64, version: Int64, hasLease: Bool) {
         self.hasLease = hasLease

@@ -175,6 +175,9 @@ extension Store {
         if let removal { _ = index.compact(from: nil, at: removal.revision, KeyIndex.Slice(keys: .max, rows: .max)) { _ in } }
         var histories: [Bytes: KeyHistory] = [:]
         index.forEachKey { key, history in
+            // A loaded index does not know the sizes of rows.
+            var history = history
+            history.setRowBytes(0)
             histories[Bytes(copying: key)] = history
             return true
         }

@@ -95,7 +95,7 @@ package struct Store: ~Copyable {
             row = Self.encode(
                 key: key, value: value, createRevision: history?.createRevision ?? 0, modRevision: revision.main,
                 version: history?.version ?? 0, lease: lease)
-            history?.rowWritten(bytes: row.count)
+            history?.setRowBytes(row.count)
         }
         backend.putRevision(RevisionKey(revision), value: row)
         changes.append(StoreChange(key: key, revision: revision, isDelete: false, row: row))
