@@ -93,6 +93,10 @@ extension ClientLimits {
         if texts.isEmpty || texts.count < nodes.count {
             throw Problem("\(member.key) of rule \(number) must be a text or a list of texts", line: member.line)
         }
+        // Word processors put these in place of quotes, and they would become a part of the name.
+        if nodes.contains(where: { if case .scalar(let text, false) = $0 { "“”„‘’«»".contains(text.first ?? " ") } else { false } }) {
+            throw Problem("\(member.key) of rule \(number) has typographic quotes; write plain ones", line: member.line)
+        }
         return texts
     }
 
@@ -124,6 +128,10 @@ extension ClientLimits {
         guard case .number(let text) = member.value, let count = Int(text), range.contains(count) else {
             let cause = "\(member.key) of rule \(number) must be a number from \(range.lowerBound) to \(range.upperBound)"
             throw Problem(cause, line: member.line)
+        }
+        // To YAML, `1.000` is 1, but many people mean a thousand.
+        if case .scalar(let written, _) = member.node, written.hasSuffix(".000") {
+            throw Problem("\(member.key) of rule \(number) is ambiguous; write \(written) without a point", line: member.line)
         }
         return count
     }

@@ -34,6 +34,8 @@ struct ClientLimitsFileTests {
             ("- weight: 1\n- wieght: 2", "line 2: rule 2 has the unknown key \"wieght\""),
             ("- weight: 0", "line 1: weight of rule 1 must be a number from 1 to 1000"),
             ("- leases: many", "line 1: leases of rule 1 must be a number from 0 to 1000000000"),
+            ("- leases: 1.000", "line 1: leases of rule 1 is ambiguous; write 1.000 without a point"),
+            ("- user: “kube*”", "line 1: user of rule 1 has typographic quotes; write plain ones"),
             ("- user: []", "line 1: user of rule 1 must be a text or a list of texts"),
         ])
     func mistakes(text: String, sentence: String) {
