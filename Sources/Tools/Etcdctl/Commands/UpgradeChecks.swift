@@ -172,7 +172,7 @@ enum UpgradeChecks {
         }
         switch Agreement(hashes.map { (name: $0.name, value: $0.value.hash) }) {
         case .all:
-            return .passed("hashes", "the keys up to revision \(first.hashRevision) have the hash \(first.hash) everywhere")
+            return .passed("hashes", "the keys up to revision \(first.hashRevision) have the hash \(first.hash) on all voters")
         case .except(let names):
             return .failed(
                 "hashes", "\(names.joined(separator: ", ")) has other keys than the majority", repair: replacement(names))
