@@ -33,10 +33,9 @@ build: tools ## Build the optimised programs
 	$(SWIFT) build $(OPTIMISED) --product etcdctl
 	$(SWIFT) build $(OPTIMISED) --product etcdutl
 
-run: tools ## Build etcd and etcdctl, and start a member with etcd's defaults
+run: tools ## Build the programs, and start a member with etcd's defaults
 	@test -x $(RELEASE)/etcd || echo "The first build takes 13 to 19 minutes on two cores. SwiftPM shows how far it is."
-	$(SWIFT) build $(OPTIMISED) --product etcd
-	$(SWIFT) build $(OPTIMISED) --product etcdctl
+	@$(MAKE) --no-print-directory build
 	exec $(RELEASE)/etcd
 
 install: build ## Copy etcd, etcdctl and etcdutl to PREFIX/bin (default /usr/local); INSTALL="sudo install" copies as root
@@ -88,8 +87,8 @@ test-release: ## Test the optimised programs, images, package and status page, c
 	@MAKE="$(MAKE)" dev/steps.sh programs interop-release image-test test-page extra-builds
 	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
 
-test-long: ## Plant bugs, simulate 5,000 clusters and fuzz; takes hours
-	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh planted-bugs simulate fuzz
+test-long: ## Use the project outside its checkout, plant bugs, simulate 5,000 clusters and fuzz; takes hours
+	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh test-install test-dependent planted-bugs simulate fuzz
 
 test-page: programs ## Test the status page in Chromium, and save screenshots in .build/status-page
 	@dev/install-tools.sh page
