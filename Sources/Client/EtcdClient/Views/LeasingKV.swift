@@ -124,7 +124,7 @@ public final class LeasingKV: KV {
 
     // MARK: Leasing keys
 
-    private func leasing(_ key: [UInt8]) -> [UInt8] { namespace + prefix + key.dropFirst(namespace.count) }
+    private func leasing(_ key: [UInt8]) -> [UInt8] { namespace + prefix + Array(key.dropFirst(namespace.count)) }
 
     private func leasing(_ range: KeyRange) -> KeyRange {
         if range.end.isEmpty { return .key(leasing(range.start)) }

@@ -129,7 +129,7 @@ private final class StatusUsageSource {
 
     private unowned let listener: ClientListener
     /// As in the counts themselves, 4 KB weigh as much as a request.
-    private var clients = UsageSampler(weights: [1, 1 / 4096])
+    private var clients = UsageSampler(weights: [1, 1.0 / 4096])
     private var prefixes = UsageSampler(weights: [1, 1])
 
     init(_ listener: ClientListener) { self.listener = listener }
