@@ -30,13 +30,14 @@ ln -sfn usr/lib "$system/lib"
 ln -sfn "../../$runtime" "$system/usr/lib/swift_static"
 
 # Debian's compiler checks itself, unlike a released one. The last flags turn off those checks that have a switch.
+# Swift 6.2 also refuses to pass an `inout sending` parameter on, so regions are left to the usual build to check.
 cat >"$work/destination.json" <<END
 {
   "version": 1, "target": "aarch64-unknown-linux-gnu", "sdk": "/arm64", "toolchain-bin-dir": "/usr/libexec/swift/bin",
   "extra-cc-flags": ["-fPIC"], "extra-cpp-flags": [],
   "extra-swiftc-flags": [
     "-sdk", "/arm64", "-resource-dir", "/arm64/$runtime", "-use-ld=lld",
-    "-Xfrontend", "-sil-verify-none", "-Xllvm", "-assert-continue"
+    "-Xfrontend", "-sil-verify-none", "-Xllvm", "-assert-continue", "-Xllvm", "-sil-disable-pass=send-non-sendable"
   ]
 }
 END

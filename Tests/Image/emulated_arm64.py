@@ -27,6 +27,12 @@ def place(member, qemu):
     return member
 
 
+def contents(member):
+    """Reads the values one by one, because an emulated member needs seconds for each megabyte of JSON."""
+    pairs = member.post("/v3/kv/range", {"key": "AA==", "range_end": "AA==", "keys_only": True})[1]["kvs"]
+    return {pair["key"]: member.post("/v3/kv/range", {"key": pair["key"]})[1]["kvs"][0]["value"] for pair in pairs}
+
+
 def test_the_programs_store_save_and_restore_a_key(tmp_path):
     assert "linux/arm64" in output("etcd", "--version")
     with place(harness.Member(tmp_path / "data"), QEMU) as member:
@@ -63,4 +69,4 @@ def test_data_directories_change_sides_in_a_cluster_of_both_architectures(tmp_pa
             cluster.wait_ready_all()
             assert cluster.wait_equal() == before
             for member in cluster.members:
-                assert {pair["key"]: pair["value"] for pair in member.all_keys()} == written
+                assert contents(member) == written
