@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs Tests/Interop, two files at a time: many tests wait for timeouts, and leave a core idle. Tests that are marked `alone` follow.
+# Runs Tests/Interop, several files at a time: many tests wait for timeouts, and leave a core idle. Tests that are marked `alone` follow.
 # Failed tests that are marked `depends_on_time` then run once more, one at a time (see Tests/Interop/verdicts.py).
 #
 #     interop-tests.sh FOLDER_OF_THE_PROGRAMS [EXPRESSION_OF_MARKS]
@@ -9,9 +9,11 @@ cd "$(dirname "$0")/.." || exit
 again=$(mktemp)
 trap 'rm -f "$again"' EXIT
 status=0
+# Debug programs keep the cores busy sooner. harness.py has ports for four processes.
+if [ "$2" = unoptimised ]; then processes=2; else processes=4; fi
 run() { "${PYTHON:-.venv/bin/python}" -m pytest -q --timeout 600 "$@" Tests/Interop || status=1; }
 
-run --list-second-run="$again" -m "not alone$marks" --numprocesses 2 --dist loadfile
+run --list-second-run="$again" -m "not alone$marks" --numprocesses "$processes" --dist loadfile
 # Those that run alone judge processor time and memory, which say nothing without optimisation.
 [ "$2" = unoptimised ] || run --list-second-run="$again" -m "alone$marks"
 [ ! -s "$again" ] || run --second-run="$again"
