@@ -69,7 +69,7 @@ BUGS = [
     Bug(
         name="joinRequestedReadIndex",
         description="A read shares a read index that was requested before the read arrived.",
-        file="Requests/ReadIndexQueue.swift",
+        file="Reads/ReadIndexQueue.swift",
         text="waiting.append(read)",
         replacement="if PLANTED, let id = observed, requested[id] != nil { requested[id]?.append(read) } else { waiting.append(read) }",
         checker="linearizability",
@@ -78,7 +78,7 @@ BUGS = [
     Bug(
         name="repeatProposalForNewLeader",
         description="Proposals that are in flight are proposed again when a new leader is elected.",
-        file="Requests/ProposalTracker.swift",
+        file="Proposals/ProposalTracker.swift",
         text="func takeRequests() -> Requests {",
         replacement="""private var sent: (proposals: [Proposal], electedAt: Instant?) = ([], nil)
             func takeRequests() -> Requests {
@@ -94,7 +94,7 @@ BUGS = [
     Bug(
         name="respondToOldestPut",
         description="The response to a put goes to the caller of the oldest pending put.",
-        file="Requests/ProposalTracker.swift",
+        file="Proposals/ProposalTracker.swift",
         text="let call = pending.removeValue(forKey: id)",
         replacement="""let id = PLANTED && pending[id]?.kind == .put ? pending.filter { $0.value.kind == .put }.keys.min() ?? id : id
             let call = pending.removeValue(forKey: id)""",
@@ -104,7 +104,7 @@ BUGS = [
     Bug(
         name="omitMemberFromRequestIDs",
         description="Request IDs lack the member's ID, so that a member does not recognise its own entries and responds to no write.",
-        file="Requests/ProposalTracker.swift",
+        file="Proposals/ProposalTracker.swift",
         text="(settings.memberID & 0xffff)",
         replacement="(PLANTED ? 0 : settings.memberID & 0xffff)",
         checker="liveness",
@@ -143,7 +143,7 @@ BUGS = [
     Bug(
         name="acceptOutdatedSignedToken",
         description="A signed token gets the auth revision at which it is verified, and not the one at which it was issued.",
-        file="Requests/CallAuthorizer.swift",
+        file="Checks/CallAuthorizer.swift",
         text="member.tokenVerified(token, subject,",
         replacement="""let current = subject.map { AuthSubject(user: $0.user, revision: member.authRevision) }
             member.tokenVerified(token, PLANTED ? current : subject,""",
@@ -172,7 +172,7 @@ BUGS = [
     Bug(
         name="lockAsSecondInQueue",
         description="The second caller in the queue of a lock does not wait for the first.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text="queue.count <= 1",
         replacement="queue.count <= (PLANTED && !isCampaign ? 2 : 1)",
         checker="mutual exclusion",
@@ -181,7 +181,7 @@ BUGS = [
     Bug(
         name="waitOnlyForLocalCalls",
         description="A caller gets a lock at once if no other call waits for it on the same member.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text="queues.entered(self) else { return findPredecessor(ownership) }",
         replacement="queues.entered(self) else { return PLANTED ? acquired(ownership) : findPredecessor(ownership) }",
         checker="mutual exclusion",
@@ -289,7 +289,7 @@ BUGS = [
     Bug(
         name="refuseNewToken",
         description="A member does not wait for the entry with a simple token that another member has assigned.",
-        file="Requests/CallAuthorizer.swift",
+        file="Checks/CallAuthorizer.swift",
         text="!member.isTokenKnown(token)",
         replacement="!member.isTokenKnown(token), !PLANTED",
         checker="access control",
@@ -298,7 +298,7 @@ BUGS = [
     Bug(
         name="refuseWithoutSecondCheck",
         description="A member refuses a write although it may not know the newest permissions.",
-        file="Requests/CallAuthorizer.swift",
+        file="Checks/CallAuthorizer.swift",
         text="if refusal == .invalidAuthToken {",
         replacement="if refusal == .invalidAuthToken || PLANTED {",
         checker="access control",
@@ -307,7 +307,7 @@ BUGS = [
     Bug(
         name="lockAfterExpiry",
         description="A caller gets a lock although its key has expired while it was waiting.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text="if pair?.createRevision == ownership.createRevision {",
         replacement="if pair?.createRevision == ownership.createRevision || (PLANTED && ownership.campaign == nil) {",
         checker="linearizability",
@@ -316,7 +316,7 @@ BUGS = [
     Bug(
         name="leadWithoutWaiting",
         description="A candidate does not wait for older keys.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text="        wait(for: ownership)\n",
         replacement="if PLANTED, isCampaign { return win(ownership, revision) }\nwait(for: ownership)\n",
         checker="mutual exclusion",
@@ -325,7 +325,7 @@ BUGS = [
     Bug(
         name="cleanUpByCreateRevision",
         description="A cancelled call deletes its key although its repetition on another member has put it again.",
-        file="Concurrency/QueueKeys.swift",
+        file="Locks/QueueKeys.swift",
         text="compare: [isUnchanged]",
         replacement="compare: [PLANTED ? Compare(key: shared.key, createRevision: put.createRevision) : isUnchanged]",
         checker="mutual exclusion",
@@ -334,7 +334,7 @@ BUGS = [
     Bug(
         name="repeatWithoutPut",
         description="A repeated call does not put its key again, so that the first member's clean-up still matches.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text=".put(again), length",
         replacement="PLANTED ? length : .put(again), length",
         checker="mutual exclusion",
@@ -343,7 +343,7 @@ BUGS = [
     Bug(
         name="cleanUpOldestKey",
         description="A cancelled call deletes a key that another call has created, although no older key exists.",
-        file="Concurrency/QueueKeys.swift",
+        file="Locks/QueueKeys.swift",
         text="if shared.cleanUp == .deleteIfWaiting {",
         replacement="if shared.cleanUp == .deleteIfWaiting, !PLANTED {",
         checker="mutual exclusion",
@@ -352,7 +352,7 @@ BUGS = [
     Bug(
         name="cleanUpAfterLatePut",
         description="A call that was cancelled before its put deletes the key with which another call has won.",
-        file="Concurrency/QueueKeys.swift",
+        file="Locks/QueueKeys.swift",
         text=".deleteIfWaiting : .keep",
         replacement=".deleteIfWaiting : PLANTED ? .delete : .keep",
         checker="mutual exclusion",
@@ -361,7 +361,7 @@ BUGS = [
     Bug(
         name="leadWithoutKey",
         description="A candidate wins without reading its key, which may be gone.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text="read(RangeRequest(key: ownership.key),",
         replacement="if PLANTED, ownership.campaign != nil { return win(ownership, 0) }\nread(RangeRequest(key: ownership.key),",
         checker="mutual exclusion",
@@ -370,7 +370,7 @@ BUGS = [
     Bug(
         name="keepKeyOfWaitingCall",
         description="A call that is cancelled while it waits leaves its key.",
-        file="Concurrency/QueueKeys.swift",
+        file="Locks/QueueKeys.swift",
         text="shared.cleanUp = .delete\n",
         replacement="shared.cleanUp = PLANTED && isAwaited ? .keep : .delete\n",
         checker="abandoned keys",
@@ -379,7 +379,7 @@ BUGS = [
     Bug(
         name="keepKeyOfEndedCall",
         description="A call that is cancelled before its put is applied leaves its key.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text="keyUse?.record(put, isAwaited: writer.isOpen)",
         replacement="if writer.isOpen || !PLANTED { keyUse?.record(put, isAwaited: writer.isOpen) }",
         checker="abandoned keys",
@@ -388,7 +388,7 @@ BUGS = [
     Bug(
         name="keepKeyOfFailedCall",
         description="A call whose put is applied after its timeout leaves its key.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text="if ownLease == nil, keyUse == nil {",
         replacement="if ownLease == nil, keyUse == nil, !PLANTED {",
         checker="abandoned keys",
@@ -397,7 +397,7 @@ BUGS = [
     Bug(
         name="proclaimAfterResigning",
         description="A former leader can proclaim a value.",
-        file="Concurrency/ElectionService.swift",
+        file="Locks/ElectionService.swift",
         text="[leader.comparison], success: [.put(put)]",
         replacement="PLANTED ? [] : [leader.comparison], success: [.put(put)]",
         checker="mutual exclusion",
@@ -406,7 +406,7 @@ BUGS = [
     Bug(
         name="observeNewestCandidate",
         description="An observer is told of the newest candidate and not of the oldest.",
-        file="Concurrency/KeyQueueOperation.swift",
+        file="Locks/KeyQueueOperation.swift",
         text="sortOrder: .ascend",
         replacement="sortOrder: PLANTED ? .descend : .ascend",
         checker="observers",
@@ -415,7 +415,7 @@ BUGS = [
     Bug(
         name="observeWithoutProclamations",
         description="An observer misses some of the values that the leader proclaims.",
-        file="Concurrency/ElectionService.swift",
+        file="Locks/ElectionService.swift",
         text="if let pair = event.kv {",
         replacement="if let pair = event.kv, !PLANTED || pair.version % 2 == 0 {",
         checker="observers",
