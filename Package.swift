@@ -15,6 +15,8 @@ let strict: [SwiftSetting] = [
 ]
 
 let protobuf: Target.Dependency = .product(name: "SwiftProtobuf", package: "swift-protobuf")
+let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
+let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 let nioHTTP1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
@@ -73,6 +75,7 @@ let modules: [Target] = [
     module("EtcdWireFormat", in: "Core", ["EtcdBase"]),
     module("EtcdTracing", in: "Core", ["EtcdBase", "EtcdWireFormat"]),
     module("EtcdMetrics", in: "Core", []),
+    module("EtcdAdmission", in: "Core", ["EtcdBase", deque, heap]),
     module("EtcdGoCompatibility", in: "Core", ["EtcdBase"]),
     // A separate module, so that the member's own modules cannot start threads.
     module("EtcdThreads", in: "Core", ["CEtcdSystem", "EtcdGoCompatibility"]),
@@ -98,13 +101,13 @@ let modules: [Target] = [
         "EtcdReplica", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend",
-            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine",
+            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission", deque,
         ]),
     module(
         "EtcdMember", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdRaftMessages", "EtcdMessages", "EtcdBBolt", "EtcdBackend",
-            "EtcdMVCC", "EtcdRaft", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica",
+            "EtcdMVCC", "EtcdRaft", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdAdmission", deque,
         ]),
     // A separate module, because the client library and the member share it.
     module("EtcdHostLookup", in: "Network", [nioCore, nioPosix]),
@@ -112,7 +115,7 @@ let modules: [Target] = [
     module("EtcdServiceLookup", in: "Network", ["CEtcdSystem"]),
     // A separate module, because the member and both proxies share it.
     module("EtcdListener", in: "Network", ["CEtcdSystem", "EtcdThreads", nioCore, nioPosix]),
-    module("EtcdHTTP2", in: "Network", ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdBase", nioCore]),
+    module("EtcdHTTP2", in: "Network", ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdBase", nioCore, "EtcdAdmission", deque]),
     module(
         "EtcdPeerTransport", in: "Network",
         [
@@ -140,11 +143,12 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdGoCompatibility", "EtcdMessages", "EtcdMVCC", "EtcdRaft",
             "EtcdMembership", "EtcdStateMachine", "EtcdMember", "EtcdHTTP2", "EtcdProfiling", nioCore, nioHTTP1, nioWebSocket,
+            "EtcdAdmission", deque,
         ]),
     module("EtcdCredentials", in: "Server", ["CEtcdCrypt", "EtcdBase", "EtcdAuth", "EtcdCertificates", crypto, cryptoExtras]),
     module("EtcdTraceExport", in: "Server", ["EtcdBase", "EtcdTracing", "EtcdGRPCClient", nioCore, nioPosix]),
     module("EtcdServerLog", in: "Server", ["CEtcdArguments", "CEtcdZlib", "EtcdBase", "EtcdGoCompatibility"]),
-    module("EtcdServerConfiguration", in: "Server", ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
+    module("EtcdServerConfiguration", in: "Server", ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdAdmission"]),
     module(
         "EtcdServer", in: "Server",
         [
@@ -153,6 +157,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdHostLookup", "EtcdServiceLookup",
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
+            "EtcdAdmission", deque,
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility"]),
@@ -161,7 +166,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdMetrics", "EtcdGoCompatibility", "EtcdMessages", "EtcdHostLookup", "EtcdServiceLookup", "EtcdHTTP2",
             "EtcdTransportSecurity", "EtcdClient", "EtcdClientTLS", "EtcdProfiling", "EtcdServerLog", "EtcdServerConfiguration",
-            "EtcdListener", "EtcdTCPGateway", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioTLS,
+            "EtcdListener", "EtcdTCPGateway", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioTLS, "EtcdAdmission",
         ]),
     module(
         "Etcdctl", in: "Tools",
@@ -189,7 +194,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC",
             "EtcdRaft", "EtcdWAL", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember",
-            "EtcdSimulatedDisk",
+            "EtcdSimulatedDisk", "EtcdAdmission",
         ]),
     program("EtcdSimulateMain", in: "Testing", ["EtcdSimulation"]),
     module("EtcdDataDriven", in: "Testing", []),
@@ -200,6 +205,7 @@ let modules: [Target] = [
     tests("EtcdWireFormatTests", in: "Core", ["EtcdBase", "EtcdWireFormat"]),
     tests("EtcdTracingTests", in: "Core", ["EtcdBase", "EtcdWireFormat", "EtcdTracing"]),
     tests("EtcdMetricsTests", in: "Core", ["EtcdMetrics"]),
+    tests("EtcdAdmissionTests", in: "Core", ["EtcdBase", "EtcdAdmission"]),
     tests("EtcdThreadsTests", in: "Core", ["EtcdThreads"]),
     tests("EtcdRaftMessagesTests", in: "Messages", ["EtcdBase", "EtcdWireFormat", "EtcdRaftMessages"]),
     tests("EtcdMessagesTests", in: "Messages", ["EtcdBase", "EtcdWireFormat", "EtcdMessages", protobuf]),
@@ -233,14 +239,17 @@ let modules: [Target] = [
         "EtcdMemberTests", in: "Member",
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdRaft", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdLease",
-            "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdSimulatedDisk", protobuf,
+            "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdSimulatedDisk", protobuf, "EtcdAdmission",
         ]),
     tests("EtcdHostLookupTests", in: "Network", ["EtcdHostLookup", nioCore, nioPosix]),
     tests("EtcdListenerTests", in: "Network", ["EtcdListener", nioCore, nioPosix]),
     tests("EtcdServiceLookupTests", in: "Network", ["EtcdServiceLookup"]),
     tests(
         "EtcdHTTP2Tests", in: "Network",
-        ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdBase", "EtcdHTTP2", nioCore, .product(name: "NIOEmbedded", package: "swift-nio")]),
+        [
+            "CEtcdNGHTTP2", "CEtcdZlib", "EtcdBase", "EtcdHTTP2", nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
+            "EtcdAdmission",
+        ]),
     tests(
         "EtcdPeerTransportTests", in: "Network",
         [
@@ -269,7 +278,7 @@ let modules: [Target] = [
         "EtcdClientListenerTests", in: "Network",
         [
             "EtcdBase", "EtcdMessages", "EtcdMember", "EtcdHTTP2", "EtcdTransportSecurity", "EtcdClientListener", nioCore, nioPosix,
-            nioHTTP1, nioWebSocket, .product(name: "NIOEmbedded", package: "swift-nio"),
+            nioHTTP1, nioWebSocket, .product(name: "NIOEmbedded", package: "swift-nio"), "EtcdAdmission",
         ]),
     tests("EtcdCredentialsTests", in: "Server", ["EtcdBase", "EtcdAuth", "EtcdCredentials", crypto, cryptoExtras, x509, swiftASN1]),
     tests("EtcdTraceExportTests", in: "Server", ["EtcdTracing", "EtcdTraceExport"]),
@@ -282,7 +291,7 @@ let modules: [Target] = [
             "EtcdBBolt", "EtcdBackend", "EtcdWAL", "EtcdRaft", "EtcdAuth", "EtcdReplica", "EtcdMember", "EtcdClient",
             "EtcdClientListener", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdServer", "EtcdSimulatedDisk", "EtcdMembership", "EtcdWireFormat", nioCore, nioPosix,
-            .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle,
+            .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission",
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",
@@ -387,6 +396,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.7.2"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle.git", from: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.0"),
         .package(url: "https://github.com/apple/swift-certificates.git", from: "1.10.0"),

@@ -76,7 +76,7 @@ struct LayeringTests {
     /// Deterministic modules: they must not use clocks, threads, tasks, unseeded randomness or the terminal.
     static let pureFolders: Set<String> = ["Storage", "Consensus", "Member"]
     static let pureModules: Set<String> = [
-        "EtcdBase", "EtcdWireFormat", "EtcdMetrics", "EtcdTracing", "EtcdGoCompatibility", "EtcdRaftMessages",
+        "EtcdBase", "EtcdWireFormat", "EtcdMetrics", "EtcdTracing", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdAdmission",
     ]
 
     static let banned = [

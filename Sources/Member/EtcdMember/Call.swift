@@ -35,8 +35,6 @@ package protocol ResponseWriter: AnyObject {
     var hasReadMemory: Bool { get }
     /// Whether a watch may send the client further events. The callers share the memory for unread events.
     var hasEventMemory: Bool { get }
-    /// The caller whose share of the memory the responses and events use. Unlike `caller`, it stays the same when a token expires.
-    var memoryCaller: CallerName { get }
     /// Counts the response to a large read while the read runs, or the unread bytes of a streamed range.
     /// - Parameter change: their approximate number, and later the same number with a minus sign.
     func recordLargeRead(_ change: Int)
@@ -62,7 +60,6 @@ extension ResponseWriter {
     package var isBacklogFull: Bool { false }
     package var hasReadMemory: Bool { true }
     package var hasEventMemory: Bool { true }
-    package var memoryCaller: CallerName { caller }
     package func recordLargeRead(_ change: Int) {}
     package func recordResponse(_ change: Int) {}
     package func waitForBacklog() {}

@@ -1,6 +1,7 @@
 // Runs `Consensus` and `Applier` on one thread, which suits small machines: messages between the two are array appends, and a
 // linearizable read in a cluster of one needs no other thread.
 
+package import EtcdAdmission
 package import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
@@ -49,9 +50,6 @@ package struct ReplicaOutbox: ~Copyable, Sendable {
 package struct ReplicaConfiguration: Sendable {
     package var snapshotCount: UInt64
     package var electionTicks: Int
-    /// The most entries that are applied in one call of `process`, so that ticks and sockets are not delayed for long. An entry
-    /// that touches many keys counts once for each key.
-    package static let entriesPerIteration = 4096
 
     package init(snapshotCount: UInt64, electionTicks: Int) {
         self.snapshotCount = snapshotCount
@@ -170,14 +168,15 @@ package struct Replica: ~Copyable {
         advanceSnapshot()
     }
 
-    /// Runs consensus and applier until there is nothing left to do, or `entriesPerIteration` is reached.
-    package mutating func process(now: Instant) throws(StateMachineFailure) {
-        var budget = ReplicaConfiguration.entriesPerIteration
-        repeat {
-            consensus.process(now: now)
-            takeConsensus()
-            try applyWaiting(&budget, now: now)
-        } while budget > 0 && consensus.hasWork
+    /// Runs consensus and applier until there is nothing left to do, or the budget is spent.
+    package mutating func process(now: Instant, _ budget: Budget = Budget(total: Limits.iterationCost)) throws(StateMachineFailure) {
+        try budget.spend(on: .entries, each: Limits.changeCost) { changes throws(StateMachineFailure) in
+            repeat {
+                consensus.process(now: now)
+                takeConsensus()
+                try applyWaiting(&changes, now: now)
+            } while changes > 0 && consensus.hasWork
+        }
         takeConsensus()
         releaseReadIndexes()
         collectApplied()

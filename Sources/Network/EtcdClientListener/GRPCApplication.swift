@@ -1,6 +1,7 @@
 // gRPC on one client connection: finds the RPC of a path, passes requests to the member, and writes its responses to the
 // streams.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import EtcdMember
@@ -350,7 +351,7 @@ final class GRPCCall: CallResponder {
     }
 
     func succeed(_ message: Bytes) {
-        if message.count > ClientCalls.smallResponseBytes, let id {
+        if message.count > Limits.smallMessageBytes, let id {
             stream.whenClosed = { [application] in application.calls.responseRead(id) }
         }
         if let request { countKeys(request, message) }

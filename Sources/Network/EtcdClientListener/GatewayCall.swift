@@ -1,6 +1,7 @@
 // The JSON gateway: converts the JSON of a POST request to the RPC's message, and the response to JSON. It opens no connection
 // to its own server: the call goes to the member as gRPC calls do.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import EtcdMember
@@ -244,7 +245,7 @@ final class GatewayCall {
     /// - Parameter json: nil if the client has left.
     func succeed(_ message: Bytes, _ json: JSONConversions.Outcome?) {
         finish(failure: nil, response: json.map { (message, $0) })
-        if message.count > ClientCalls.smallResponseBytes, let id { responder.whenSent { [calls] in calls.responseRead(id) } }
+        if message.count > Limits.smallMessageBytes, let id { responder.whenSent { [calls] in calls.responseRead(id) } }
     }
 
     /// Ends the call because the client has exceeded a limit. HTTP gives the time in whole seconds (RFC 9110, section 10.2.3).

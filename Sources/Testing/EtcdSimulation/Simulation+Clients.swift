@@ -1,6 +1,7 @@
 // Simulated clients. Each sends one request at a time to a random member, in etcd's own messages, and passes the response to
 // the checkers. A request without a response may or may not have taken effect.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdLease
 import EtcdMember
@@ -163,7 +164,7 @@ extension Simulation {
             switch response {
             case .success(let number, let message):
                 checkers.queues.responded(to: number)
-                if message.count > ClientCalls.smallResponseBytes { member.post(.closed(number)) }
+                if message.count > Limits.smallMessageBytes { member.post(.closed(number)) }
                 try succeeded(number, message, by: member)
             case .message(let number, let message): try received(message, number, from: member)
             case .parts(let number, let first, let second, let third):

@@ -107,7 +107,7 @@ extension Simulation {
         // In a third of the runs, all watchers often have to continue with the history.
         if self.settings.seed % 3 == 0 { member.running?.services.watches.rangesMax = 1 }
         // On half of the members, requests that arrive together wait, and are handled one per iteration.
-        if member.slot % 2 == 0 { member.running?.services.turns.costMax = RequestTurns.requestCost }
+        if member.slot % 2 == 0 { member.running?.services.limitIterations(toRequests: 1) }
         // The number of keys per slice differs between members, because it must not affect the state.
         member.state?.replica.apply.state.limits.keysPerSlice = 1 + member.slot % 3
         // On one member, jobs decode the entries of transactions.

@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdBase
 import EtcdMessages
 import Testing
@@ -9,7 +10,7 @@ struct AdmissionControlTests {
     private let continuations = ContinuationQueue()
     private let admission: AdmissionControl
 
-    init() { admission = AdmissionControl(RequestTurns(ClientLimiter()), continuations) }
+    init() { admission = AdmissionControl(.test, continuations) }
 
     /// Parks a call. Its continuation has the number.
     private func park(_ client: RecordingClient, _ number: Int64 = 0, bytes: Int = 0, until wait: AdmissionControl.Wait = .read(.large)) {
@@ -149,7 +150,7 @@ struct AdmissionControlTests {
         let (reader, user, late) = (RecordingClient(), RecordingClient(), RecordingClient())
         park(reader)
         let login = Login(name: "root", password: "p", metadata: CallMetadata(), writer: user)
-        _ = admission.passwords.add(.user("root"), user, bytes: 4, .login(login, revision: 1, hash: nil))
+        _ = admission.append(.login(login, revision: 1, hash: nil), of: .user("root"), bytes: 4)
         admission.stop()
         park(late)
         #expect(resume().isEmpty)

@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdLease
@@ -198,15 +199,18 @@ struct ClientLimiterTests {
 
     @Test("a caller with more weight gets more turns")
     func weight() {
-        let turns = RequestTurns(limiter { ($0.address, $0.weight) = ("heavy", 3) })
-        turns.costMax = 8 * RequestTurns.requestCost
+        let admission = AdmissionControl(.test, ContinuationQueue())
+        var rule = ClientLimits.Rule()
+        (rule.address, rule.weight) = ("heavy", 3)
+        admission.set(ClientLimits([rule]))
+        admission.requestCostMax = 8 * Limits.requestCost
         for name in ["heavy", "light"] {
             let client = RecordingClient(address: name)
-            for _ in 0..<8 { turns.wait(client.caller, requestBytes: 0, .parked(client)) }
+            for _ in 0..<8 { admission.waitForTurn(client.caller, requestBytes: 0, .parked(client)) }
         }
         var order = ""
-        turns.run { turn in
-            turns.handled(requestBytes: 0)
+        admission.takeTurns { turn in
+            admission.budget.handled(.put, requestBytes: 0)
             if case .parked(let client) = turn { order += client.caller.address.prefix(1) }
         }
         #expect(order == "hlhhhlhh")

@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdBase
 import Testing
 
@@ -5,7 +6,7 @@ import Testing
 
 @Suite("Requests forwarded to the leader")
 struct LeaderForwarderTests {
-    private let forwarder = LeaderForwarder()
+    private let forwarder = LeaderForwarder(AdmissionControl(.test, ContinuationQueue()))
     private let stream = SilentClient()
 
     /// Forwards a request for a caller with this number.
@@ -40,9 +41,9 @@ struct LeaderForwarderTests {
 
     @Test("a limited number of requests is under way, and equal ones that wait are forwarded once for all their callers")
     func limit() {
-        for lease in 0..<LeaseID(LeaderForwarder.underWayMax) { send(.renewLease(lease)) }
+        for lease in 0..<LeaseID(Limits.forwardedRequests) { send(.renewLease(lease)) }
         let first = forwarder.takeRequests().requests
-        #expect(first.count == LeaderForwarder.underWayMax)
+        #expect(first.count == Limits.forwardedRequests)
         for _ in 0..<1000 { send(.renewLease(7)) }
         send(.renewLease(8))
         #expect(!forwarder.hasRequests)

@@ -476,7 +476,7 @@ struct MemberTests {
             sent += 1
         }
         // Half of 256 MiB.
-        #expect(sent == 136)
+        #expect(sent == 135)
         guard case .end(_, .requestTooManyRequests?)? = host.responses.last else {
             Issue.record("\(host.responses.count) responses")
             return

@@ -10,11 +10,11 @@ import Testing
 
 @Suite("Proposals on their way through Raft")
 struct ProposalTrackerTests {
-    private let limiter = ClientLimiter()
+    private let admission = AdmissionControl(.test, ContinuationQueue())
     private let proposals: ProposalTracker
     private let follower = RaftBasicStatus(id: 2, lead: 1)
 
-    init() { proposals = ProposalTracker(.test, limiter) }
+    init() { proposals = ProposalTracker(.test, admission) }
 
     private func propose(_ id: UInt64, at now: Instant = .seconds(100), hasLeader: Bool = true) {
         proposals.propose(
@@ -117,7 +117,7 @@ struct ProposalTrackerTests {
     func weights(weight: Int) {
         var rule = ClientLimits.Rule()
         (rule.address, rule.weight) = ("10.*", weight)
-        limiter.set(ClientLimits([rule]))
+        admission.set(ClientLimits([rule]))
         proposals.isDatabaseBehind = true
         for id in 1...2000 { propose(UInt64(id), RecordingClient(address: id <= 1000 ? "10.0.0.1" : "11.0.0.1"), bytes: 100) }
         proposals.isDatabaseBehind = false

@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdBase
 import Testing
 
@@ -7,54 +8,43 @@ import Testing
 struct WaitingCallsTests {
     private static let caller = CallerName(user: nil, address: "10.0.0.1")
 
-    /// The number of calls of this size that enter before one is refused.
-    private func fill(_ calls: inout WaitingCallLimit, _ caller: CallerName = caller, requestBytes: Int) -> Int {
-        var entered = 0
-        while calls.enter(caller, requestBytes: requestBytes) { entered += 1 }
-        return entered
+    private let admission = AdmissionControl(.test, ContinuationQueue())
+
+    /// The calls of this size that enter before one is refused.
+    private func fill(_ caller: CallerName = caller, requestBytes: Int) -> [MemoryPool.Holder] {
+        Array(AnyIterator { admission.unverifiedCalls.hold(requestBytes, for: caller) })
     }
 
     @Test("calls whose permission is not verified yet are limited in number and in bytes")
     func unverified() {
-        var calls = WaitingCallLimit()
-        let large = fill(&calls, requestBytes: 2_000_000)
-        #expect(large == 8)
-        #expect(calls.bytes <= 16 << 20)
-        for _ in 0..<large { calls.leave(Self.caller, requestBytes: 2_000_000) }
-        #expect(calls.count == 0)
-        #expect(calls.bytes == 0)
+        #expect(fill(requestBytes: 2_000_000).count == 8)
+        #expect(admission.unverifiedCalls.bytes == 0)
         // A single call may be as large as the configuration allows.
-        let (huge, beside) = (fill(&calls, requestBytes: 100 << 20), fill(&calls, requestBytes: 0))
-        #expect(huge == 1 && beside == 0)
-        calls.leave(Self.caller, requestBytes: 100 << 20)
-        let small = fill(&calls, requestBytes: 0)
-        #expect(small == 10_000)
+        #expect([fill(requestBytes: 100 << 20), fill(requestBytes: 0)].map(\.count) == [1, 0])
+        #expect(fill(requestBytes: 0).count == 10_000)
     }
 
     @Test("a caller whose calls reach the limit leaves the others their share", arguments: [0, 1 << 20])
     func shares(requestBytes: Int) {
-        var calls = WaitingCallLimit()
-        let all = fill(&calls, requestBytes: requestBytes)
-        let second = fill(&calls, CallerName(user: nil, address: "10.0.0.2"), requestBytes: requestBytes)
-        let third = fill(&calls, CallerName(user: "u", address: "10.0.0.1"), requestBytes: requestBytes)
-        #expect(second == all / 2 && third == all / 3)
-        let again = calls.enter(Self.caller, requestBytes: requestBytes)
-        #expect(!again)
+        let callers = [Self.caller, CallerName(user: nil, address: "10.0.0.2"), CallerName(user: "u", address: "10.0.0.1"), Self.caller]
+        let counts = callers.map { fill($0, requestBytes: requestBytes) }.map(\.count)
+        #expect(counts == [counts[0], counts[0] / 3, counts[0] / 4, 0])
     }
 
     /// Adds password jobs, and records the order in which they run.
     private final class Passwords {
-        var queue = PasswordQueue<String>()
+        let admission = AdmissionControl(.test, ContinuationQueue())
         var done: [String] = []
 
         func add(_ owner: PasswordOwner, _ name: String, bytes: Int = 10, _ client: SilentClient = SilentClient()) -> Bool {
-            queue.add(owner, client, bytes: bytes, name)
+            let login = Login(name: "u", password: name, metadata: CallMetadata(), writer: client)
+            return admission.append(.login(login, revision: 1, hash: nil), of: owner, bytes: bytes) == nil
         }
 
         /// - Returns: whether a job was started.
         func work() -> Bool {
-            guard let name = queue.next() else { return false }
-            done.append(name)
+            guard case .login(let login, _, _)? = admission.nextPassword() else { return false }
+            done.append(login.password)
             return true
         }
     }
@@ -73,10 +63,10 @@ struct WaitingCallsTests {
             #expect(passwords.work())
             // Only one job runs at a time.
             #expect(!passwords.work())
-            passwords.queue.done()
+            passwords.admission.passwords.leave()
         }
         #expect(passwords.done == ["stranger 0", "root 0", "new", "stranger 1", "root 1", "stranger 2", "root 2"])
-        let left = passwords.queue.takeAll()
+        let left = passwords.admission.passwords.queue.removeAll()
         #expect(left.count == 1021)
         #expect(!passwords.work())
     }
@@ -88,72 +78,61 @@ struct WaitingCallsTests {
         #expect(!passwords.add(.unknownUser, "short"))
         #expect(passwords.add(.user("root"), "root"))
         #expect(passwords.work())
-        passwords.queue.done()
+        passwords.admission.passwords.leave()
         #expect(passwords.add(.unknownUser, "short"))
     }
 
     @Test("calls that are cancelled while they wait for their turn are removed")
     func givenUp() {
-        var limiter = ConcurrencyLimiter(underWayMax: 1)
-        let entered = limiter.enter()
-        #expect(entered)
+        #expect(admission.hashes.enter())
         let patient = SilentClient()
-        limiter.wait(patient)
+        wait(patient)
         for _ in 0..<10_000 {
             let client = SilentClient()
-            limiter.wait(client)
+            wait(client)
             client.isOpen = false
         }
-        #expect(limiter.waitingCount <= 1025)
-        #expect(admitted(by: &limiter).isEmpty)
-        limiter.leave()
-        #expect(admitted(by: &limiter).first == patient.identity)
+        #expect(admission.hashes.queue.count <= 1025)
+        #expect(admitted().isEmpty)
+        admission.hashes.leave()
+        #expect(admitted().first == patient.identity)
     }
 
     /// Removes the calls that may continue.
-    private func admitted(by limiter: inout ConcurrencyLimiter) -> [ObjectIdentifier] {
-        var calls: [ObjectIdentifier] = []
-        while let next = limiter.next() { calls.append(next.identity) }
-        return calls
-    }
+    private func admitted() -> [ObjectIdentifier] { Array(AnyIterator { admission.nextAdmitted()?.identity }) }
 
-    /// A limiter whose only place is taken.
-    private func fullLimiter() -> ConcurrencyLimiter {
-        var limiter = ConcurrencyLimiter(underWayMax: 1)
-        _ = limiter.enter()
-        return limiter
-    }
+    private func wait(_ client: any ResponseWriter) { admission.park(client, until: .hash, then: .backendHash) }
 
     @Test("connections take turns, so that many large reads of one client do not delay those of others")
     func turns() {
-        var limiter = fullLimiter()
+        #expect(admission.hashes.enter())
         let (greedy, modest) = (SilentClient(), SilentClient())
-        for client in [greedy, greedy, greedy, modest] { limiter.wait(client) }
-        limiter.leave()
-        #expect(admitted(by: &limiter) == [greedy, modest, greedy, greedy].map(\.identity))
+        for client in [greedy, greedy, greedy, modest] { wait(client) }
+        admission.hashes.leave()
+        #expect(admitted() == [greedy, modest, greedy, greedy].map(\.identity))
     }
 
     @Test("a call whose client has too many unread responses waits until the client has read them")
     func unreadResponses() {
-        var limiter = fullLimiter()
+        #expect(admission.hashes.enter())
         let (slow, quick) = (RecordingClient(), RecordingClient())
-        for client in [slow, quick] { limiter.wait(client) }
-        limiter.leave()
+        for client in [slow, quick] { wait(client) }
+        admission.hashes.leave()
         slow.isBacklogFull = true
-        #expect(admitted(by: &limiter) == [quick.identity])
-        #expect(limiter.waitingCount == 1)
+        #expect(admitted() == [quick.identity])
+        #expect(admission.hashes.queue.count == 1)
         slow.isBacklogFull = false
-        #expect(admitted(by: &limiter) == [slow.identity])
+        #expect(admitted() == [slow.identity])
     }
 
     @Test("connections that closed while their calls waited are removed")
     func closedConnections() {
-        var limiter = fullLimiter()
+        #expect(admission.hashes.enter())
         for _ in 0..<10_000 {
             let client = RecordingClient()
-            limiter.wait(client)
+            wait(client)
             client.leave()
         }
-        #expect(limiter.waitingCount <= 1025)
+        #expect(admission.hashes.queue.count <= 1025)
     }
 }

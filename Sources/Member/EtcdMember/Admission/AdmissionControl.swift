@@ -1,5 +1,6 @@
 // Limits on waiting and running calls, so that no client can use up the member's memory or threads.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMessages
 
@@ -9,7 +10,7 @@ struct ResponseSize {
     /// Whether the response may have too many keys to determine its size in advance.
     var isLarge = false
 
-    fileprivate var reservedBytes: Int { isLarge ? bytes + AdmissionControl.largeResponseBytes : bytes }
+    fileprivate var reservedBytes: Int { isLarge ? bytes + Limits.largeResponseBytes : bytes }
 
     mutating func add(_ other: ResponseSize) {
         bytes += other.bytes
@@ -21,8 +22,19 @@ struct ResponseSize {
     }
 }
 
-/// It has more than 15 properties because each kind of expensive work has its own limit.
+/// Passwords take turns by the user who is asked for. By caller, one guesser behind a proxy would block all logins.
+enum PasswordOwner: Hashable {
+    case user(String)
+    /// Logins with names that no user has.
+    case unknownUser
+    /// New passwords, which only administrators may set.
+    case administrator
+}
+
+/// The queues, slots and pools of a member, and the calls that wait in them.
 final class AdmissionControl {
+    typealias CallSlots = Slots<CallerName, any ResponseWriter>
+
     /// What a parked call waits for.
     enum Wait: Equatable {
         /// Its caller's turn, because the iteration has done enough.
@@ -43,58 +55,100 @@ final class AdmissionControl {
         /// The order of arrival.
         let number: UInt64
         /// What the call counts in `parkedCalls`. Nil if it must not be refused.
-        let memory: (caller: CallerName, requestBytes: Int)?
+        let memory: MemoryPool.Holder?
     }
 
-    /// Memory that is reserved for each large response, whose size is not known in advance.
-    static let largeResponseBytes = 8 << 20
+    let meter = AdmissionMeter()
+    let limiter = ClientLimiter()
+    let continuations: ContinuationQueue
 
-    /// The most small reads that run or wait for a thread at the same time. Each may need as much memory as `ReadCost.small`
-    /// permits, plus one value.
-    private static let smallReadsMax = 32
-    /// The most large read-only transactions that run at the same time. Each may need as much memory as the largest response.
-    private static let largeTxnsMax = 4
+    let budget = Budget(total: Limits.iterationCost)
+    /// A lower limit for an iteration's requests, so that few simulated ones already have to wait.
+    var requestCostMax = Int.max { didSet { sizeBudget() } }
+    let turns: WorkQueue<CallerName, Turn>
+    var contention = Contention()
+    /// Callers whose connections are not read at the moment, and the turns that continue reading.
+    var heldBack: [CallerName: [Turn]] = [:]
 
-    let turns: RequestTurns
-    /// Limits the large reads on other threads.
-    var largeReads = ConcurrencyLimiter(needsReadMemory: true)
-    /// Limits the large read-only transactions. One may read the whole store a hundred times, so ranges must not wait for them.
-    private var largeTxns = ConcurrencyLimiter(underWayMax: largeTxnsMax, needsReadMemory: true)
-    /// The callers whose transaction is in `largeTxns`. Each may have only one, because a transaction cannot give its memory back
-    /// before its end.
-    private var txnCallers: Set<CallerName> = []
-    /// Limits the pieces of streamed ranges that are read at the same time. A stream that has begun waits for no memory, and not behind
-    /// reads that do.
-    var streamPieces = ConcurrencyLimiter()
-    /// Limits the small reads on other threads, which have to wait for the disk.
-    var smallReads = ConcurrencyLimiter(underWayMax: smallReadsMax)
-    /// Limits the writes with large responses.
-    var largeWrites = ConcurrencyLimiter()
-    /// Limits the hashes of the whole store that clients request. They run one at a time, because each uses the processor and the
-    /// disk for a long time.
-    var hashes = ConcurrencyLimiter(underWayMax: 1)
-    /// Limits the requests that a job checks. A decoded request may be fifty times as large as the encoded one.
-    var requestChecks = ConcurrencyLimiter(underWayMax: 1)
+    let smallReads, largeReads, largeWrites, hashes, requestChecks: CallSlots
+    /// A transaction may read the whole store a hundred times, so ranges must not wait for it. A caller may have only one, because it
+    /// cannot give its memory back before its end.
+    private let largeTxns: CallSlots
+    /// A stream that has begun waits for no memory, and not behind reads that do.
+    let streamPieces: CallSlots
+    let passwords: Slots<PasswordOwner, PasswordWork>
     /// Watch streams that wait until their clients, or others, have read enough events.
-    var watchStreams = MemoryQueue()
-    /// Calls that wait until their token is known or verified.
-    var unverifiedCalls = WaitingCallLimit()
-    /// Writes that this member would refuse. They wait until the newest changes of users and roles are applied here, because these
-    /// may permit them. They have their own limit, so that a flood of them does not block calls that wait for their token.
-    var refusedWrites = WaitingCallLimit()
-    var passwords = PasswordQueue<PasswordWork>()
+    let watchStreams: WorkQueue<CallerName, any ResponseWriter>
+
+    let memory: ClientMemory
+    /// Parts of the memory for requests, whose ceiling holds for them. Each has its own pool, so that a flood of one kind does not
+    /// block the others.
+    let parkedCalls, unverifiedCalls, refusedWrites: MemoryPool
     /// The mean size of a pair in the responses to large reads. The size of the next response is estimated with it.
     private var pairBytes = 1024
-    private(set) var parkedCalls = WaitingCallLimit(countMax: .max, bytesMax: 64 << 20)
     /// The parked calls by their identity. The queues have only their writers, so a call that ends frees its request at once.
     private var parked: [ObjectIdentifier: ParkedCall] = [:]
     private var lastNumber: UInt64 = 0
     private(set) var isStopped = false
-    private let continuations: ContinuationQueue
 
-    init(_ turns: RequestTurns, _ continuations: ContinuationQueue) {
-        self.turns = turns
+    init(_ settings: ServiceSettings, _ continuations: ContinuationQueue) {
         self.continuations = continuations
+        turns = WorkQueue(.memberThread, meter)
+        smallReads = Slots(.smallReads, meter, capacity: Limits.smallReads)
+        largeReads = Slots(.largeReads, meter, capacity: Limits.largeCalls)
+        largeWrites = Slots(.largeWrites, meter, capacity: Limits.largeCalls)
+        streamPieces = Slots(.streamPieces, meter, capacity: Limits.largeCalls)
+        largeTxns = Slots(.largeTransactions, meter, capacity: Limits.largeTransactions, keyMax: 1)
+        hashes = Slots(.hashes, meter, capacity: Limits.longJobs)
+        requestChecks = Slots(.requestChecks, meter, capacity: Limits.longJobs)
+        passwords = Slots(.passwords, meter, capacity: Limits.longJobs)
+        watchStreams = WorkQueue(.eventMemory, meter)
+        memory = ClientMemory(settings, meter)
+        // The parts shrink with the whole.
+        let divisor = max(1, Limits.requestMemoryBytes / settings.requestMemoryBytes)
+        parkedCalls = MemoryPool(.parkedCalls, meter, MemoryLimit(total: Limits.parkedCallBytes / divisor))
+        let overhead = Limits.unverifiedCallBytes / Limits.unverifiedCalls
+        let unverified = MemoryLimit(total: overhead * Limits.unverifiedCalls / divisor)
+        unverifiedCalls = MemoryPool(.unverifiedCalls, meter, unverified, overhead: overhead)
+        refusedWrites = MemoryPool(.refusedWrites, meter, unverified, overhead: overhead)
+        for kind in [Budget.Kind.entries, .watches] { budget.setShare((Limits.iterationCost / 2)...Int.max, of: kind) }
+        sizeBudget()
+    }
+
+    func set(_ limits: ClientLimits) {
+        limiter.set(limits)
+        for pool in [memory.requests, memory.responses, memory.events, parkedCalls, unverifiedCalls, refusedWrites] { pool.rules = limits }
+    }
+
+    /// Counts a refusal, and returns its error.
+    func refusal(of caller: CallerName, by resource: Resource) -> EtcdError {
+        meter.refuse(caller, for: resource)
+        return resource == .clientLimits ? .limitExceeded : .requestTooManyRequests
+    }
+
+    func append(_ writer: any ResponseWriter, to queue: WorkQueue<CallerName, any ResponseWriter>, connection: ObjectIdentifier? = nil) {
+        let caller = writer.caller
+        queue.sweep { !$0.isOpen }
+        queue.append(writer, for: caller, weight: limiter.weight(of: caller), connection: connection)
+    }
+
+    /// - Parameter bytes: the size of the data that is kept with the call while it waits.
+    /// - Returns: the error if too many passwords of this owner are waiting.
+    func append(_ work: PasswordWork, of owner: PasswordOwner, bytes: Int) -> EtcdError? {
+        let (count, size) = passwords.queue.waiting(of: owner)
+        guard count < Limits.waitingPasswords, count == 0 || size + bytes <= Limits.waitingPasswordBytes else {
+            return refusal(of: work.writer.caller, by: .passwords)
+        }
+        passwords.queue.append(work, for: owner, size: bytes)
+        return nil
+    }
+
+    /// The next password whose client still waits. It has entered `passwords`.
+    func nextPassword() -> PasswordWork? {
+        while let work = passwords.next() {
+            if work.writer.isOpen, passwords.enter() { return work }
+        }
+        return nil
     }
 
     // MARK: Parked calls
@@ -107,24 +161,23 @@ final class AdmissionControl {
         let caller = writer.caller
         // A stream would lose what it has sent, and a lock or a campaign its place in the queue.
         let isCounted = wait != .writable && continuation.keyQueueOperation == nil
-        guard !isCounted || parkedCalls.enter(caller, requestBytes: requestBytes) else {
-            return continuations.append(.refusedCall(continuation, writer, .requestTooManyRequests))
-        }
+        let memory = isCounted ? parkedCalls.hold(requestBytes, for: caller) : nil
+        if isCounted, memory == nil { return continuations.append(.refusedCall(continuation, writer, .requestTooManyRequests)) }
         lastNumber += 1
-        parked[writer.identity] = ParkedCall(
-            continuation: continuation, writer: writer, wait: wait, number: lastNumber, memory: isCounted ? (caller, requestBytes) : nil)
+        parked[writer.identity] = ParkedCall(continuation: continuation, writer: writer, wait: wait, number: lastNumber, memory: memory)
+        let slots: CallSlots
         switch wait {
-        case .turn: turns.wait(caller, requestBytes: requestBytes, .parked(writer))
-        case .backlog: writer.waitForBacklog()
-        case .writable: break
-        case .read(.small): smallReads.wait(writer)
-        case .read(.large): largeReads.wait(writer)
-        case .largeTxn: largeTxns.wait(writer)
-        case .streamPiece: streamPieces.wait(writer)
-        case .largeWrite: largeWrites.wait(writer)
-        case .hash: hashes.wait(writer)
-        case .requestCheck: requestChecks.wait(writer)
+        case .turn: return waitForTurn(caller, requestBytes: requestBytes, .parked(writer))
+        case .backlog: return writer.waitForBacklog()
+        case .writable: return
+        case .read(let size): slots = size == .small ? smallReads : largeReads
+        case .largeTxn: slots = largeTxns
+        case .streamPiece: slots = streamPieces
+        case .largeWrite: slots = largeWrites
+        case .hash: slots = hashes
+        case .requestCheck: slots = requestChecks
         }
+        append(writer, to: slots.queue, connection: writer.connectionID)
     }
 
     var hasParkedCalls: Bool { !parked.isEmpty }
@@ -134,16 +187,21 @@ final class AdmissionControl {
     /// Removes and returns the next call that a limit admits now; nil if there is none. The call has not entered the limit yet,
     /// and may have ended.
     func nextAdmitted() -> (any ResponseWriter)? {
-        smallReads.next() ?? streamPieces.next() ?? largeReads.next() ?? largeTxns.next(except: txnCallers) ?? largeWrites.next()
-            ?? hashes.next() ?? requestChecks.next()
+        // All calls of a connection may have arrived before the first response was sent, which its client now does not read.
+        func next(in slots: CallSlots, needsMemory: Bool = false) -> (any ResponseWriter)? {
+            slots.next { !$0.isOpen || (!$0.isBacklogFull && (!needsMemory || $0.hasReadMemory)) }
+        }
+        if let writer = next(in: smallReads) ?? next(in: streamPieces) ?? next(in: largeReads, needsMemory: true) { return writer }
+        return next(in: largeTxns, needsMemory: true) ?? next(in: largeWrites) ?? next(in: hashes) ?? next(in: requestChecks)
+    }
+
+    /// Removes and returns the next watch stream that may get events again, or has ended.
+    func nextWatchStream() -> (any ResponseWriter)? {
+        watchStreams.isEmpty ? nil : watchStreams.popFirst { !$1.isOpen || $1.hasEventMemory }?.element
     }
 
     /// Removes a parked call, and returns its continuation; nil if the call has ended.
-    func unpark(_ writer: any ResponseWriter) -> CallContinuation? {
-        guard let call = parked.removeValue(forKey: writer.identity) else { return nil }
-        if let (caller, requestBytes) = call.memory { parkedCalls.leave(caller, requestBytes: requestBytes) }
-        return call.continuation
-    }
+    func unpark(_ writer: any ResponseWriter) -> CallContinuation? { parked.removeValue(forKey: writer.identity)?.continuation }
 
     /// Forgets a call that has ended, if it is parked.
     func drop(_ writer: any ResponseWriter) { _ = unpark(writer) }
@@ -171,15 +229,10 @@ final class AdmissionControl {
     /// - Returns: the caller, for `txnEnded`; nil if the transaction has to wait.
     func beginTxn(for writer: any ResponseWriter) -> CallerName? {
         let caller = writer.caller
-        guard writer.hasReadMemory, !txnCallers.contains(caller), largeTxns.enter() else { return nil }
-        txnCallers.insert(caller)
-        return caller
+        return writer.hasReadMemory && largeTxns.enter(caller) ? caller : nil
     }
 
-    func txnEnded(of caller: CallerName) {
-        txnCallers.remove(caller)
-        leave(\.largeTxns)
-    }
+    func txnEnded(of caller: CallerName) { leave(\.largeTxns, caller) }
 
     /// The approximate size of a response with this many pairs.
     func expectedBytes(pairs: Int) -> Int { pairs * pairBytes }
@@ -193,22 +246,20 @@ final class AdmissionControl {
     func readEnded(_ size: ReadSize) { leave(size == .small ? \.smallReads : \.largeReads) }
 
     /// To be called when work ends that has entered a limit.
-    func leave(_ limit: ReferenceWritableKeyPath<AdmissionControl, ConcurrencyLimiter>) {
-        self[keyPath: limit].leave()
+    func leave(_ slots: KeyPath<AdmissionControl, CallSlots>, _ caller: CallerName? = nil) {
+        self[keyPath: slots].leave(caller)
         continuations.append(.capacityFreed)
     }
 
     /// Refuses all waiting calls, and all that would have to wait later.
     func stop() {
         isStopped = true
-        for writer in passwords.takeAll() { writer.finish(.stopped) }
+        for work in passwords.queue.removeAll() { work.writer.finish(.stopped) }
         for call in parked.values.sorted(by: { $0.number < $1.number }) {
             drop(call.writer)
             continuations.append(.refusedCall(call.continuation, call.writer, .stopped))
         }
-        for limit in [\AdmissionControl.smallReads, \.streamPieces, \.largeReads, \.largeTxns, \.largeWrites, \.hashes, \.requestChecks] {
-            self[keyPath: limit].removeAll()
-        }
+        for slots in [smallReads, streamPieces, largeReads, largeTxns, largeWrites, hashes, requestChecks] { slots.queue.removeAll() }
         // The streams themselves have already ended.
         watchStreams.removeAll()
     }

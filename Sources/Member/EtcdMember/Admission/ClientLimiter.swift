@@ -1,5 +1,6 @@
 // Refuses what exceeds the limits of a caller (`--client-limits`).
 
+import EtcdAdmission
 import EtcdBase
 
 /// Limits a rate with the generic cell rate algorithm (ITU-T I.371): it knows only until when the rate is used up.
@@ -43,13 +44,11 @@ final class ClientLimiter {
         }
     }
 
-    private static let sweepCountMin = 1024
-
     private var limits = ClientLimits()
     /// The callers that have called since the limits were set.
     private var callers: [CallerName: Caller] = [:]
     /// When there are this many callers, the idle ones are removed before the next one is added.
-    private var sweepCount = sweepCountMin
+    private var sweepCount = Limits.sweepCountMin
     /// Whether there are any limits. Everything but `weight` may only be used if there are.
     private(set) var isOn = false
 
@@ -117,7 +116,7 @@ final class ClientLimiter {
     private func change<Result>(_ name: CallerName, _ now: Instant, _ body: (inout Caller) -> Result) -> Result {
         if callers[name] == nil, callers.count >= sweepCount {
             callers = callers.filter { !$0.value.isIdle(now) }
-            sweepCount = max(Self.sweepCountMin, 2 * callers.count)
+            sweepCount = max(Limits.sweepCountMin, 2 * callers.count)
         }
         return body(&callers[name, default: Caller(rule: limits.rule(for: name) ?? ClientLimits.Rule())])
     }

@@ -2,6 +2,7 @@
 // until the entry that assigns the token is applied. A write that seems forbidden is checked again when the last changes
 // of users and roles are applied.
 
+import EtcdAdmission
 import EtcdAuth
 package import EtcdBase
 package import EtcdMessages
@@ -33,8 +34,7 @@ enum WriteOperation {
 struct RefusedWrite {
     let operation: WriteOperation
     let metadata: CallMetadata
-    let caller: CallerName
-    let memoryBytes: Int
+    let memory: MemoryPool.Holder
     let continuation: PermissionContinuation
 }
 
@@ -42,8 +42,7 @@ final class CallAuthorizer {
     /// A call that counts in `AdmissionControl.unverifiedCalls`.
     private struct UnverifiedCall {
         let continuation: TokenContinuation
-        /// The name with which the call has entered.
-        let caller: CallerName
+        let memory: MemoryPool.Holder
     }
 
     /// A call whose simple token is not known here yet.
@@ -115,13 +114,11 @@ final class CallAuthorizer {
     ) -> Bool {
         guard let refusal = refusal(of: operation, metadata) else { return true }
         let continuation = continuation()
-        let caller = continuation.caller
         if refusal == .invalidAuthToken {
             // Waiting cannot help: the call has already waited for its token.
             continuations.append(.permission(continuation, refusal))
-        } else if admission.refusedWrites.enter(caller, requestBytes: memoryBytes) {
-            let write = RefusedWrite(
-                operation: operation, metadata: metadata, caller: caller, memoryBytes: memoryBytes, continuation: continuation)
+        } else if let memory = admission.refusedWrites.hold(memoryBytes, for: continuation.caller) {
+            let write = RefusedWrite(operation: operation, metadata: metadata, memory: memory, continuation: continuation)
             reads.wait(then: .refusedWrite(write), now: member.now)
         } else {
             continuations.append(.permission(continuation, .requestTooManyRequests))
@@ -133,7 +130,6 @@ final class CallAuthorizer {
     func fail(_ write: RefusedWrite, _ error: EtcdError) { finish(write, error) }
 
     private func finish(_ write: RefusedWrite, _ refusal: EtcdError?) {
-        admission.refusedWrites.leave(write.caller, requestBytes: write.memoryBytes)
         continuations.append(.permission(write.continuation, refusal))
     }
 
@@ -161,22 +157,20 @@ final class CallAuthorizer {
 
     /// Counts a call that has to wait. Returns nil if it is refused.
     private func admit(_ continuation: TokenContinuation) -> UnverifiedCall? {
-        let caller = continuation.caller
-        guard !admission.isStopped, admission.unverifiedCalls.enter(caller, requestBytes: continuation.memoryBytes) else {
+        guard !admission.isStopped, let memory = admission.unverifiedCalls.hold(continuation.memoryBytes, for: continuation.caller) else {
             continuations.append(.token(continuation, admission.isStopped ? .stopped : .requestTooManyRequests))
             return nil
         }
-        return UnverifiedCall(continuation: continuation, caller: caller)
+        return UnverifiedCall(continuation: continuation, memory: memory)
     }
 
     private func finish(_ call: UnverifiedCall, _ error: EtcdError?) {
-        admission.unverifiedCalls.leave(call.caller, requestBytes: call.continuation.memoryBytes)
         continuations.append(.token(call.continuation, error))
     }
 
     /// Verifies a signed token on another thread. Calls with the same token share one verification.
     private func verify(_ token: String, for call: UnverifiedCall) {
-        if callsByToken[token] == nil { jobs.run(.verifyToken(token), for: call.caller, then: .verifiedToken(token)) }
+        if callsByToken[token] == nil { jobs.run(.verifyToken(token), for: call.continuation.caller, then: .verifiedToken(token)) }
         callsByToken[token, default: []].append(call)
     }
 

@@ -1,14 +1,12 @@
 // The calls of the clients on one event loop. Requests go to the services, and responses are collected for the event loop.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMembership
 import EtcdMessages
 
 /// Confined to the member's thread.
 package final class ClientCalls {
-    /// A unary response, or the rest of a streamed range, with more bytes than this counts as unread until the call's stream is
-    /// closed.
-    package static let smallResponseBytes = 4096
     /// An event loop reports a client's progress on a stream only when the client has read at least this many bytes since the last
     /// report.
     package static let reportedBytesMin = 8 << 10
@@ -19,14 +17,8 @@ package final class ClientCalls {
     /// Each time the member has handled this many further requests of a stream, it reports their number to the event loop.
     package static let requestsPerReport = 128
 
-    /// Further requests of a stream up to this size are accepted even if the memory for requests is full.
-    private static let smallRequestBytes = 4096
-
     private let services: MemberServices
-    private let backlog: ResponseBacklog
-    private let requestMemory: RequestMemory
     private let admission: AdmissionControl
-    private let turns: RequestTurns
     private let limiter: ClientLimiter
     private let processorUsage: ProcessorUsage
     private var calls: [CallID: RemoteCall] = [:]
@@ -34,15 +26,12 @@ package final class ClientCalls {
     private var waiting: [CallID: ClientCall] = [:]
     private var connections: [ConnectionID: ClientConnection] = [:]
     /// Finished calls whose clients have not read the large response yet.
-    private var unread: [CallID: (connection: ClientConnection, caller: CallerResponses, bytes: ResponseBytes)] = [:]
+    private var unread: [CallID: (connection: ClientConnection, caller: ClientMemory.Accounts, bytes: ResponseBytes)] = [:]
     private var responses: [ClientResponse] = []
 
-    init(_ services: MemberServices, _ backlog: ResponseBacklog, _ requestMemory: RequestMemory) {
+    init(_ services: MemberServices) {
         self.services = services
-        self.backlog = backlog
-        self.requestMemory = requestMemory
         admission = services.shared.admission
-        turns = services.turns
         limiter = services.limiter
         processorUsage = services.shared.processorUsage
     }
@@ -52,9 +41,9 @@ package final class ClientCalls {
     /// Handles a batch of events. The linearizable reads in it share one read index.
     func receive(_ events: [ClientEvent]) {
         // All requests of a long batch wait, so that those at its end need not wait for a caller with many at its beginning.
-        let isLong = !turns.canHandle(requests: events.count)
+        let isLong = !admission.canHandle(requests: events.count)
         for event in events {
-            if isLong || turns.isOver { wait(event) } else { handle(event) }
+            if isLong || !admission.canHandle(requests: 1) { wait(event) } else { handle(event) }
             services.resumeRequests()
         }
         // Calls may have waited because their clients had too many unread responses.
@@ -79,27 +68,33 @@ package final class ClientCalls {
         }
     }
 
-    private func begin(_ id: CallID, _ call: ClientCall) {
-        turns.handled(requestBytes: call.request.message.count, hasValues: call.rpc.hasValues)
+    /// - Parameter hasWaited: whether the call has already been given memory, for its time in the queue.
+    private func begin(_ id: CallID, _ call: ClientCall, hasWaited: Bool = false) {
+        admission.budget.handled(call.rpc, requestBytes: call.request.message.count)
         let connection = connections[call.connection] ?? connect(call.connection)
-        if limiter.isOn, let pause = pause(call, connection) { return respond(.refused(id, retryAfter: pause)) }
-        let hasCapacity = requestMemory.hasCapacity(for: call.request.memoryBytes, callerBytes: connection.requestBytes)
-        let remote = RemoteCall(self, id, call, connection, requestMemory)
+        if limiter.isOn, let pause = pause(call, connection) {
+            admission.meter.refuse(caller(call.metadata, connection), for: .clientLimits)
+            return respond(.refused(id, retryAfter: pause))
+        }
+        guard let memory = connection.accounts.requests.reserve(call.request.memoryBytes, mayRefuse: !hasWaited) else {
+            return respond(.end(id, .requestTooManyRequests))
+        }
+        let remote = RemoteCall(self, id, call, connection, memory)
         calls[id] = remote
-        if hasCapacity { pass(call.request, to: remote) } else { remote.finish(.requestTooManyRequests) }
+        pass(call.request, to: remote)
     }
 
     @discardableResult
     private func connect(_ id: ConnectionID, _ caller: CallerName = .unknown) -> ClientConnection {
-        let connection = ClientConnection(id, caller, backlog)
+        let connection = ClientConnection(id, caller, admission)
         connections[id] = connection
         return connection
     }
 
     /// Handles a further request of a stream.
-    private func pass(_ request: CheckedRequest, to id: CallID) {
+    func pass(_ request: CheckedRequest, to id: CallID) {
         guard let call = calls[id] else { return }
-        turns.handled(requestBytes: request.message.count, hasValues: call.rpc.hasValues)
+        admission.budget.handled(call.rpc, requestBytes: request.message.count)
         pass(request, to: call)
         call.requestPassed()
     }
@@ -129,46 +124,36 @@ package final class ClientCalls {
     private func wait(_ event: ClientEvent) {
         switch event {
         case .call(let id, let call):
-            guard requestMemory.hasCapacity(for: call.request.memoryBytes) else { return respond(.end(id, .requestTooManyRequests)) }
             waiting[id] = call
-            let (connection, bytes) = (connections[call.connection] ?? connect(call.connection), call.request.memoryBytes)
-            wait(call.rpc, call.metadata, connection, requestBytes: bytes, .call(self, id, memoryBytes: bytes))
+            wait(id, call.request, call.metadata, connections[call.connection] ?? connect(call.connection), isFirst: true)
         case .request(let id, let request):
-            // Refusing a small request would end a stream with many watches or leases. The event loop limits their number.
-            guard request.memoryBytes <= Self.smallRequestBytes || requestMemory.hasCapacity(for: request.memoryBytes) else {
-                return refuse(id)
-            }
-            // The requests of a stream stay in order, because all of them are equally urgent.
-            let turn = Turn.request(self, id, request)
             if let call = calls[id] {
-                wait(call.rpc, call.metadata, call.connection, requestBytes: request.memoryBytes, turn)
+                wait(id, request, call.metadata, call.connection, isFirst: false)
             } else if let call = waiting[id], let connection = connections[call.connection] {
-                wait(call.rpc, call.metadata, connection, requestBytes: request.memoryBytes, turn)
+                wait(id, request, call.metadata, connection, isFirst: false)
             }
         case .closed(let id): if waiting.removeValue(forKey: id) == nil { closed(id) }
         default: handle(event)
         }
     }
 
-    private func wait(_ rpc: RPC, _ metadata: CallMetadata, _ connection: ClientConnection, requestBytes: Int, _ turn: Turn) {
-        // The user of a token may become known between two requests of a stream. They would then wait in different queues.
-        let caller = rpc.isUnary ? caller(metadata, connection) : connection.caller
-        requestMemory.add(requestBytes)
-        turns.wait(caller, requestBytes: requestBytes, isUrgent: rpc.isUrgent, turn)
-        guard !connection.isPaused, turns.hasMany(of: caller) else { return }
+    private func wait(_ id: CallID, _ request: CheckedRequest, _ metadata: CallMetadata, _ connection: ClientConnection, isFirst: Bool) {
+        // Refusing a small request would end a stream with many watches or leases. The event loop limits their number.
+        let bytes = request.memoryBytes
+        let reservation = connection.accounts.requests.reserve(bytes, mayRefuse: isFirst || bytes > Limits.smallMessageBytes)
+        guard let memory = MemoryPool.Holder(reservation) else { return refuse(id) }
+        // The requests of a stream stay in order: they are equally urgent, and keep their key even if a token's user becomes known.
+        let caller = request.rpc.isUnary ? caller(metadata, connection) : connection.caller
+        admission.waitForTurn(
+            caller, requestBytes: bytes, isUrgent: request.rpc.isUrgent,
+            isFirst ? .call(self, id, memory) : .request(self, id, request, memory))
+        guard !connection.isPaused, admission.holdsBack(caller, until: .readConnection(self, connection)) else { return }
         connection.isPaused = true
         respond(.pause(connection.id))
-        turns.waitForFewer(of: caller, .readConnection(self, connection))
     }
 
-    func beginWaiting(_ id: CallID, memoryBytes: Int) {
-        requestMemory.remove(memoryBytes)
-        if let call = waiting.removeValue(forKey: id) { begin(id, call) }
-    }
-
-    func passWaiting(_ request: CheckedRequest, to id: CallID) {
-        requestMemory.remove(request.memoryBytes)
-        pass(request, to: id)
+    func beginWaiting(_ id: CallID) {
+        if let call = waiting.removeValue(forKey: id) { begin(id, call, hasWaited: true) }
     }
 
     func resume(_ connection: ClientConnection) {
@@ -176,19 +161,23 @@ package final class ClientCalls {
         respond(.resume(connection.id))
     }
 
-    /// Ends a stream whose next request would need too much memory.
+    /// Ends a call whose next request would need too much memory.
     private func refuse(_ id: CallID) {
         if waiting.removeValue(forKey: id) != nil { return respond(.end(id, .requestTooManyRequests)) }
         calls[id]?.finish(.requestTooManyRequests)
     }
 
     /// The caller's name. A token that this member has verified names the user, and otherwise the connection's certificate does.
-    func caller(_ metadata: CallMetadata, _ connection: ClientConnection) -> CallerName {
+    private func caller(_ metadata: CallMetadata, _ connection: ClientConnection) -> CallerName {
+        user(metadata, connection) ?? connection.caller
+    }
+
+    /// Nil if the call has no token, or its user is not known at the moment.
+    func user(_ metadata: CallMetadata, _ connection: ClientConnection) -> CallerName? {
+        guard let token = metadata.token else { return nil }
         let member = services.member
-        guard let token = metadata.token, member.tokenKind != .signed || member.isTokenVerified(token),
-            let user = member.owner(ofToken: token)
-        else { return connection.caller }
-        return CallerName(user: user, address: connection.caller.address)
+        guard member.tokenKind != .signed || member.isTokenVerified(token) else { return nil }
+        return member.owner(ofToken: token).map { CallerName(user: $0, address: connection.caller.address) }
     }
 
     /// Checks the caller's limits.
@@ -225,15 +214,15 @@ package final class ClientCalls {
     func respond(_ response: ClientResponse) { responses.append(response) }
 
     /// Whether the unread events of all clients use up their memory.
-    var isEventMemoryFull: Bool { backlog.isEventMemoryFull }
+    var isEventMemoryFull: Bool { admission.memory.events.isFull }
 
     func finished(_ call: RemoteCall, _ response: ClientResponse) {
         calls[call.id] = nil
         countResponse(of: call)
         if admission.hasParkedCalls { admission.drop(call) }
         if call.rpc.isUnary {
-            if call.sentBytes > Self.smallResponseBytes { countUnread(ResponseBytes(unread: call.sentBytes), of: call) }
-        } else if call.rpc == .rangeStream, call.queuedBytes > Self.smallResponseBytes {
+            if call.sentBytes > Limits.smallMessageBytes { countUnread(ResponseBytes(unread: call.sentBytes), of: call) }
+        } else if call.rpc == .rangeStream, call.queuedBytes > Limits.smallMessageBytes {
             // The last part of a streamed range may contain the whole range. It holds up only large reads, because a client may stop
             // reading the stream until other calls have ended.
             countUnread(ResponseBytes(expected: call.queuedBytes), of: call)
@@ -245,8 +234,8 @@ package final class ClientCalls {
     }
 
     private func countUnread(_ bytes: ResponseBytes, of call: RemoteCall) {
-        call.connection.add(bytes, to: call.responses)
-        unread[call.id] = (call.connection, call.responses, bytes)
+        call.connection.add(bytes, to: call.accounts)
+        unread[call.id] = (call.connection, call.accounts, bytes)
     }
 }
 

@@ -1,15 +1,15 @@
 // A call whose client is connected on another event loop. Its responses are collected for that event loop.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMessages
 import EtcdTracing
 
-/// Confined to the member's thread. It has more than 15 properties because every call makes one, and a second object would need more
-/// time and memory.
+/// Confined to the member's thread.
 final class RemoteCall: ResponseWriter {
     /// A paused stream continues when its client has at most this many unread bytes. The limit is higher than the number of bytes
     /// that an event loop may leave unreported, so a paused stream always continues.
-    private static let lowMarkBytes = 512 << 10
+    private static let lowMarkBytes = Limits.streamUnreadBytes / 2
 
     let id: CallID
     let rpc: RPC
@@ -27,12 +27,14 @@ final class RemoteCall: ResponseWriter {
     private var countedBytes = 0
     /// The number of handled requests, without the first one.
     private var handledRequests: Int
-    private let requestMemory: RequestMemory
-    private let requestBytes: Int
-    /// The share of the memory in which the responses count. It stays the same if the call's token expires.
-    private(set) lazy var responses = connection.responses(of: caller)
+    /// After a call is cancelled, its memory stays reserved as long as a continuation keeps the call and its request.
+    private let memory: MemoryPool.Reservation
+    /// The token's user, once it is known. It stays the same if the token expires.
+    private var user: CallerName?
+    private(set) lazy var accounts = connection.accounts(of: caller)
 
-    init(_ calls: ClientCalls, _ id: CallID, _ call: ClientCall, _ connection: ClientConnection, _ requestMemory: RequestMemory) {
+    init(_ calls: ClientCalls, _ id: CallID, _ call: ClientCall, _ connection: ClientConnection, _ memory: consuming MemoryPool.Reservation)
+    {
         self.calls = calls
         self.id = id
         self.connection = connection
@@ -40,20 +42,10 @@ final class RemoteCall: ResponseWriter {
         metadata = call.metadata
         trace = call.trace
         requestMessage = call.rpc.isUnary ? call.request.message : nil
-        self.requestMemory = requestMemory
-        requestBytes = call.request.memoryBytes
+        self.memory = memory
         // A keepalive request counts as handled when its response is sent. Event loops do not count the first request of a stream,
         // so its response must not count either.
         handledRequests = call.rpc == .leaseKeepAlive ? -1 : 0
-        requestMemory.add(requestBytes)
-        connection.requestBytes += requestBytes
-    }
-
-    /// Releases the memory that is reserved for the request. After a call is cancelled, the memory stays reserved as long as
-    /// a continuation keeps the call and its request in memory.
-    deinit {
-        requestMemory.remove(requestBytes)
-        connection.requestBytes -= requestBytes
     }
 
     /// Called when a service has received another request of a stream. Counts the request as handled, unless it renews a lease: a
@@ -99,7 +91,7 @@ final class RemoteCall: ResponseWriter {
         let change = (isOpen ? queuedBytes : 0) - countedBytes
         if change == 0 { return }
         countedBytes += change
-        connection.backlog.addEvents(change, to: responses)
+        accounts.events.add(change)
     }
 
     func succeed(_ message: Bytes) {
@@ -130,15 +122,18 @@ final class RemoteCall: ResponseWriter {
 
     // MARK: The client
 
-    var caller: CallerName { calls.caller(metadata, connection) }
+    var caller: CallerName {
+        if user == nil { user = calls.user(metadata, connection) }
+        return user ?? connection.caller
+    }
+
     var connectionID: ObjectIdentifier { ObjectIdentifier(connection) }
-    var isBacklogFull: Bool { connection.isFull(for: responses) }
-    var hasReadMemory: Bool { connection.backlog.hasReadMemory(for: responses) }
+    var isBacklogFull: Bool { connection.isFull(for: accounts) }
+    var hasReadMemory: Bool { accounts.responses.hasRoom }
     /// A call that waits for a lock gets no events itself.
-    var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || connection.backlog.hasEventMemory(for: responses) }
-    var memoryCaller: CallerName { responses.name }
+    var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || accounts.events.hasRoom }
     func recordLargeRead(_ change: Int) { record(ResponseBytes(expected: change)) }
     func recordResponse(_ change: Int) { record(ResponseBytes(unread: change)) }
-    private func record(_ change: ResponseBytes) { if change.sum != 0 { connection.add(change, to: responses) } }
+    private func record(_ change: ResponseBytes) { if change.sum != 0 { connection.add(change, to: accounts) } }
     func waitForBacklog() { connection.wait(self) }
 }

@@ -1,6 +1,6 @@
-// The calls that wait in `AdmissionControl` and `RequestTurns`: for their caller's turn, for a limit, or until their client has read
-// enough.
+// The calls that wait in `AdmissionControl`: for their caller's turn, for a limit, or until their client has read enough.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMessages
 
@@ -29,9 +29,9 @@ indirect enum CallContinuation {
 /// What a caller does in one of its turns.
 enum Turn {
     /// A new call that waits in `ClientCalls`.
-    case call(ClientCalls, CallID, memoryBytes: Int)
+    case call(ClientCalls, CallID, MemoryPool.Holder)
     /// A further request of a stream.
-    indirect case request(ClientCalls, CallID, CheckedRequest)
+    indirect case request(ClientCalls, CallID, CheckedRequest, MemoryPool.Holder)
     /// A call that `AdmissionControl` has parked.
     case parked(any ResponseWriter)
     /// The caller has few waiting requests again, so its connection may be read.
@@ -41,8 +41,8 @@ enum Turn {
 extension MemberServices {
     func take(_ turn: Turn) {
         switch turn {
-        case .call(let calls, let id, let memoryBytes): calls.beginWaiting(id, memoryBytes: memoryBytes)
-        case .request(let calls, let id, let request): calls.passWaiting(request, to: id)
+        case .call(let calls, let id, _): calls.beginWaiting(id)
+        case .request(let calls, let id, let request, _): calls.pass(request, to: id)
         case .parked(let writer): unpark(writer)
         case .readConnection(let calls, let connection): calls.resume(connection)
         }
@@ -53,7 +53,7 @@ extension MemberServices {
     func startWaitingCalls() {
         let admission = shared.admission
         while let writer = admission.nextAdmitted() { unpark(writer) }
-        while let writer = admission.watchStreams.next(where: \.hasEventMemory) { watches.unblock(writer, .eventMemory) }
+        while let writer = admission.nextWatchStream() { watches.unblock(writer, .eventMemory) }
     }
 
     /// To be called when a client has read most of the responses of a stream.

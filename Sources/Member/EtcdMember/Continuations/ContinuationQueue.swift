@@ -4,6 +4,7 @@
 // The shared components don't know the services. If a wait ends while one of them runs, for example because a proposal is refused, it
 // adds the continuation to a queue. The member empties the queue after each event, so services are never called from within each other.
 
+import DequeModule
 import EtcdMVCC
 import EtcdMessages
 import EtcdStateMachine
@@ -26,18 +27,13 @@ final class ContinuationQueue {
         case backlogShrank(ClientConnection)
     }
 
-    private var entries: ArraySlice<Entry> = []
+    private var entries = Deque<Entry>()
 
     var isEmpty: Bool { entries.isEmpty }
 
     func append(_ entry: Entry) { entries.append(entry) }
 
-    func popFirst() -> Entry? {
-        let first = entries.popFirst()
-        // Frees the storage. A slice keeps the elements that were removed from its front.
-        if entries.isEmpty { entries = [] }
-        return first
-    }
+    func popFirst() -> Entry? { entries.popFirst() }
 }
 
 extension MemberServices {

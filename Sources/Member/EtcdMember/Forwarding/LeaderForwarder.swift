@@ -1,6 +1,7 @@
 // Forwards requests to which only the leader can respond, such as the remaining time of a lease or whether a learner is
 // ready. Followers send them over the peer port, and try again until the call times out.
 
+import EtcdAdmission
 package import EtcdBase
 
 /// A request that a follower forwards to the leader over the peer port.
@@ -23,29 +24,68 @@ package enum ForwardedResponse: Sendable, Hashable {
 }
 
 final class LeaderForwarder {
-    /// The most forwarded requests in flight. Each has a connection of its own. Further requests wait until one of them has its
-    /// response.
-    static let underWayMax = 64
+    /// Equal requests are forwarded once for all their callers, in the first turn of any of their streams.
+    private final class Merged {
+        let request: ForwardedRequest
+        /// Empty when the request has had its turn.
+        var callers: [ForwardingContinuation] = []
+        var streams: Set<ObjectIdentifier?> = []
+
+        init(_ request: ForwardedRequest) { self.request = request }
+    }
+
     /// The time between two checks for callers whose deadline has passed. A check visits all waiting callers, and there may be very
     /// many.
     private static let expiryInterval: Duration = .seconds(1)
 
     private var lastToken: UInt64 = 0
     private var underWay: [UInt64: (request: ForwardedRequest, callers: [ForwardingContinuation])] = [:]
-    private var waiting = ForwardingQueue()
+    private var waiting: [ForwardedRequest: Merged] = [:]
+    /// Streams take turns, so that one that renews many leases does not delay the others. All unary calls count as one stream.
+    private let slots: Slots<ObjectIdentifier?, Merged>
+    private let limiter: ClientLimiter
     private var nextExpiry = Instant(nanoseconds: 0)
     /// Members to which this member should transfer leadership.
     private var leaderTransfers: [MemberID] = []
     private var retries: [Retry] = []
     private(set) var isStopped = false
 
-    var hasRequests: Bool { !leaderTransfers.isEmpty || (!waiting.isEmpty && underWay.count < Self.underWayMax) }
+    init(_ admission: AdmissionControl) {
+        slots = Slots(.forwarding, admission.meter, capacity: Limits.forwardedRequests)
+        limiter = admission.limiter
+    }
+
+    var hasRequests: Bool { !leaderTransfers.isEmpty || (!slots.queue.isEmpty && !slots.isFull) }
 
     /// Forwards a request to the leader, which must be another member.
-    func forward(_ request: ForwardedRequest, then continuation: ForwardingContinuation) { waiting.append(request, continuation) }
+    func forward(_ request: ForwardedRequest, then continuation: ForwardingContinuation) {
+        let writer: (any ResponseWriter)? = if case .renewLease = request { continuation.writer } else { nil }
+        let merged = waiting[request] ?? Merged(request)
+        waiting[request] = merged
+        merged.callers.append(continuation)
+        guard merged.streams.insert(writer?.identity).inserted else { return }
+        slots.queue.append(merged, for: writer?.identity, weight: writer.map { limiter.weight(of: $0.caller) } ?? 1)
+    }
 
     /// Removes and returns the callers of the request with this token, which has its response.
-    func takeCallers(of token: UInt64) -> [ForwardingContinuation] { underWay.removeValue(forKey: token)?.callers ?? [] }
+    func takeCallers(of token: UInt64) -> [ForwardingContinuation] {
+        guard let call = underWay.removeValue(forKey: token) else { return [] }
+        slots.leave()
+        return call.callers
+    }
+
+    private func removeWaiting(where isRemoved: (ForwardedRequest, ForwardingContinuation) -> Bool) -> [ForwardingContinuation] {
+        var (removed, visited) = ([ForwardingContinuation](), Set<ObjectIdentifier>())
+        slots.queue.removeAll { merged in
+            if visited.insert(ObjectIdentifier(merged)).inserted {
+                removed += merged.callers.filter { isRemoved(merged.request, $0) }
+                merged.callers.removeAll { isRemoved(merged.request, $0) }
+            }
+            return merged.callers.isEmpty
+        }
+        waiting = waiting.filter { !$0.value.callers.isEmpty }
+        return removed
+    }
 
     /// To be called when a leader was elected. The previous one may never respond. So the requests that may be carried out
     /// twice fail now, and their callers send them to the new leader.
@@ -53,19 +93,22 @@ final class LeaderForwarder {
     func leaderChanged() -> [ForwardingContinuation] {
         var callers: [ForwardingContinuation] = []
         for (token, call) in underWay.sorted(by: { $0.key < $1.key }) where call.request.isRepeatable {
-            underWay[token] = nil
-            callers += call.callers
+            callers += takeCallers(of: token)
         }
-        return callers + waiting.remove { request, _ in request.isRepeatable }
+        return callers + removeWaiting { request, _ in request.isRepeatable }
     }
 
     func transferLeadership(to target: MemberID) { leaderTransfers.append(target) }
 
     func takeRequests() -> (requests: [(UInt64, ForwardedRequest)], leaderTransfers: [MemberID]) {
         var requests: [(UInt64, ForwardedRequest)] = []
-        while underWay.count < Self.underWayMax, let next = waiting.popFirst() {
+        while let next = slots.next() {
+            if next.callers.isEmpty { continue }
+            let callers = next.callers.filter(\.isOpen)
+            (next.callers, waiting[next.request]) = ([], nil)
+            guard !callers.isEmpty, slots.enter() else { continue }
             lastToken += 1
-            underWay[lastToken] = next
+            underWay[lastToken] = (next.request, callers)
             requests.append((lastToken, next.request))
         }
         defer { leaderTransfers = [] }
@@ -76,7 +119,7 @@ final class LeaderForwarder {
     func expire(now: Instant) -> [ForwardingContinuation] {
         guard !waiting.isEmpty, now >= nextExpiry else { return [] }
         nextExpiry = now + Self.expiryInterval
-        return waiting.remove { $1.deadline <= now || !$1.isOpen }
+        return removeWaiting { $1.deadline <= now || !$1.isOpen }
     }
 
     /// Keeps a step until the next tick, or until the member stops.
@@ -90,7 +133,8 @@ final class LeaderForwarder {
     /// Drops the forwarded requests. The pending retries will find that the member has stopped.
     func stop() {
         isStopped = true
-        (underWay, waiting) = ([:], ForwardingQueue())
+        (underWay, waiting) = ([:], [:])
+        slots.queue.removeAll()
     }
 }
 

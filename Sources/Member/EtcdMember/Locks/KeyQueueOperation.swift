@@ -348,7 +348,6 @@ final class KeyQueueWatch: ResponseWriter {
     var queuedBytes: Int { client.queuedBytes }
     var hasEventMemory: Bool { client.hasEventMemory }
     var caller: CallerName { client.caller }
-    var memoryCaller: CallerName { client.memoryCaller }
 
     func send(_ message: Bytes) {
         if let operation, let response = try? WatchResponse(decoding: message) { operation.received(response, then: next) }

@@ -24,7 +24,6 @@ final class PlainErrorWriter: ResponseWriter {
     var connectionID: ObjectIdentifier { writer.connectionID }
     var queuedBytes: Int { writer.queuedBytes }
     var hasEventMemory: Bool { writer.hasEventMemory }
-    var memoryCaller: CallerName { writer.memoryCaller }
     func send(_ message: Bytes) { writer.send(message) }
     func succeed(_ message: Bytes) { writer.succeed(message) }
 

@@ -2,6 +2,7 @@
 //
 // It uses no threads, sockets or files. The host passes in events and the time, and carries out the returned effects.
 
+import EtcdAdmission
 package import EtcdBBolt
 import EtcdBackend
 package import EtcdBase
@@ -32,9 +33,7 @@ package struct Member: ~Copyable {
         let state = MemberState(settings, replica, statistics: statistics, clock: clock)
         let services = MemberServices(state)
         services.isLearner = state.membership.isLocalLearner
-        let backlog = ResponseBacklog(bytesMax: settings.services.readMemoryBudget, services.shared.continuations)
-        let requestMemory = RequestMemory()
-        clientCalls = (0..<settings.clientLoops).map { _ in ClientCalls(services, backlog, requestMemory) }
+        clientCalls = (0..<settings.clientLoops).map { _ in ClientCalls(services) }
         self.state = state
         self.services = services
     }
@@ -46,7 +45,7 @@ package struct Member: ~Copyable {
 
     /// Whether the host should begin another iteration as soon as it has looked at new messages and results: entries are left to be
     /// applied, requests to be handled, or watchers to be notified.
-    package var hasMore: Bool { !hasFailed && (state.replica.hasMore || services.turns.hasWaiting || services.watches.hasMore) }
+    package var hasMore: Bool { !hasFailed && (state.replica.hasMore || !services.admission.turns.isEmpty || services.watches.hasMore) }
 
     /// Whether writes wait for their turn at the log.
     package var hasWaitingWrites: Bool { services.shared.proposals.hasWaiting }
@@ -63,6 +62,7 @@ package struct Member: ~Copyable {
     /// before its proposer gets the response, unless there are thousands of them.
     package mutating func handle(_ events: [MemberEvent], now: Instant) -> Effects {
         state.now = now
+        services.admission.meter.advance(to: now)
         services.shared.proposals.advance(to: now)
         let hadResults = deliverResults()
         if services.watches.hasMore { services.watches.notifyMore() }
@@ -71,19 +71,19 @@ package struct Member: ~Copyable {
             receive(event)
             services.resumeRequests()
         }
-        if services.turns.hasWaiting { handleWaitingRequests() }
+        if !services.admission.turns.isEmpty { handleWaitingRequests() }
         if !hasFailed, !hadResults || !events.isEmpty || hasSteps { step() }
         if !hasFailed, !hadResults, !effects.areUrgent { deliverResults() }
         if !hasWork {
             collectResponses()
-            services.turns.iterationEnded()
+            services.admission.iterationEnded()
             services.watches.iterationEnded()
         }
         return takeEffects()
     }
 
     private func handleWaitingRequests() {
-        services.turns.run(services.take)
+        services.admission.takeTurns(services.take)
         services.closeBurst()
     }
 
@@ -137,7 +137,7 @@ package struct Member: ~Copyable {
         case .transferLeadership(let target): state.replica.consensus.transferLeadership(to: target)
         case .defragment: defragment(0)
         case .corruptionChanged(let corruption): corruptionChanged(corruption)
-        case .limitsChanged(let limits): services.limiter.set(limits)
+        case .limitsChanged(let limits): services.admission.set(limits)
         case .request(let token, let request): services.begin(request, token: token)
         case .propose(let body): services.proposeInternally(body)
         case .beginDraining: services.beginDraining()
@@ -187,7 +187,7 @@ package struct Member: ~Copyable {
         if tasks.isCheckpointTime { checkpointLeases() }
         passRequests()
         do throws(StateMachineFailure) {
-            try state.replica.process(now: state.now)
+            try state.replica.process(now: state.now, services.admission.budget)
         } catch {
             return fail(.state(error))
         }
@@ -287,7 +287,7 @@ package struct Member: ~Copyable {
     /// Ends waiting calls with the error that the member has stopped. Later calls get the same error.
     package mutating func stop() -> Effects {
         services.stop()
-        services.turns.stop(services.take)
+        services.admission.takeTurns(services.take)
         for calls in clientCalls { calls.stop() }
         collectResponses()
         return takeEffects()

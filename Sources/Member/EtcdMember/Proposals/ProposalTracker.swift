@@ -1,5 +1,6 @@
 // Tracks proposals on their way through Raft: their recipients, their deadlines, and those that wait for a leader.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMessages
 import EtcdRaft
@@ -46,12 +47,12 @@ final class ProposalTracker {
         let reservation: Reservation?
         /// The proposal while it waits for the log or the database. A timeout frees it.
         fileprivate var waiting: Proposal?
-        /// The size of the proposal while it counts in `window`.
+        /// The size of the proposal while it counts in `log`.
         fileprivate var logBytes = 0
         /// When Raft got the proposal.
         fileprivate var passed = Instant(nanoseconds: 0)
 
-        fileprivate var isUrgent: Bool { kind?.isUrgent ?? true }
+        fileprivate var isUrgent: Bool { kind.map(urgentKinds.contains) ?? true }
     }
 
     /// The proposals that Raft gets with the next step.
@@ -84,9 +85,6 @@ final class ProposalTracker {
     /// so long, because their connections time out sooner.
     private static let overdueTimeMax = Duration.seconds(60)
 
-    /// The cost of a byte for a caller with the weight 1. It is so high that no weight rounds it to nothing.
-    private static let byteCost = 1024
-
     private let timeoutNanoseconds: UInt64
     private let electionTimeout: Duration
     private var lastID: UInt64
@@ -95,10 +93,12 @@ final class ProposalTracker {
     private var overdue: [UInt64: Pending] = [:]
     /// Proposals that wait for a leader, in order of arrival.
     private var parked: [Parked] = []
-    /// The identifiers of proposals that wait until the log or the database has written others.
-    private var waiting = FairQueue<CallerName, UInt64>()
-    /// The proposals that this member has passed to Raft and not applied yet.
-    private var window = LogWindow()
+    /// The bytes that this member has passed to Raft and not applied yet. The queue has the identifiers of further proposals.
+    private let log: Slots<CallerName, UInt64>
+    private var contention = Contention()
+    private var sharedCapacity = LogCapacity()
+    /// The time of the member's last step.
+    private var now = Instant(nanoseconds: 0)
     private let limiter: ClientLimiter
     /// Whether this member leads. The proposals of other members may get lost on their way to the leader.
     private var isLeader = false
@@ -109,8 +109,9 @@ final class ProposalTracker {
     private var requests = Requests()
     private(set) var isStopped = false
 
-    init(_ settings: ServiceSettings, _ limiter: ClientLimiter) {
-        self.limiter = limiter
+    init(_ settings: ServiceSettings, _ admission: AdmissionControl) {
+        limiter = admission.limiter
+        log = Slots(.log, admission.meter, capacity: Limits.logBytesMax)
         timeoutNanoseconds = UInt64(max(0, settings.requestTimeout.wholeNanoseconds))
         electionTimeout = settings.electionTimeout
         // etcd's layout of request IDs: 16 bits of the member's ID, 40 bits of the start time and a
@@ -137,38 +138,52 @@ final class ProposalTracker {
         reservation: Reservation? = nil
     ) {
         var call = begin(kind, recipient, now, reservation)
-        window.arrived(from: recipient.caller, now: now)
+        if isLogBusy { contention.arrived(recipient.caller, now: now) }
+        advance(to: now)
         if !hasLeader {
             parked.append(.proposal(proposal))
-        } else if hasLogCapacity, waiting.isEmpty {
+        } else if hasLogCapacity, log.queue.isEmpty {
             passToLog(proposal, &call)
         } else {
             call.waiting = proposal
-            waiting.append(proposal.requestID, from: recipient.caller, isUrgent: call.isUrgent)
+            let caller = recipient.caller
+            log.queue.append(proposal.requestID, for: caller, weight: limiter.weight(of: caller), isUrgent: call.isUrgent)
         }
         pending[proposal.requestID] = call
     }
 
-    private var hasLogCapacity: Bool { !isDatabaseBehind && window.hasCapacity }
+    private var hasLogCapacity: Bool { !isDatabaseBehind && !log.isFull }
+    private var isLogBusy: Bool { log.used >= Limits.logBytesMin }
 
     private func passToLog(_ proposal: Proposal, _ call: inout Pending) {
         requests.proposals.append(proposal)
-        window.add(proposal.requestID, bytes: proposal.data.count)
-        (call.logBytes, call.passed) = (proposal.data.count, window.now)
+        log.take(proposal.data.count)
+        if contention.exists(at: now) { sharedCapacity.began(proposal.requestID, now: now) }
+        (call.logBytes, call.passed) = (proposal.data.count, now)
+    }
+
+    /// - Parameter bytes: 0 if the proposal does not count.
+    private func leaveLog(_ id: UInt64, bytes: Int, now: Instant) {
+        sharedCapacity.ended(id, used: log.used, now: now)
+        log.take(-bytes)
+        advance(to: now)
     }
 
     /// - Parameter nanoseconds: Unix time minus the clock's time.
-    func setUnixOffset(_ nanoseconds: Int64) { window.unixOffset = nanoseconds }
+    func setUnixOffset(_ nanoseconds: Int64) { sharedCapacity.unixOffset = nanoseconds }
 
     /// To be called when writes of other members' clients were applied. All members share the leader's log.
-    func othersWrote(now: Instant) { window.othersWrote(now: now) }
+    func othersWrote(now: Instant) {
+        if isLogBusy { contention.extend(from: now) }
+        advance(to: now)
+    }
 
     /// Passes on waiting proposals, as far as the log can take them.
     private func continueWaiting() {
-        while hasLogCapacity, let (caller, id) = waiting.popFirst() {
+        while !isDatabaseBehind, let id = log.next() {
             // Nil if the proposal has timed out.
             let proposal = pending[id]?.waiting.take()
-            waiting.charge((proposal?.data.count ?? 0) * Self.byteCost / limiter.weight(of: caller))
+            log.queue.charge(proposal?.data.count ?? 0)
             guard let proposal, var call = pending[id] else { continue }
             passToLog(proposal, &call)
             pending[id] = call
@@ -189,18 +204,21 @@ final class ProposalTracker {
     }
 
     /// Whether proposals wait until the log or the database has written others.
-    var hasWaiting: Bool { !waiting.isEmpty }
+    var hasWaiting: Bool { !log.queue.isEmpty }
 
     /// To be called at the beginning of each step.
-    func advance(to now: Instant) { window.advance(to: now) }
+    func advance(to now: Instant) {
+        self.now = now
+        log.capacity = contention.exists(at: now) ? sharedCapacity.bytes(at: now) : Limits.logBytesMax
+    }
 
     var hasRequests: Bool {
         !requests.proposals.isEmpty || !requests.configurationChanges.isEmpty || !requests.refused.isEmpty
-            || (!waiting.isEmpty && hasLogCapacity)
+            || (!log.queue.isEmpty && hasLogCapacity)
     }
 
     func takeRequests() -> Requests {
-        if !waiting.isEmpty { continueWaiting() }
+        if !log.queue.isEmpty { continueWaiting() }
         var taken = Requests()
         swap(&taken, &requests)
         return taken
@@ -214,16 +232,16 @@ final class ProposalTracker {
     /// Removes and returns a proposal that was applied; nil if nobody waits for it any more.
     func applied(_ id: UInt64, now: Instant) -> Pending? {
         let call = pending.removeValue(forKey: id)
-        if let bytes = call?.logBytes { window.remove(id, bytes: bytes, now: now) }
+        if let bytes = call?.logBytes { leaveLog(id, bytes: bytes, now: now) }
         return call ?? overdue.removeValue(forKey: id)
     }
 
     /// Removes the time limit of physical compactions that were applied. Their responses wait until the rows are
-    /// removed, however long that takes. They have left the log, and no longer count for its window.
+    /// removed, however long that takes. They have left the log, and no longer count for its slots.
     func compactionsBegan(_ ids: [UInt64], now: Instant) {
         for id in ids {
             guard let bytes = pending[id]?.logBytes else { continue }
-            window.remove(id, bytes: bytes, now: now)
+            leaveLog(id, bytes: bytes, now: now)
             pending[id]?.logBytes = 0
             pending[id]?.deadline = Instant(nanoseconds: .max)
         }
@@ -232,20 +250,20 @@ final class ProposalTracker {
     /// Removes and returns the proposals that have timed out, with the errors for their recipients.
     /// - Parameter timeoutError: returns the error for a proposal that began at the given time, unless a leader was lost since.
     func expire(now: Instant, timeoutError: (Instant) -> EtcdError) -> [(Pending, EtcdError)] {
-        window.advance(to: now)
-        if !isLeader, !window.isEmpty { stopCountingLostProposals(now: now) }
+        advance(to: now)
+        if !isLeader, log.used > 0 { stopCountingLostProposals(now: now) }
         let late = pending.filter { $0.value.deadline <= now }.sorted { $0.key < $1.key }
         guard !late.isEmpty else { return [] }
         let parkedIDs = Set(parked.map(\.id))
         for (id, call) in late {
-            window.remove(id, bytes: call.logBytes, now: now)
+            leaveLog(id, bytes: call.logBytes, now: now)
             pending[id] = nil
             if case .step(let step) = call.recipient, step.needsLateOutcome, call.waiting == nil, !parkedIDs.contains(id) {
                 overdue[id] = call
             }
         }
         if !parked.isEmpty { parked.removeAll { pending[$0.id] == nil } }
-        if waiting.count > 2 * pending.count { removeExpiredFromWaiting() }
+        log.queue.removeAll { pending[$0] == nil }
         return late.map { id, call in
             if parkedIDs.contains(id) { return (call, .waitExceeded) }
             return (call, isLeaderLost(since: call.begun) ? .timeoutDueToLeaderFail : timeoutError(call.begun))
@@ -258,22 +276,12 @@ final class ProposalTracker {
         overdue = overdue.filter { now < max($0.value.deadline, leaderElectedAt ?? $0.value.deadline) + Self.overdueTimeMax }
     }
 
-    /// While the database hangs, nothing is taken from `waiting`, so the IDs of proposals that have timed out would pile up.
-    private func removeExpiredFromWaiting() {
-        var left = FairQueue<CallerName, UInt64>()
-        while let (caller, id) = waiting.popFirst() {
-            waiting.charge(0)
-            if let call = pending[id] { left.append(id, from: caller, isUrgent: call.isUrgent) }
-        }
-        waiting = left
-    }
-
     /// A lost proposal would block further ones until it times out. So it counts for half an election timeout, which is several round
     /// trips.
     private func stopCountingLostProposals(now: Instant) {
         let lost = pending.filter { $0.value.logBytes > 0 && $0.value.passed + electionTimeout / 2 <= now }
         for (id, call) in lost {
-            window.remove(id, bytes: call.logBytes, now: now)
+            leaveLog(id, bytes: call.logBytes, now: now)
             pending[id]?.logBytes = 0
         }
     }
@@ -287,7 +295,8 @@ final class ProposalTracker {
     /// - Returns: the proposals whose outcome will not be known.
     func stop() -> [Pending] {
         isStopped = true
-        defer { (pending, overdue, parked, waiting, window) = ([:], [:], [], FairQueue(), LogWindow()) }
+        log.queue.removeAll()
+        defer { (pending, overdue, parked) = ([:], [:], []) }
         return Array(pending.values)
     }
 
@@ -304,8 +313,11 @@ final class ProposalTracker {
         leaderElectedAt = now
         isLeader = status.role == .leader
         // Proposals of an earlier term may never be applied.
-        if !window.isEmpty { for id in pending.keys { pending[id]?.logBytes = 0 } }
-        window.reset(now: now)
+        if log.used > 0 { for id in pending.keys { pending[id]?.logBytes = 0 } }
+        log.take(-log.used)
+        contention = Contention()
+        sharedCapacity.reset()
+        advance(to: now)
         release(status)
     }
 
@@ -328,12 +340,7 @@ extension EtcdError {
     static let waitExceeded = EtcdError(code: .deadlineExceeded, message: "context deadline exceeded")
 }
 
-extension RaftRequestKind {
-    /// Whether the request goes before the caller's other ones, for the same reasons as `RPC.isUrgent`.
-    fileprivate var isUrgent: Bool {
-        switch self {
-        case .leaseGrant, .leaseRevoke, .leaseCheckpoint, .compaction: true
-        default: false
-        }
-    }
+/// The entries of urgent calls.
+private let urgentKinds: [RaftRequestKind] = RPC.allCases.compactMap {
+    if $0.isUrgent, case .replicated(let kind) = $0.effect { kind } else { nil }
 }

@@ -1,6 +1,7 @@
 // Proposes requests and returns their responses. Before a proposal it checks permission and limits, and adds
 // the caller's name to the entry.
 
+import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdLease
@@ -22,9 +23,6 @@ struct ClientProposal {
 }
 
 final class RequestProposer {
-    /// The member refuses requests while it has more than this many committed entries to apply.
-    private static let applyGapMax: UInt64 = 5000
-
     private let member: MemberState
     private let proposals: ProposalTracker
     private let authorizer: CallAuthorizer
@@ -37,7 +35,7 @@ final class RequestProposer {
 
     init(
         _ member: MemberState, _ proposals: ProposalTracker, _ authorizer: CallAuthorizer, _ admission: AdmissionControl,
-        _ jobs: WorkerJobs, _ recorder: RequestRecorder, _ limiter: ClientLimiter, _ processorUsage: ProcessorUsage,
+        _ jobs: WorkerJobs, _ recorder: RequestRecorder, _ processorUsage: ProcessorUsage,
         _ continuations: ContinuationQueue
     ) {
         self.member = member
@@ -46,7 +44,7 @@ final class RequestProposer {
         self.admission = admission
         self.jobs = jobs
         self.recorder = recorder
-        self.limiter = limiter
+        limiter = admission.limiter
         self.processorUsage = processorUsage
         self.continuations = continuations
     }
@@ -71,8 +69,10 @@ final class RequestProposer {
         let status = member.raftStatus
         if metadata.requiresLeader, status.lead == 0 { return refuse(recipient, .noLeader) }
         let isPreferred = kind == .leaseRevoke && member.settings.services.prefersRevocations
-        let gapMax = isPreferred ? 2 * Self.applyGapMax : Self.applyGapMax
-        if status.commit > member.appliedIndex + gapMax { return refuse(recipient, .requestTooManyRequests) }
+        let gapMax = UInt64(Limits.unappliedEntries * (isPreferred ? 2 : 1))
+        if status.commit > member.appliedIndex + gapMax {
+            return refuse(recipient, admission.refusal(of: recipient.caller, by: .unappliedEntries))
+        }
         if !isPermitted, member.isAuthEnabled {
             let write = decoded().map(WriteOperation.decoded) ?? .encoded(kind, request)
             let proposal = ClientProposal(
@@ -110,7 +110,7 @@ final class RequestProposer {
         if kind == .leaseGrant, limiter.isOn, let lease = newLease(in: request) {
             let caller = recipient.caller
             guard limiter.addLease(lease, of: caller, member.now, exists: member.lessor.contains) else {
-                return refuse(recipient, .limitExceeded)
+                return refuse(recipient, admission.refusal(of: caller, by: .clientLimits))
             }
             reservation = .lease(lease, caller)
         }

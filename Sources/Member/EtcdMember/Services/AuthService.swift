@@ -1,6 +1,7 @@
 // The auth service: users, roles and tokens. Changes go through the log. Another thread hashes a new password before it is
 // proposed.
 
+import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdMessages
@@ -67,7 +68,7 @@ struct NewPassword {
     let writer: any ResponseWriter
 }
 
-/// A password that waits in `PasswordQueue`, or for its job.
+/// A password that waits in `AdmissionControl`, or for its job.
 enum PasswordWork {
     /// - Parameters:
     ///   - revision: the auth revision at which the user had this hash.
@@ -75,7 +76,7 @@ enum PasswordWork {
     case login(Login, revision: UInt64, hash: Bytes?)
     case newPassword(NewPassword)
 
-    fileprivate var writer: any ResponseWriter {
+    var writer: any ResponseWriter {
         switch self {
         case .login(let login, _, _): login.writer
         case .newPassword(let call): call.writer
@@ -215,16 +216,16 @@ final class AuthService {
     /// Hashes or compares a password when it is its owner's turn.
     /// - Parameter bytes: the size of the data that is kept with the call while it waits.
     private func queue(_ work: PasswordWork, of owner: PasswordOwner, bytes: Int) {
-        guard admission.passwords.add(owner, work.writer, bytes: bytes, work) else { return work.writer.finish(.requestTooManyRequests) }
+        if let refusal = admission.append(work, of: owner, bytes: bytes) { return work.writer.finish(refusal) }
         runNextPasswordJob()
     }
 
     private func runNextPasswordJob() {
-        if let work = admission.passwords.next() { jobs.run(work.job, for: work.writer.caller, then: .password(work)) }
+        if let work = admission.nextPassword() { jobs.run(work.job, for: work.writer.caller, then: .password(work)) }
     }
 
     private func passwordJobEnded() {
-        admission.passwords.done()
+        admission.passwords.leave()
         runNextPasswordJob()
     }
 

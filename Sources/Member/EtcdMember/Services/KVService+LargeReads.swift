@@ -28,7 +28,7 @@ extension KVService {
         let view = member.viewInMemory
         if isKnownToBeLarge(read.request, view) { return runRange(read, .large) }
         var cost = ReadCost.small
-        defer { admission.turns.read(keys: cost.keys, bytes: cost.bytes) }
+        defer { admission.budget.read(keys: cost.keys, bytes: cost.bytes) }
         do throws(MVCCError) {
             finish(read, .success(try view.range(read.request, head: read.head, cost: &cost)))
         } catch {

@@ -1,5 +1,6 @@
 // Streamed ranges. Another thread reads one piece at a time, as fast as the client reads them.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
@@ -14,9 +15,6 @@ struct RangeStream {
 }
 
 extension KVService {
-    /// A stream pauses while its client has more unread bytes than this.
-    private static let streamQueueBytesMax = 1 << 20
-
     func rangeStream(_ request: RangeRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         // As in etcd, the spans of streams do not contain `keys_only`.
         recorder.trace(writer) { $0.begin("range_streaming", request.spanAttributes.dropLast()) }
@@ -41,18 +39,18 @@ extension KVService {
         sendPieces(of: stream, StreamMemory(streamBytes, stream.writer))
     }
 
-    /// The memory that is reserved for the unread bytes of a stream: `streamQueueBytesMax` and one more piece. It is at most a
+    /// The memory that is reserved for the unread bytes of a stream: `Limits.streamUnreadBytes` and one more piece. It is at most a
     /// quarter of the whole memory for reads, because the client may need other large reads before it reads the rest of the stream.
     private var streamBytes: Int {
         let settings = member.settings.services
-        return min(Self.streamQueueBytesMax + settings.requestBytesMax, settings.readMemoryBudget / 4)
+        return min(Limits.streamUnreadBytes + settings.requestBytesMax, settings.readMemoryBudget / 4)
     }
 
     /// Sends pieces until the client has too many unread bytes, and continues when it has read most of them.
     func sendPieces(of stream: RangeStream, _ memory: StreamMemory) {
         let writer = stream.writer
         guard writer.isOpen else { return memory.release() }
-        if writer.queuedBytes > Self.streamQueueBytesMax {
+        if writer.queuedBytes > Limits.streamUnreadBytes {
             return admission.park(writer, until: .writable, then: .streamPiece(stream, memory))
         }
         guard admission.streamPieces.enter() else { return admission.park(writer, until: .streamPiece, then: .streamPiece(stream, memory)) }

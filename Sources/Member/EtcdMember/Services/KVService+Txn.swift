@@ -28,7 +28,7 @@ enum TxnReservation {
 extension KVService {
     func txn(_ txn: CheckedTxn, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         // The permission is checked for each operation.
-        if txn.operationCount > ReadCost.smallKeysMax { admission.turns.read(keys: txn.operationCount, bytes: 0) }
+        if txn.operationCount > ReadCost.smallKeysMax { admission.budget.read(keys: txn.operationCount, bytes: 0) }
         recorder.trace(writer) { $0.begin("txn", txn.request.spanAttributes(isReadOnly: txn.isReadOnly)) }
         switch txn.effect {
         case .write(let logged, let demand):
@@ -71,10 +71,10 @@ extension KVService {
             let head = member.head.at(context.term)
             var txn = ReadOnlyTxn(call.request, on: context.view, isLarge: call.isLarge)
             if !call.isLarge, let response = try txn.smallResponse(waitsForDisk: false, head: head) {
-                admission.turns.read(keys: response.pairCounts.reduce(0, +), bytes: response.message.count)
+                admission.budget.read(keys: response.pairCounts.reduce(0, +), bytes: response.message.count)
                 return finish(call.request, response, call.times, writer)
             }
-            if txn.isLarge, !call.isLarge { admission.turns.read(keys: ReadCost.smallKeysMax, bytes: 0) }
+            if txn.isLarge, !call.isLarge { admission.budget.read(keys: ReadCost.smallKeysMax, bytes: 0) }
             run(txn, head, member.permissionStamp, for: call)
         } catch {
             writer.finish(error)

@@ -2,13 +2,12 @@
 // proposed, its response takes memory even if the client does not read it. So such a write is not proposed while its client has too
 // many unread responses. Memory for the response is reserved from the proposal until the response is complete.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
 
 extension KVService {
-    /// No memory is reserved for responses up to this size: too few can be in flight to matter.
-    private static let smallResponseBytes = 4096
     /// The most keys that are looked up to determine the size of a response.
     private static let sizedKeysMax = 256
 
@@ -52,7 +51,7 @@ extension KVService {
                 return admission.park(writer, requestBytes: write.memoryBytes, until: .largeWrite, then: .write(write, metadata))
             }
         }
-        let isSmall = !size.isLarge && size.bytes <= Self.smallResponseBytes
+        let isSmall = !size.isLarge && size.bytes <= Limits.smallMessageBytes
         proposer.propose(
             write.kind, write.logged, metadata, for: .client(writer), response: isSmall ? nil : size, demand: write.demand,
             isPermitted: true)
@@ -109,7 +108,7 @@ extension KVService {
             }
         }
         let limitBytes = Int(clamping: range.limit).multipliedReportingOverflow(by: member.settings.services.requestBytesMax)
-        if range.limit > 0, !limitBytes.overflow, limitBytes.partialValue <= AdmissionControl.largeResponseBytes {
+        if range.limit > 0, !limitBytes.overflow, limitBytes.partialValue <= Limits.largeResponseBytes {
             return ResponseSize(bytes: limitBytes.partialValue)
         }
         return ResponseSize(isLarge: true)

@@ -1,5 +1,6 @@
 // The KV service: ranges, and writes through the log. Transactions are in `KVService+Txn.swift`.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
@@ -86,7 +87,7 @@ final class KVService {
         let head = member.head.at(context.term)
         do throws(MVCCError) {
             if let single = try context.view.rangeSingle(request, head: head) {
-                admission.turns.read(keys: 0, bytes: single.body.count)
+                admission.budget.read(keys: 0, bytes: single.body.count)
                 return finish(request, .success(single), times, writer)
             }
         } catch {
@@ -97,7 +98,7 @@ final class KVService {
 
     /// What a read has to wait for; nil if it may begin.
     func wait(beforeReadingFor writer: any ResponseWriter) -> AdmissionControl.Wait? {
-        writer.isBacklogFull ? .backlog : admission.turns.isOverForReads ? .turn : nil
+        writer.isBacklogFull ? .backlog : admission.budget.isOver(for: .reads) ? .turn : nil
     }
 
     func finish(

@@ -1,5 +1,6 @@
 // The lease service. Grants and revocations go through the log, but only the leader measures the remaining time.
 
+import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdLease
@@ -84,7 +85,7 @@ final class LeaseService {
         // There may be a million leases, and a client may send any number of these requests. The permission is checked for each
         // key, and may be missing only for the last one.
         let lessor = member.lessor
-        admission.turns.read(keys: lessor.leases.count + (member.isAuthEnabled ? lessor.attachedKeyCount : 0), bytes: 0)
+        admission.budget.read(keys: lessor.leases.count + (member.isAuthEnabled ? lessor.attachedKeyCount : 0), bytes: 0)
         try member.authorize(.allLeases, metadata)
         let (leases, revision) = (lessor.deadlinesOfAll, member.latestRevision)
         let head = member.responseHead
@@ -98,7 +99,7 @@ final class LeaseService {
     /// client may send any number of requests that need a new comparison.
     private func authorize(_ kind: PermissionKind, keysOf id: LeaseID, _ metadata: CallMetadata) throws(EtcdError) {
         var comparedKeys = 0
-        defer { if comparedKeys > 0 { admission.turns.read(keys: comparedKeys, bytes: 0) } }
+        defer { if comparedKeys > 0 { admission.budget.read(keys: comparedKeys, bytes: 0) } }
         try member.authorize(kind, keysOf: id, metadata, &comparedKeys)
     }
 
@@ -141,10 +142,10 @@ final class LeaseService {
     func respond(to call: TimeToLiveCall, withKeysIn body: Bytes) {
         let writer = call.writer
         // The callers take turns, because a lease may have a million keys, and thousands of calls may share the leader's response.
-        if admission.turns.isOverForReads { return admission.park(writer, until: .turn, then: .leaseKeys(call, body: body)) }
+        if admission.budget.isOver(for: .reads) { return admission.park(writer, until: .turn, then: .leaseKeys(call, body: body)) }
         guard writer.isOpen else { return }
         guard let (fields, keys) = LeaseTime.fields(inForwarded: body) else { return forwarder.retry(.timeToLive(call)) }
-        admission.turns.read(keys: keys.count, bytes: 0)
+        admission.budget.read(keys: keys.count, bytes: 0)
         do throws(EtcdError) {
             if member.isOutdated(call.stamp) { throw .authOldRevision }
             try member.authorize(.keys(keys), call.metadata)
@@ -157,7 +158,9 @@ final class LeaseService {
     func respondAsLeader(to call: TimeToLiveCall) {
         let query = call.query
         // A lease may have a million keys, and a client may send any number of these requests.
-        if query.wantsKeys, admission.turns.isOverForReads { return admission.park(call.writer, until: .turn, then: .timeToLive(call)) }
+        if query.wantsKeys, admission.budget.isOver(for: .reads) {
+            return admission.park(call.writer, until: .turn, then: .timeToLive(call))
+        }
         // If the leadership has ended in the meantime, this lessor knows only the granted time.
         guard member.lessor.isPrimary else { return forwarder.retry(.timeToLive(call)) }
         // Others may have attached keys since the request arrived.
@@ -167,7 +170,7 @@ final class LeaseService {
             return call.writer.finish(error)
         }
         let time = LeaseTime(query, member.lessor, now: member.now)
-        admission.turns.read(keys: time.keyCount, bytes: 0)
+        admission.budget.read(keys: time.keyCount, bytes: 0)
         encode(time, for: .client(call, revision: member.latestRevision))
     }
 

@@ -1,5 +1,6 @@
 // The maintenance service.
 
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBase
 import EtcdMVCC
@@ -109,7 +110,9 @@ final class MaintenanceService {
 
     func defragment(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        if snapshotReaders.useTooManyFiles(requested: defragmentations.count) { throw .requestTooManyRequests }
+        if snapshotReaders.useTooManyFiles(requested: defragmentations.count) {
+            throw admission.refusal(of: writer.caller, by: .oldDatabases)
+        }
         defragmentations[jobs.defragment()] = writer
         if defragmentations.count == 1 { health.defragmentationChanged(isUnderWay: true) }
     }

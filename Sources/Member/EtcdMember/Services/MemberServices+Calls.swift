@@ -1,5 +1,6 @@
 // Passes calls to the services.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMessages
 import EtcdRaft

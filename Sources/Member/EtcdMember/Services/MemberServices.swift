@@ -3,6 +3,7 @@
 //
 // Uses no socket, thread or clock: time is an argument. Requests that wait for the cluster end after the request timeout.
 
+package import EtcdAdmission
 import EtcdBBolt
 package import EtcdBase
 import EtcdMVCC
@@ -11,7 +12,7 @@ import EtcdRaft
 import EtcdReplica
 import EtcdStateMachine
 
-/// Confined to the member's thread. It has more than 15 properties because it holds each service and the objects that they share.
+/// Confined to the member's thread.
 package final class MemberServices {
     let member: MemberState
     let shared: SharedComponents
@@ -55,8 +56,12 @@ package final class MemberServices {
 
     var isStopped: Bool { shared.proposals.isStopped }
     var authorizer: CallAuthorizer { shared.authorizer }
-    package var turns: RequestTurns { shared.admission.turns }
+    var admission: AdmissionControl { shared.admission }
     var limiter: ClientLimiter { shared.limiter }
+    package var admissionCounts: AdmissionCounts { admission.meter.counts }
+
+    /// Lets an iteration begin at most this many small requests.
+    package func limitIterations(toRequests count: Int) { admission.requestCostMax = count * Limits.requestCost }
 
     /// Whether tracing is enabled.
     package var isTraced: Bool {

@@ -1,10 +1,11 @@
 // The settings of the services, and their requests to Raft, the store and the host.
 
+import EtcdAdmission
 package import EtcdBase
 package import EtcdRaftMessages
 package import EtcdReplica
 
-/// The settings of the services. It may have more than 15 properties because each setting has its own.
+/// The settings of the services.
 package struct ServiceSettings: Sendable {
     package var clusterID: ClusterID
     package var memberID: MemberID
@@ -25,7 +26,9 @@ package struct ServiceSettings: Sendable {
     package var checksReconfiguration: Bool
     /// `--read-memory-budget`: the memory that unread responses, running large reads and streamed ranges of all clients may
     /// use, in bytes.
-    package var readMemoryBudget = 256 << 20
+    package var readMemoryBudget = Limits.readMemoryBytes
+    /// The memory for all unfinished calls.
+    package var requestMemoryBytes = Limits.requestMemoryBytes
     /// The feature gate `FastLeaseKeepAlive`: the leader renews leases that it knows even while it has committed entries to apply.
     package var renewsBeforeApplied = true
     /// The feature gate `PriorityRequest`: allows twice as many unapplied entries for revocations of leases as for other writes.

@@ -7,8 +7,8 @@ struct SharedComponents {
     let reads: ReadIndexQueue
     let continuations = ContinuationQueue()
     let admission: AdmissionControl
-    let limiter = ClientLimiter()
-    let forwarder = LeaderForwarder()
+    var limiter: ClientLimiter { admission.limiter }
+    let forwarder: LeaderForwarder
     let processorUsage: ProcessorUsage
     let jobs: WorkerJobs
     let authorizer: CallAuthorizer
@@ -20,10 +20,11 @@ struct SharedComponents {
         recorder = RequestRecorder(settings)
         processorUsage = ProcessorUsage(clock: member.clock)
         jobs = WorkerJobs(processorUsage)
-        proposals = ProposalTracker(settings, limiter)
+        admission = AdmissionControl(settings, continuations)
+        forwarder = LeaderForwarder(admission)
+        proposals = ProposalTracker(settings, admission)
         reads = ReadIndexQueue(settings, recorder, continuations)
-        admission = AdmissionControl(RequestTurns(limiter), continuations)
         authorizer = CallAuthorizer(member, reads, admission, jobs, continuations)
-        proposer = RequestProposer(member, proposals, authorizer, admission, jobs, recorder, limiter, processorUsage, continuations)
+        proposer = RequestProposer(member, proposals, authorizer, admission, jobs, recorder, processorUsage, continuations)
     }
 }

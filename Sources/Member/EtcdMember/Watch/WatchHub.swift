@@ -208,7 +208,7 @@ package final class WatchHub {
         // scans don't count: they would take the time of an iteration from requests, and not from those who cause them.
         let before = scannedTotal
         scanHistory()
-        admission.turns.read(keys: scannedTotal.keys - before.keys, bytes: scannedTotal.bytes - before.bytes)
+        admission.budget.read(keys: scannedTotal.keys - before.keys, bytes: scannedTotal.bytes - before.bytes)
     }
 
     /// Whether the caller has as many watches as it may have. Otherwise counts one more, which is about to begin.
@@ -442,7 +442,7 @@ package final class WatchHub {
     private func block(_ stream: WatchStream) {
         guard !stream.isBlocked else { return }
         stream.blockage = stream.writer.hasEventMemory ? .unreadEvents : .eventMemory
-        if stream.blockage == .eventMemory { admission.watchStreams.wait(stream.writer) }
+        if stream.blockage == .eventMemory { admission.append(stream.writer, to: admission.watchStreams) }
     }
 
     /// Continues the stream of `writer` if it is blocked for this reason, which has ended.

@@ -1,5 +1,6 @@
 // Owns the state machine. Takes entries, and returns replies, batches for the database, and events.
 
+import EtcdAdmission
 package import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
@@ -80,9 +81,8 @@ extension AppliedReply {
 package struct Applier: ~Copyable {
     /// As in etcd, a batch is written to the database every 100 ms or after this many changes.
     package var batchOperationsMax = 10_000
-    /// The database counts as behind while more bytes than this wait for it in memory. With 5 MB of writes a second, a defragmentation
-    /// may take almost two minutes until then.
-    package var uncommittedBytesMax = 512 << 20
+    /// The database counts as behind while more bytes than this wait for it in memory.
+    package var uncommittedBytesMax = Limits.uncommittedBytes
     /// Entries that take longer than this are reported individually.
     package var slowNanoseconds = UInt64.max
     /// At most this many failed requests are reported at a time. The log would drop most of the further lines.

@@ -27,7 +27,7 @@ extension RPC {
         case .compact:
             RPCDefinition(
                 "/etcdserverpb.KV/Compact", .unary, .replicated(.compaction), ["/v3/kv/compaction"],
-                Etcdserverpb_CompactionRequest.self, Etcdserverpb_CompactionResponse.self)
+                Etcdserverpb_CompactionRequest.self, Etcdserverpb_CompactionResponse.self, isUrgent: true)
         case .watch:
             RPCDefinition(
                 "/etcdserverpb.Watch/Watch", .bidirectional, .observation, ["/v3/watch"],
@@ -35,23 +35,23 @@ extension RPC {
         case .leaseGrant:
             RPCDefinition(
                 "/etcdserverpb.Lease/LeaseGrant", .unary, .replicated(.leaseGrant), ["/v3/lease/grant"],
-                Etcdserverpb_LeaseGrantRequest.self, Etcdserverpb_LeaseGrantResponse.self)
+                Etcdserverpb_LeaseGrantRequest.self, Etcdserverpb_LeaseGrantResponse.self, isUrgent: true)
         case .leaseRevoke:
             RPCDefinition(
                 "/etcdserverpb.Lease/LeaseRevoke", .unary, .replicated(.leaseRevoke), ["/v3/lease/revoke", "/v3/kv/lease/revoke"],
-                Etcdserverpb_LeaseRevokeRequest.self, Etcdserverpb_LeaseRevokeResponse.self)
+                Etcdserverpb_LeaseRevokeRequest.self, Etcdserverpb_LeaseRevokeResponse.self, isUrgent: true)
         case .leaseKeepAlive:
             RPCDefinition(
                 "/etcdserverpb.Lease/LeaseKeepAlive", .bidirectional, .change, ["/v3/lease/keepalive"],
-                Etcdserverpb_LeaseKeepAliveRequest.self, Etcdserverpb_LeaseKeepAliveResponse.self)
+                Etcdserverpb_LeaseKeepAliveRequest.self, Etcdserverpb_LeaseKeepAliveResponse.self, isUrgent: true)
         case .leaseTimeToLive:
             RPCDefinition(
                 "/etcdserverpb.Lease/LeaseTimeToLive", .unary, .read, ["/v3/lease/timetolive", "/v3/kv/lease/timetolive"],
-                Etcdserverpb_LeaseTimeToLiveRequest.self, Etcdserverpb_LeaseTimeToLiveResponse.self)
+                Etcdserverpb_LeaseTimeToLiveRequest.self, Etcdserverpb_LeaseTimeToLiveResponse.self, isUrgent: true)
         case .leaseLeases:
             RPCDefinition(
                 "/etcdserverpb.Lease/LeaseLeases", .unary, .read, ["/v3/lease/leases", "/v3/kv/lease/leases"],
-                Etcdserverpb_LeaseLeasesRequest.self, Etcdserverpb_LeaseLeasesResponse.self)
+                Etcdserverpb_LeaseLeasesRequest.self, Etcdserverpb_LeaseLeasesResponse.self, isUrgent: true)
         case .memberAdd:
             RPCDefinition(
                 "/etcdserverpb.Cluster/MemberAdd", .unary, .change, ["/v3/cluster/member/add"],
@@ -203,15 +203,15 @@ extension RPC {
         case .healthCheck:
             RPCDefinition(
                 "/grpc.health.v1.Health/Check", .unary, .read, [],
-                Grpc_Health_V1_HealthCheckRequest.self, Grpc_Health_V1_HealthCheckResponse.self)
+                Grpc_Health_V1_HealthCheckRequest.self, Grpc_Health_V1_HealthCheckResponse.self, isUrgent: true)
         case .healthWatch:
             RPCDefinition(
                 "/grpc.health.v1.Health/Watch", .serverStreaming, .observation, [],
-                Grpc_Health_V1_HealthCheckRequest.self, Grpc_Health_V1_HealthCheckResponse.self)
+                Grpc_Health_V1_HealthCheckRequest.self, Grpc_Health_V1_HealthCheckResponse.self, isUrgent: true)
         case .healthList:
             RPCDefinition(
                 "/grpc.health.v1.Health/List", .unary, .read, [],
-                Grpc_Health_V1_HealthListRequest.self, Grpc_Health_V1_HealthListResponse.self)
+                Grpc_Health_V1_HealthListRequest.self, Grpc_Health_V1_HealthListResponse.self, isUrgent: true)
         case .reflectionV1:
             RPCDefinition(
                 "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", .bidirectional, .observation, [],

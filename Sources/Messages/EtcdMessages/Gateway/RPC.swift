@@ -106,6 +106,9 @@ package struct RPCDefinition: Sendable {
     package let gatewayPaths: [String]
     package let request: any SwiftProtobuf.Message.Type
     package let response: any SwiftProtobuf.Message.Type
+    /// Whether a waiting call goes before its caller's other ones: leases expire if they are not renewed in time, clients leave a member
+    /// whose health check is late, and compaction frees memory.
+    let isUrgent: Bool
 
     init(
         _ path: String,
@@ -113,7 +116,8 @@ package struct RPCDefinition: Sendable {
         _ effect: RPCEffect,
         _ gatewayPaths: [String],
         _ request: any SwiftProtobuf.Message.Type,
-        _ response: any SwiftProtobuf.Message.Type
+        _ response: any SwiftProtobuf.Message.Type,
+        isUrgent: Bool = false
     ) {
         self.path = path
         self.streaming = streaming
@@ -121,6 +125,7 @@ package struct RPCDefinition: Sendable {
         self.gatewayPaths = gatewayPaths
         self.request = request
         self.response = response
+        self.isUrgent = isUrgent
     }
 
     /// `package.Service`.
@@ -150,6 +155,10 @@ extension RPC {
     private static let effects = allCases.map(\.definition.effect)
 
     package var effect: RPCEffect { Self.effects[rawValue] }
+
+    private static let urgencies = allCases.map(\.definition.isUrgent)
+
+    package var isUrgent: Bool { Self.urgencies[rawValue] }
 
     /// Whether the call continues until the client ends it.
     package var isEndless: Bool { effect == .observation }

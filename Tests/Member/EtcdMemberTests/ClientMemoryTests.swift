@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdMessages
@@ -6,11 +7,17 @@ import Testing
 @testable import EtcdMember
 
 @Suite("Memory of large responses")
-struct ResponseBacklogTests {
-    private let backlog = ResponseBacklog(bytesMax: 100 << 20, ContinuationQueue())
+struct ClientMemoryTests {
+    private let admission: AdmissionControl
+
+    init() {
+        var settings = ServiceSettings.test
+        settings.readMemoryBudget = 100 << 20
+        admission = AdmissionControl(settings, ContinuationQueue())
+    }
 
     private func connect(_ id: ConnectionID, _ address: String) -> ClientConnection {
-        ClientConnection(id, CallerName(user: nil, address: address), backlog)
+        ClientConnection(id, CallerName(user: nil, address: address), admission)
     }
 
     @Test("clients that do not read their responses cannot block the large reads of others")
@@ -48,11 +55,11 @@ struct ResponseBacklogTests {
     func sharedConnection() {
         let (shared, other) = (connect(1, "proxy"), connect(2, "proxy"))
         let (a, b) = (CallerName(user: "a", address: "proxy"), CallerName(user: "b", address: "proxy"))
-        shared.add(ResponseBytes(unread: 60 << 20), to: shared.responses(of: a))
-        other.add(ResponseBytes(unread: 60 << 20), to: other.responses(of: b))
-        #expect(shared.isFull(for: shared.responses(of: a)) && !shared.isFull(for: shared.responses(of: b)))
-        shared.add(ResponseBytes(unread: 60 << 20), to: shared.responses(of: a))
-        #expect(!shared.isFull(for: shared.responses(of: b)))
+        shared.add(ResponseBytes(unread: 60 << 20), to: shared.accounts(of: a))
+        other.add(ResponseBytes(unread: 60 << 20), to: other.accounts(of: b))
+        #expect(shared.isFull(for: shared.accounts(of: a)) && !shared.isFull(for: shared.accounts(of: b)))
+        shared.add(ResponseBytes(unread: 60 << 20), to: shared.accounts(of: a))
+        #expect(!shared.isFull(for: shared.accounts(of: b)))
         let (first, second) = (RecordingClient(address: "a"), RecordingClient(address: "b"))
         first.isBacklogFull = true
         for client in [first, second] { shared.wait(client) }
@@ -105,7 +112,6 @@ struct ResponseBacklogTests {
 
     @Test("a large read waits for memory, and those of other clients go first")
     func waiting() {
-        let admission = AdmissionControl(RequestTurns(ClientLimiter()), ContinuationQueue())
         let (full, free) = (RecordingClient(address: "full"), RecordingClient(address: "free"))
         full.hasReadMemory = false
         #expect(!admission.beginRead(.large, for: full) && admission.beginRead(.small, for: full))
@@ -117,8 +123,8 @@ struct ResponseBacklogTests {
 
     @Test("calls that wait for their connection continue in order, as long as the client has little to read")
     func waitingForBacklog() {
-        let continuations = ContinuationQueue()
-        let connection = ClientConnection(1, .unknown, ResponseBacklog(bytesMax: 100 << 20, continuations))
+        let continuations = admission.continuations
+        let connection = ClientConnection(1, .unknown, admission)
         let (first, second, large) = (RecordingClient(), RecordingClient(), ResponseBytes(unread: 70 << 20))
         connection.add(large)
         first.isBacklogFull = connection.isFull
@@ -138,13 +144,13 @@ struct ResponseBacklogTests {
         let queues = try #require(try HostedMember().services?.queues)
         let (full, free) = (RecordingClient(address: "full"), RecordingClient(address: "free"))
         full.hasEventMemory = false
-        var streams = MemoryQueue()
         for client in [full, free] {
-            streams.wait(
+            admission.append(
                 KeyQueueWatch(
-                    KeyQueueOperation(queues, name: "e", CallMetadata(), PlainErrorWriter(client)), .leaderChanged, isLimited: false))
+                    KeyQueueOperation(queues, name: "e", CallMetadata(), PlainErrorWriter(client)), .leaderChanged, isLimited: false),
+                to: admission.watchStreams)
         }
-        func next() -> String? { streams.next(where: \.hasEventMemory)?.memoryCaller.address }
+        func next() -> String? { admission.nextWatchStream()?.caller.address }
         #expect([next(), next()] == ["free", nil])
         full.hasEventMemory = true
         #expect(next() == "full")
@@ -152,7 +158,6 @@ struct ResponseBacklogTests {
 
     @Test("the size of a response is estimated from the last ones")
     func estimate() {
-        let admission = AdmissionControl(RequestTurns(ClientLimiter()), ContinuationQueue())
         #expect(admission.expectedBytes(pairs: 10) == 10 << 10)
         for _ in 0..<20 { admission.largeReadEnded(pairs: 1000, bytes: 100_000) }
         #expect(admission.expectedBytes(pairs: 10) == 1000)
@@ -161,11 +166,10 @@ struct ResponseBacklogTests {
 
 /// The same functions for the connection's own caller.
 extension ClientConnection {
-    private var own: CallerResponses { responses(of: caller) }
-    fileprivate var isFull: Bool { isFull(for: own) }
-    fileprivate var hasReadMemory: Bool { backlog.hasReadMemory(for: own) }
-    fileprivate var hasEventMemory: Bool { backlog.hasEventMemory(for: own) }
-    fileprivate func add(_ change: ResponseBytes) { add(change, to: own) }
-    fileprivate func remove(_ added: ResponseBytes) { remove(added, from: own) }
-    fileprivate func recordEvents(_ change: Int) { backlog.addEvents(change, to: own) }
+    fileprivate var isFull: Bool { isFull(for: accounts) }
+    fileprivate var hasReadMemory: Bool { accounts.responses.hasRoom }
+    fileprivate var hasEventMemory: Bool { accounts.events.hasRoom }
+    fileprivate func add(_ change: ResponseBytes) { add(change, to: accounts) }
+    fileprivate func remove(_ added: ResponseBytes) { remove(added, from: accounts) }
+    fileprivate func recordEvents(_ change: Int) { accounts.events.add(change) }
 }

@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdLease
@@ -12,14 +13,14 @@ import Testing
 
 /// Tests that a client with many requests delays the others by no more than its share.
 @Suite("Turns of the callers")
-struct RequestTurnsTests {
+struct TurnsTests {
     /// The connections of a client with many requests and of one with few.
     private static let many: ConnectionID = 1 << 40, few: ConnectionID = 2 << 40
 
     private func host() throws -> HostedMember {
         let host = try HostedMember()
         // An iteration has 256 small requests, or four megabytes.
-        host.services?.turns.costMax = 256 * RequestTurns.requestCost
+        host.services?.limitIterations(toRequests: 256)
         let names = [(Self.many, "10.0.0.1"), (Self.few, "10.0.0.2")]
         try host.run([.clients(loop: 0, names.map { .connected($0, CallerName(user: nil, address: $1)) })])
         return host
@@ -54,13 +55,13 @@ struct RequestTurnsTests {
 
     @Test("an iteration reads fewer keys while there are several callers", arguments: [(["a"], 3), (["a", "b"], 1)])
     func sharedReads(callers: [String], reads: Int) {
-        let turns = RequestTurns(ClientLimiter())
+        let admission = AdmissionControl(.test, ContinuationQueue())
         var begun = 0
         for number in 0..<10 {
-            turns.wait(CallerName(user: nil, address: callers[number % callers.count]), requestBytes: 0, .parked(SilentClient()))
+            admission.waitForTurn(CallerName(user: nil, address: callers[number % callers.count]), requestBytes: 0, .parked(SilentClient()))
         }
-        turns.run { _ in
-            turns.read(keys: 900, bytes: 0)
+        admission.takeTurns { _ in
+            admission.budget.read(keys: 900, bytes: 0)
             begun += 1
         }
         #expect(begun == reads)
@@ -68,25 +69,25 @@ struct RequestTurnsTests {
 
     @Test("an iteration begins fewer requests while there are several callers")
     func shared() {
-        let turns = RequestTurns(ClientLimiter())
+        let admission = AdmissionControl(.test, ContinuationQueue())
         var begun = 0
         func iteration(requests: Int, from caller: String) -> Int {
             for _ in 0..<requests {
-                turns.wait(CallerName(user: nil, address: caller), requestBytes: 0, .parked(SilentClient()))
+                admission.waitForTurn(CallerName(user: nil, address: caller), requestBytes: 0, .parked(SilentClient()))
             }
             begun = 0
-            turns.run { _ in
-                turns.handled(requestBytes: 0)
+            admission.takeTurns { _ in
+                admission.budget.handled(.put, requestBytes: 0)
                 begun += 1
             }
-            turns.iterationEnded()
+            admission.iterationEnded()
             return begun
         }
         #expect(iteration(requests: 900, from: "a") == 900)
         #expect(iteration(requests: 1, from: "b") == 1)
         #expect(iteration(requests: 900, from: "a") == 128)
-        while turns.hasWaiting { #expect(iteration(requests: 0, from: "a") <= 128) }
-        for _ in 0..<1024 { turns.iterationEnded() }
+        while !admission.turns.isEmpty { #expect(iteration(requests: 0, from: "a") <= 128) }
+        admission.meter.advance(to: .seconds(30))
         #expect(iteration(requests: 900, from: "a") == 900)
     }
 
@@ -206,7 +207,7 @@ struct RequestTurnsTests {
     @Test("a call that its client ends while it waits is not made")
     func cancelled() throws {
         let host = try host()
-        host.services?.turns.costMax = 1
+        host.services?.limitIterations(toRequests: 1)
         let (first, second) = (host.call(.put, put("a")), host.call(.put, put("b")))
         try host.run([.clients(loop: 0, [first.event, second.event, .closed(second.id)])])
         #expect(succeeded(host) == [first.id])
@@ -217,7 +218,7 @@ struct RequestTurnsTests {
     @Test("the requests of a stream stay in order while they wait")
     func streams() throws {
         let host = try host()
-        host.services?.turns.costMax = 1
+        host.services?.limitIterations(toRequests: 1)
         let create = WatchRequest.create(WatchCreateRequest(key: "k", watchID: 5)).encoded()
         let (id, event) = host.call(.watch, create, connection: Self.many)
         let cancel = WatchRequest.cancel(watchID: 5).encoded()
@@ -239,7 +240,7 @@ struct RequestTurnsTests {
     @Test("a client with too many waiting requests is not read until half of them were handled")
     func pause() throws {
         let host = try host()
-        host.services?.turns.costMax = 1
+        host.services?.limitIterations(toRequests: 1)
         let value = Bytes([UInt8](repeating: 7, count: 1_000_000))
         let events = (0..<12).map { host.call(.put, put("\($0)", value: value), connection: Self.many).event }
         try host.run([.clients(loop: 0, events)])
@@ -259,12 +260,12 @@ struct RequestTurnsTests {
     @Test("requests that wait when the member stops are refused")
     func stop() throws {
         let host = try host()
-        host.services?.turns.costMax = 1
+        host.services?.limitIterations(toRequests: 1)
         host.isLogPaused = true
         host.endsWithMore = true
         let calls = (0..<5).map { host.call(.put, put("\($0)"), connection: Self.many) }
         try host.run([.clients(loop: 0, calls.map(\.event))])
-        #expect(host.services?.turns.hasWaiting == true)
+        #expect(host.services?.admission.turns.isEmpty == false)
         let ended = host.stop()?.compactMap { response -> CallID? in
             if case .end(let id, let error) = response, error == .stopped { id } else { nil }
         }

@@ -1,0 +1,52 @@
+// The three pools of memory that clients use. They stay apart: a client may stop reading a watch until another call has ended, so
+// unread events must not hold up requests.
+
+import EtcdAdmission
+import EtcdBase
+
+/// Shared by all connections of a member.
+final class ClientMemory {
+    /// A caller's accounts, which all its connections share.
+    final class Accounts {
+        let requests, responses, events: MemoryPool.Account
+        fileprivate(set) var connections = 0
+
+        fileprivate init(_ caller: CallerName, _ memory: ClientMemory) {
+            requests = memory.requests.account(of: caller)
+            responses = memory.responses.account(of: caller)
+            events = memory.events.account(of: caller)
+        }
+
+        var name: CallerName { requests.caller }
+    }
+
+    /// A cancelled call stays in memory until what it waits for has ended, and counts until then.
+    let requests: MemoryPool
+    /// Each response is complete in memory before it is sent, and a client that reads nothing could request any number of them.
+    let responses: MemoryPool
+    let events: MemoryPool
+    /// The part of `responses` that is complete.
+    var unreadBytes = 0
+    private var callers: [CallerName: Accounts] = [:]
+
+    init(_ settings: ServiceSettings, _ meter: AdmissionMeter) {
+        let quarter = settings.requestMemoryBytes / 4
+        let total = min(settings.readMemoryBudget, .max / Limits.readMemoryCeiling)
+        let reads = MemoryLimit(total: total, ceiling: total * Limits.readMemoryCeiling)
+        requests = MemoryPool(.requestMemory, meter, MemoryLimit(total: 2 * quarter, ceiling: 3 * quarter, reserve: quarter))
+        responses = MemoryPool(.responseMemory, meter, reads)
+        events = MemoryPool(.eventMemory, meter, reads)
+    }
+
+    func connected(_ name: CallerName) -> Accounts {
+        let caller = callers[name] ?? Accounts(name, self)
+        callers[name] = caller
+        caller.connections += 1
+        return caller
+    }
+
+    func disconnected(_ caller: Accounts) {
+        caller.connections -= 1
+        if caller.connections == 0 { callers[caller.name] = nil }
+    }
+}
