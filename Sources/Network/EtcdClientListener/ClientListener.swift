@@ -1,6 +1,7 @@
 // The shared state of all client connections on one event loop: the dispatcher to the member, the settings, and the list of
 // connections with unsent data.
 
+package import EtcdAdmission
 package import EtcdBase
 package import EtcdHTTP2
 package import EtcdMember
@@ -44,6 +45,7 @@ package struct ClientListenerCounts: Sendable {
     package var healthChecks: [HealthCheck: HealthRecord]
     /// The operations on the prefixes of `--prefix-metrics`.
     package var prefixes: PrefixCounts
+    package var admission: AdmissionCounts
 
     package mutating func add(_ other: ClientListenerCounts) {
         calls.add(other.calls)
@@ -51,11 +53,11 @@ package struct ClientListenerCounts: Sendable {
         healthFailures += other.healthFailures
         healthChecks.merge(other.healthChecks) { $0.adding($1) }
         prefixes.add(other.prefixes)
+        admission.add(other.admission)
     }
 }
 
-/// Accepts the calls of the clients on one event loop, and is confined to it. It has more than 15 properties because it holds
-/// everything that the connections share.
+/// Accepts the calls of the clients on one event loop, and is confined to it.
 package final class ClientListener {
     package let settings: ClientListenerSettings
     package let statistics = CallStatistics()
@@ -99,6 +101,7 @@ package final class ClientListener {
     private var isReceiving = false
     private let output = OutputBuffer()
     private let turns = DecompressionTurns()
+    let meter = AdmissionMeter()
     let reads = ReadTurns()
     let backlog: UnsentResponses
     let clock: () -> Instant
@@ -128,9 +131,10 @@ package final class ClientListener {
     }
 
     package var counts: ClientListenerCounts {
-        ClientListenerCounts(
+        meter.advance(to: clock())
+        return ClientListenerCounts(
             calls: statistics.counted, healthSuccesses: healthSuccesses, healthFailures: healthFailures, healthChecks: healthChecks,
-            prefixes: usageCounter.prefixMeter?.counts ?? PrefixCounts())
+            prefixes: usageCounter.prefixMeter?.counts ?? PrefixCounts(), admission: meter.counts)
     }
 
     /// Counts the operations on keys with these prefixes from now on.
