@@ -26,7 +26,7 @@ extension Simulation {
     func randomKey() -> Bytes { Bytes("key-\(Int.random(in: 0..<Self.keys, using: &clientRNG))") }
 
     /// A different value for every write, so that the checkers can tell writes apart.
-    private func newValue(padding: Int = 40) -> Bytes { Bytes("value-\(newNumber())-" + String(repeating: "x", count: padding)) }
+    func newValue(padding: Int = 40) -> Bytes { Bytes("value-\(newNumber())-" + String(repeating: "x", count: padding)) }
 
     /// Sends more to a member than its window for several callers takes, until the faults are healed.
     func flood() throws(Violation) {
@@ -264,7 +264,10 @@ extension Simulation {
             .write(request: number, isSuccess: true, revision: revision ?? 0, isThen: isThen)
         }
         switch operation.kind {
-        case .put: return write(try PutResponse(decoding: message).header?.revision)
+        case .put:
+            let revision = try PutResponse(decoding: message).header?.revision
+            try checkers.shares.succeeded(number, revision: revision, now: now)
+            return write(revision)
         case .delete: return write(try DeleteRangeResponse(decoding: message).header?.revision)
         case .revoke: return write(try LeaseRevokeResponse(decoding: message).header?.revision)
         case .compact: return write(try CompactionResponse(decoding: message).header?.revision)

@@ -11,6 +11,7 @@
 //     Simulation+Watches            watch clients and the events that they get
 //     Simulation+Access             users, logins and permissions
 //     Simulation+Faults             random faults, and how they are healed
+//     Simulation+Overload           callers that compete for one resource
 //     Simulation+Scenarios          scripted faults that once showed a bug
 //     Simulation+Checks             the checks after every step, and at the end
 
@@ -102,6 +103,7 @@ package final class Simulation {
         if settings.hasFlood { scheduler.schedule(.flood, after: .milliseconds(2000)) }
         scheduler.schedule(.heal, at: faultsEnd)
         if let scenario = settings.scenario { try play(scenario) }
+        if let resource = settings.overloaded { try overload(resource) }
         let serving = VirtualTime.milliseconds(UInt64(settings.servingSeconds) * 1000)
         try run(until: faultsEnd + serving)
         var hasServed: Bool { lastAcknowledged > faultsEnd + serving / 2 }

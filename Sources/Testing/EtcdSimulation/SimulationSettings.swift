@@ -1,5 +1,6 @@
 // The settings and results of a simulator run. The same settings give the same run, to the last byte of its trace.
 
+import EtcdAdmission
 import EtcdBase
 package import EtcdMember
 
@@ -55,6 +56,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case returnUnnoticed
     /// One member stays partitioned when all other faults are healed.
     case staysCutOff
+    /// A member does not learn the callers' weights.
+    case ignoreWeights
+    /// The calls of a light caller count as those of a heavy one.
+    case mixUpCallers
 
     /// The kind of token that runs with this bug need.
     package var tokenKind: TokenKind {
@@ -88,6 +93,8 @@ package struct SimulationSettings: Sendable {
     package var hasFlood = false
     /// Whether further clients do nothing but compete for locks and elections. They have no users, so they need `TokenKind.none`.
     package var hasContenders = false
+    /// The resource for which callers compete once. Needs a run without faults and tokens.
+    var overloaded: Resource?
     var scenario: Scenario?
     /// The maximal time between faults, in milliseconds.
     package var faultPauseMax: UInt64 = 1200
@@ -127,6 +134,9 @@ package struct SimulationSettings: Sendable {
         settings.tokenKind = tokenKinds[Int.random(in: 0..<6, using: &rng)]
         settings.hasFlood = seed % 16 == 7
         if seed % 16 == 11 { (settings.hasContenders, settings.hasFaults, settings.tokenKind) = (true, seed % 32 != 11, .none) }
+        if seed % 16 == 13 {
+            (settings.overloaded, settings.hasFaults, settings.tokenKind) = (seed % 32 == 13 ? .log : .memberThread, false, .none)
+        }
         // Among random faults, a replaced leader rarely survives until it can make a mistake.
         if seed % 16 == 15 {
             (settings.replacesLeader, settings.hasFaults, settings.seconds, settings.tokenKind) = (true, false, 15, .none)

@@ -15,5 +15,6 @@ struct Checkers {
     var queues = QueuePromises()
     var watches = WatchCompleteness()
     var access = AccessControl()
+    var shares = FairShares()
     var membership = MembershipChanges()
 }
