@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Writes the pages in Documentation/Reference from the tables in the code.
+"""Writes the pages in Documentation/Reference and the tables on the page about overload from the code.
 
     dev/references.py .build/debug [--check]
 
-Flags and commands come from the help texts of the programs in that folder, metrics and the access log from the sources.
+Flags and commands come from the help texts of the programs in that folder, all else from the sources.
 """
 
 import argparse
@@ -17,6 +17,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 FOLDER = ROOT / "Documentation/Reference"
 NOTE = "<!-- Written by dev/references.py. Do not edit. -->"
+OVERLOAD = ROOT / "Documentation/Operations/Overload.md"
+REST_NOTE = "<!-- The rest is written by dev/references.py. Do not edit. -->"
+UNITS = {"Bytes": {1: "B", 1 << 10: "KiB", 1 << 20: "MiB"}, "Nanoseconds": {1: "ns", 1000: "µs", 1000**2: "ms"}, "Seconds": {1: "s"}}
 
 # The writer in AccessLogLine.swift decides which fields exist. A field without a row here is an error, and so is the reverse.
 ACCESS_LOG = {
@@ -123,6 +126,36 @@ def access_log() -> list[str]:
         table(["Field", "Meaning"], ((f"`{name}`", meaning) for name, meaning in ACCESS_LOG.items()))]
 
 
+def commented(text: str, declaration: str) -> list[tuple[str, ...]]:
+    """The comment of each such declaration, and the groups of its pattern. A declaration without a comment is an error."""
+    found = re.findall(rf"(?m)((?:^    /// .*\n)*)^    {declaration}$", text)
+    if bare := [name for comment, name, *_ in found if not comment]:
+        sys.exit(f"These need a comment for the page on overload: {', '.join(bare)}")
+    return [(" ".join(comment.replace("///", "").split()), *groups) for comment, *groups in found]
+
+
+def quantity(name: str, expression: str) -> str:
+    if not (match := re.fullmatch(r"([\d_]+)(?: << (\d+))?", expression)):
+        sys.exit(f"Limits.{name} must be a number or a shift, and is: {expression}")
+    value = int(match[1]) << int(match[2] or 0)
+    units = next((units for word, units in UNITS.items() if word in name), {1: ""})
+    size = max(size for size in units if value % size == 0)
+    return f"{value // size:,} {units[size]}".strip()
+
+
+def overload(page: str) -> str:
+    """The page, with new tables after its mark."""
+    queues = commented(source("Resource.swift"), r"case (\w+)")
+    rows = ((f"`{re.sub('([A-Z])', lambda letter: '_' + letter[1].lower(), name)}`", meaning) for meaning, name in queues)
+    parts = [page.partition(REST_NOTE)[0] + REST_NOTE, "## Queues", table(["Queue", "Meaning"], rows), "## Built-in limits"]
+    for path in sorted((ROOT / "Sources/Core/EtcdAdmission").glob("Limits*.swift"), key=lambda path: path.stem):
+        for section in path.read_text(encoding="utf-8").split("// MARK: ")[1:]:
+            limits = commented(section, r"package static let (\w+)(?:: \w+)? = (.*)")
+            rows = ((quantity(name, value), f"{reason} (`{name}`)") for reason, name, value in limits)
+            parts += ["### " + section.partition("\n")[0], table(["Limit", "Of what, and why"], rows)]
+    return "\n\n".join(parts) + "\n"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("programs", type=Path, help="the folder with etcd, etcdctl and etcdutl")
@@ -133,8 +166,9 @@ def main() -> None:
         parser.error(f"no such program: {', '.join(missing)}")
     pages = {"Flags": flags(etcd), "Etcdctl": tool(etcdctl), "Etcdutl": tool(etcdutl), "Metrics": metrics(), "AccessLog": access_log()}
     changes: list[str] = []
-    for name, parts in pages.items():
-        path, text = FOLDER / f"{name}.md", "\n\n".join(part for part in [NOTE, *parts] if part) + "\n"
+    texts = {FOLDER / f"{name}.md": "\n\n".join(part for part in [NOTE, *parts] if part) + "\n" for name, parts in pages.items()}
+    texts[OVERLOAD] = overload(OVERLOAD.read_text(encoding="utf-8"))
+    for path, text in texts.items():
         if options.check:
             old = path.read_text(encoding="utf-8") if path.exists() else ""
             changes += difflib.unified_diff(old.splitlines(True), text.splitlines(True), path.name, "the code", n=0)
