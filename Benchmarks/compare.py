@@ -3,7 +3,7 @@
 
     ETCD_GO_PROGRAMS=FOLDER Benchmarks/compare.py --ours .build/release/etcd --load .build/release/load
 
-It takes about four minutes. With --cases it only prints, so that all figures of the pages come from one whole run.
+It takes about four minutes. With --cases or --baseline it only prints, so that all figures of the pages come from one whole run.
 """
 
 import argparse
@@ -20,16 +20,18 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import distance
 import machine
 import pages
 
 Figures = dict[str, float]
+QUOTA_BYTES = 8 << 30
 
 
 @dataclass(frozen=True)
@@ -42,7 +44,12 @@ class Case:
     value_bytes: int = 256
     members: int = 1
     at_follower: bool = False
+    # They write at the leader.
     light_writers: int = 0
+    # Whether the light writers have the address of the load, which makes them one caller with it.
+    shares_address: bool = False
+    # Between any two members.
+    round_trip_seconds: float = 0
     is_headline: bool = False
 
 
@@ -59,8 +66,15 @@ CASES = {
     "three-put-100x10": Case("3 members: puts, 100 × 10", "put", 100, 1000, members=3, is_headline=True),
     "three-watch-100": Case("3 members: puts with 100 watchers", "watch", 12, 100, value_bytes=500, members=3, at_follower=True),
 }
-# Creating the keys of these takes minutes, so they run only if --cases names them.
-LONG_CASES = {
+# These run only if --cases names them. Creating the keys of the nodes takes minutes.
+MORE_CASES = {
+    "pods-beside-own-light": replace(CASES["pods-beside-light"], title="15 KB beside 8 light writers of its address", shares_address=True),
+    "follower-beside-light": replace(
+        CASES["pods-beside-light"], title="3 members: 15 KB at a follower beside 8 light writers", keys=1000, members=3, at_follower=True),
+    "far-put-100x10": replace(CASES["three-put-100x10"], title="30 ms apart: puts, 100 × 10", round_trip_seconds=0.03),
+    "far-pods": replace(CASES["pods"], title="30 ms apart: transactions of 15 KB", keys=1000, members=3, round_trip_seconds=0.03),
+    "far-pods-beside-light": replace(
+        CASES["pods-beside-light"], title="30 ms apart: 15 KB beside 8 light writers", keys=1000, members=3, round_trip_seconds=0.03),
     "nodes-100k": Case("renewals of 100,000 nodes", "txn", 12, 1000, keys=100_000, value_bytes=500),
     "nodes-1m": Case("renewals of 1,000,000 nodes", "txn", 12, 1000, keys=1_000_000, value_bytes=500),
     "three-nodes-100k": Case("3 members: renewals of 100,000 nodes", "txn", 12, 1000, keys=100_000, value_bytes=500, members=3),
@@ -72,7 +86,7 @@ def free_ports(count: int) -> list[int]:
         return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
-def post(connection: http.client.HTTPConnection, path: str, body: dict[str, str]) -> Any:
+def post(connection: http.client.HTTPConnection, path: str, body: Mapping[str, object]) -> Any:
     connection.request("POST", path, json.dumps(body))
     response = connection.getresponse()
     text = response.read()
@@ -85,6 +99,7 @@ def post(connection: http.client.HTTPConnection, path: str, body: dict[str, str]
 class Cluster:
     processes: list[subprocess.Popen[bytes]]
     ports: list[int]
+    folder: Path
 
     def port(self, of_follower: bool) -> int:
         """The client port of the leader or of a follower. Waits until all members know a leader."""
@@ -111,33 +126,42 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def cluster(program: Path, size: int, directory: Path) -> Iterator[Cluster]:
-    ports = free_ports(2 * size)
+def cluster(program: Path, size: int, directory: Path, round_trip_seconds: float = 0, quota_bytes: int = QUOTA_BYTES) -> Iterator[Cluster]:
+    # Those for clients, for peers, and of the relays.
+    ports = free_ports(3 * size)
     urls = [f"http://127.0.0.1:{port}" for port in ports]
-    peers = ",".join(f"m{number}={url}" for number, url in enumerate(urls[size:]))
+    advertised = urls[2 * size:] if round_trip_seconds else urls[size:2 * size]
+    peers = ",".join(f"m{number}={url}" for number, url in enumerate(advertised))
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
-    started = Cluster([], ports[:size])
-    with tempfile.TemporaryDirectory(dir=directory, prefix="compare-") as folder:
+    with tempfile.TemporaryDirectory(dir=directory, prefix="compare-") as folder, contextlib.ExitStack() as stack:
+        started = Cluster([], ports[:size], Path(folder))
+        # Go etcd writes a line for each call of a load that is ended, at any log level.
+        log = stack.enter_context((started.folder / "log").open("ab"))
         try:
-            for number, (client, peer) in enumerate(zip(urls[:size], urls[size:], strict=True)):
+            for number, (client, peer) in enumerate(zip(urls[:size], urls[size:2 * size], strict=True)):
+                if round_trip_seconds:
+                    stack.enter_context(distance.relay(ports[2 * size + number], ports[size + number], round_trip_seconds))
                 started.processes.append(subprocess.Popen(
                     [program, f"--name=m{number}", f"--data-dir={folder}/{number}", f"--initial-cluster={peers}",
                      f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
-                     f"--initial-advertise-peer-urls={peer}", f"--quota-backend-bytes={8 << 30}", "--log-level=fatal"],
-                    env=environment))
+                     f"--initial-advertise-peer-urls={advertised[number]}", f"--quota-backend-bytes={quota_bytes}", "--log-level=fatal"],
+                    env=environment, stderr=log))
             started.port(of_follower=False)
             yield started
+        except (SystemExit, OSError):
+            print((started.folder / "log").read_text(errors="replace")[-4000:], end="", file=sys.stderr)
+            raise
         finally:
             for process in started.processes:
                 process.kill()
                 process.wait()
 
 
-def write_lightly(port: int, number: int, stop: threading.Event) -> list[float]:
+def write_lightly(port: int, number: int, shares_address: bool, stop: threading.Event) -> list[float]:
     """Puts a small key every 80 ms, and returns the latencies. With an address of its own, it is a client of its own."""
     body = {"key": base64.b64encode(b"light%d" % number).decode(), "value": "eA=="}
     waits = []
-    source = (f"127.0.0.{number + 2}", 0)
+    source = ("127.0.0.1" if shares_address else f"127.0.0.{number + 2}", 0)
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60, source_address=source)) as connection:
         time.sleep(number / 100)
         while not stop.wait(0.08):
@@ -148,7 +172,7 @@ def write_lightly(port: int, number: int, stop: threading.Event) -> list[float]:
 
 
 def measure(members: Cluster, load: Path, case: Case, seconds: float) -> Figures:
-    port = members.port(case.at_follower)
+    port, leader = members.port(case.at_follower), members.port(of_follower=False)
     command = [
         str(load), case.workload, f"--endpoints=127.0.0.1:{port}", f"--keys={case.keys}", f"--value-bytes={case.value_bytes}",
         f"--connections={case.connections}", f"--in-flight={case.in_flight}", f"--duration={seconds}s", "--watchers=100", "-w", "json"]
@@ -159,7 +183,7 @@ def measure(members: Cluster, load: Path, case: Case, seconds: float) -> Figures
         while "the load begins" not in said and (line := run.stderr.readline()):
             said += line
         before = members.processor_seconds()
-        writers = [threads.submit(write_lightly, port, number, stop) for number in range(case.light_writers)]
+        writers = [threads.submit(write_lightly, leader, number, case.shares_address, stop) for number in range(case.light_writers)]
         try:
             output, errors = run.communicate()
         finally:
@@ -179,37 +203,54 @@ def measure(members: Cluster, load: Path, case: Case, seconds: float) -> Figures
 
 def compare(case: Case, options: argparse.Namespace) -> pages.Row:
     rounds: tuple[list[Figures], list[Figures]] = ([], [])
-    with cluster(options.ours, case.members, options.directory) as ours, cluster(options.go, case.members, options.directory) as go:
+    shape = (case.members, options.directory, case.round_trip_seconds)
+    with cluster(options.ours, *shape) as ours, cluster(options.peer, *shape) as peer:
         for number in range(options.rounds):
             # The second of a round may pay for what the first has left on the disk, so they swap places.
             for side in (1, 0) if number % 2 else (0, 1):
-                rounds[side].append(measure((ours, go)[side], options.load, case, options.seconds))
+                rounds[side].append(measure((ours, peer)[side], options.load, case, options.seconds))
     our, their = ({name: statistics.median(figures[name] for figures in side) for name in side[0]} for side in rounds)
     our_failures, their_failures = (int(sum(figures["failed"] for figures in side)) for side in rounds)
     ratios = {name: our[name] / their[name] for name in our if their[name] and name != "failed"}
     return pages.Row(case.title, case.is_headline, our["rate"], ratios, (our_failures, their_failures))
 
 
-def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def parser_of_programs(description: str) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--ours", required=True, type=Path, help="this project's etcd, optimised")
+    parser.add_argument("--baseline", type=Path, help="an etcd that takes the place of Go's, such as an earlier build")
     parser.add_argument("--load", required=True, type=Path, help="the load generator, from `make load`")
-    parser.add_argument("--directory", type=Path, default=Path(), help="where the members keep their data: about 6 GB, on a real disk")
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=2.5, help="of each program in a round")
-    parser.add_argument("--cases", nargs="+", choices=[*CASES, *LONG_CASES])
+    parser.add_argument("--directory", type=Path, default=Path(), help="where the members keep their data: 6 GB or more, on a real disk")
+    return parser
+
+
+def parse_programs(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Checks the options of `parser_of_programs`, and adds `peer`, the program to compare with."""
     options = parser.parse_args()
-    if not os.environ.get("ETCD_GO_PROGRAMS"):
+    if not options.baseline and not os.environ.get("ETCD_GO_PROGRAMS"):
         parser.error("set ETCD_GO_PROGRAMS to the folder with the programs of Go etcd 3.7")
-    if options.rounds < 1 or options.seconds <= 0:
-        parser.error("--rounds and --seconds must be above 0")
     if not options.directory.is_dir():
         parser.error(f"{options.directory} is no directory")
     options.ours, options.load = options.ours.absolute(), options.load.absolute()
-    options.go = Path(os.environ["ETCD_GO_PROGRAMS"], "etcd").absolute()
-    for program in (options.ours, options.load, options.go):
+    options.peer = (options.baseline or Path(os.environ["ETCD_GO_PROGRAMS"], "etcd")).absolute()
+    for program in (options.ours, options.load, options.peer):
         if not (program.is_file() and os.access(program, os.X_OK)):
             parser.error(f"{program} is no program")
+    return options
+
+
+def peer_name(options: argparse.Namespace) -> str:
+    return str(options.baseline or "Go etcd " + machine.output(str(options.peer), "--version").split()[2])
+
+
+def parse_options() -> argparse.Namespace:
+    parser = parser_of_programs(__doc__)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=2.5, help="of each program in a round")
+    parser.add_argument("--cases", nargs="+", choices=[*CASES, *MORE_CASES])
+    options = parse_programs(parser)
+    if options.rounds < 1 or options.seconds <= 0:
+        parser.error("--rounds and --seconds must be above 0")
     return options
 
 
@@ -218,15 +259,15 @@ def main() -> None:
     pages.check_marks()
     # A thousand connections need more than the usual 1,024 descriptors.
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    peer = "Go etcd " + subprocess.run([options.go, "--version"], capture_output=True, text=True, check=True).stdout.split()[2]
+    peer = peer_name(options)
     method = f"Medians of {options.rounds} interleaved rounds of {options.seconds:g} s. {machine.description(options.directory)}"
     print(f"Ratios to {peer}. {method}\n\n{pages.HEAD}", flush=True)
     rows = []
     for name in options.cases or CASES:
-        rows.append(compare((CASES | LONG_CASES)[name], options))
+        rows.append(compare((CASES | MORE_CASES)[name], options))
         print(rows[-1].line(), flush=True)
-    print("".join(f"\n{note}" for row in rows for note in row.notes()))
-    if not options.cases:
+    print("".join(f"\n{note}" for row in rows for note in row.notes(peer)))
+    if not options.cases and not options.baseline:
         pages.write(rows, peer, method)
 
 

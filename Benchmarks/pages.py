@@ -28,12 +28,12 @@ class Row:
         ratios = " | ".join(f"{self.ratios[name]:.2f}" for name in COLUMNS)
         return f"| {self.title} | {float(f'{self.rate:.3g}'):,.0f} | {ratios} |"
 
-    def notes(self) -> list[str]:
+    def notes(self, peer: str = "Go etcd") -> list[str]:
         notes = []
         if "light" in self.ratios:
-            notes.append(f'In "{self.title}", the p95 of the light writers is {self.ratios["light"]:.2f} times that with Go etcd.')
+            notes.append(f'In "{self.title}", the p95 of the light writers is {self.ratios["light"]:.2f} times that with {peer}.')
         if any(self.failed_calls):
-            notes.append(f'In "{self.title}", {self.failed_calls[0]:,} calls failed here, and {self.failed_calls[1]:,} with Go etcd.')
+            notes.append(f'In "{self.title}", {self.failed_calls[0]:,} calls failed here, and {self.failed_calls[1]:,} with {peer}.')
         return notes
 
 
