@@ -1,5 +1,6 @@
 """Tests how the members of a new cluster find each other: through a running etcd, or by DNS."""
 
+import contextlib
 import errno
 import socket
 import struct
@@ -127,9 +128,8 @@ class NameServer:
 
     def serve(self):
         while True:
-            try:
-                question, client = self.socket.recvfrom(4096)
-            except OSError:
+            question, client = self.socket.recvfrom(4096)
+            if not question:
                 return
             end = question.index(b"\0", 12) + 5
             labels, at = [], 12
@@ -148,6 +148,10 @@ class NameServer:
             self.socket.sendto(head + question[12:end] + answers, client)
 
     def close(self):
+        # A thread that waits for a question would keep the port. Linux wakes it, although it reports that there is no connection.
+        with contextlib.suppress(OSError):
+            self.socket.shutdown(socket.SHUT_RD)
+        self.thread.join()
         self.socket.close()
 
 
