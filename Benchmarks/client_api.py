@@ -330,7 +330,8 @@ def gateway(member, sizes):
 
 
 def mtls(member, sizes):
-    context = ssl.create_default_context(cafile=member.ca)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(member.ca)
     context.load_cert_chain(*member.certificate)
     context.set_alpn_protocols(["h2"])
     begun, cpu = time.monotonic(), cpu_seconds(member.process.pid)

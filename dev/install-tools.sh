@@ -19,6 +19,8 @@ done
 command -v apt-get >/dev/null || { echo "please install:$missing" >&2; exit 1; }
 sudo=""
 [ "$(id -u)" = 0 ] || sudo=sudo
-$sudo apt-get update -qq
+echo "Installing Debian packages:$missing"
+# Debian has no sudo by default, and sudo drops the caller's variables.
 # shellcheck disable=SC2086
-DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq --no-install-recommends $missing >/dev/null
+$sudo apt-get update -qq && $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >/dev/null ||
+    { echo "Run this as root, and try again: apt-get install$missing" >&2; exit 1; }

@@ -58,7 +58,8 @@ def test_only_the_three_programs_are_executable(distroless):
 
 def test_all_needed_libraries_are_included(distroless, tmp_path):
     with layer(distroless) as archive:
-        archive.extractall(tmp_path, filter="tar")
+        archive.extraction_filter = getattr(tarfile, "tar_filter", None)
+        archive.extractall(tmp_path)
     libraries = {path.name for path in (tmp_path / "usr" / recipe.LIBRARIES).iterdir()}
     for name in recipe.PROGRAMS:
         header = subprocess.run(
@@ -70,7 +71,8 @@ def test_all_needed_libraries_are_included(distroless, tmp_path):
 
 def test_programs_are_hardened(distroless, tmp_path):
     with layer(distroless) as archive:
-        archive.extract("usr/local/bin/etcd", tmp_path, filter="tar")
+        archive.extraction_filter = getattr(tarfile, "tar_filter", None)
+        archive.extract("usr/local/bin/etcd", tmp_path)
     program = str(tmp_path / "usr/local/bin/etcd")
     segments = subprocess.run(["readelf", "-lW", program], capture_output=True, text=True, check=True).stdout
     assert re.search(r"GNU_RELRO", segments) and re.search(r"GNU_STACK .* RW ", segments)

@@ -105,7 +105,8 @@ class ChangedRoot:
         manifest = layout.load(layout.image())
         self.environment = layout.load(manifest["config"])["config"]["Env"]
         with tarfile.open(fileobj=io.BytesIO(layout.read(manifest["layers"][0]))) as archive:
-            archive.extractall(folder / "root", filter="fully_trusted")
+            archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
+            archive.extractall(folder / "root")
         (folder / "root/proc").mkdir()
         self.running = {}
 

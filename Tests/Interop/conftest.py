@@ -16,6 +16,10 @@ UNOPTIMISED = {
     "etcdctl", "etcdctl_newer", "etcdutl_ours", "harness", "http_fields", "package_graph", "released", "start", "tls",
 }
 
+# A user's own settings would send etcdctl to another cluster, or conflict with its flags.
+for name in [name for name in os.environ if name.startswith("ETCDCTL_")]:
+    del os.environ[name]
+
 # With several processes, pytest ignores the signal in each, and the programs that tests start would inherit this.
 if "PYTEST_XDIST_WORKER" in os.environ:
     signal.signal(signal.SIGINT, signal.default_int_handler)

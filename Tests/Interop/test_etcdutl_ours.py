@@ -354,7 +354,8 @@ def test_files_of_every_release_are_read(tmp_path, version):
     with member:
         assert member.hashkv(79) == hashkv["hash"]
     with tarfile.open(folder / "datadir-killed.tar.gz") as archive:
-        archive.extractall(tmp_path / "killed", filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(tmp_path / "killed")
     (directory,) = (tmp_path / "killed").iterdir()
     dump = ours("wal", "dump", directory, check=True).stdout
     assert "method=ConfChangeAddNode" in dump and 'put:{ key:"a" value:"1" }' in dump

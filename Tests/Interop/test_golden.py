@@ -88,7 +88,8 @@ def recorded_body(request):
 def test_recorded_data_directories_are_served(tmp_path, version, how):
     folder = Path(harness.GOLDEN) / version
     with tarfile.open(folder / f"datadir-{how}.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(tmp_path)
     (directory,) = [path for path in tmp_path.iterdir() if (path / "member").is_dir()]
     expect_recorded(harness.Member(directory, name="golden"), folder)
 
@@ -127,7 +128,8 @@ def promoted(tmp_path):
     """The data directory of one of three voters of Go 3.5.1. Two of the three were learners before, and the database still lists
     them as learners."""
     with tarfile.open(Path(harness.GOLDEN) / "3.5.1" / "promoted-learners.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(tmp_path)
     member = harness.Member(tmp_path / "m1", name="m1", extra=harness.ceiling((3, 5, 1)))
     assert learners(member) == 2
     yield member

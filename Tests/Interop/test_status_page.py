@@ -3,7 +3,6 @@
 import base64
 import hashlib
 import re
-import ssl
 import urllib.error
 import urllib.request
 
@@ -99,7 +98,7 @@ def test_the_client_certificate_of_root_shows_the_names(tmp_path):
     files = ["--cert-file", server[0], "--key-file", server[1], "--trusted-ca-file", authority.path, "--client-cert-auth"]
     with SecureMember(tmp_path / "m", extra=FLAG + CHEAP + files) as member:
         def sees_names(name):
-            context = ssl.create_default_context(cafile=authority.path)
+            context = authority.client_context()
             context.load_cert_chain(*certificates[name][:2])
             with urllib.request.urlopen(f"https://127.0.0.1:{member.client}/status", context=context, timeout=10) as response:
                 return "Who and what is busy" in response.read().decode()

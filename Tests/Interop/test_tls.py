@@ -58,6 +58,12 @@ class Authority:
             self.write(f"{name}.crt", certificate.public_bytes(pem) + chain),
             self.write(f"{name}.key", key.private_bytes(pem, encoding, serialization.NoEncryption())), certificate)
 
+    def client_context(self):
+        """Checks chains and names. From Python 3.13 on, the default context also requires extensions that etcd does not need."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_verify_locations(self.path)
+        return context
+
     def revoke(self, certificate):
         now = datetime.datetime.now(datetime.timezone.utc)
         revoked = x509.RevokedCertificateBuilder().serial_number(certificate.serial_number).revocation_date(now).build()
@@ -197,7 +203,7 @@ class SecurePeerMember(SecureMember):
 
 def answers(port, authority, certificate):
     """Whether a port answers a client with that certificate."""
-    context = ssl.create_default_context(cafile=authority.path)
+    context = authority.client_context()
     context.load_cert_chain(certificate[0], certificate[1])
     try:
         with socket.create_connection(("127.0.0.1", port), timeout=10) as raw, context.wrap_socket(raw, server_hostname="localhost") as secured:
@@ -297,7 +303,7 @@ def test_one_port_serves_http_and_https(tmp_path, authority, kind):
         member.put("a", "1")
         assert etcdctl(member, authority.path).stdout == "OK\n"
         assert harness.etcdctl(member, "get", "a", "--print-value-only").stdout == "1\n"
-        trusting = ssl.create_default_context(cafile=authority.path)
+        trusting = authority.client_context()
         with socket.create_connection(("127.0.0.1", member.client)) as raw, trusting.wrap_socket(raw, server_hostname="localhost") as secured:
             # The request arrives in pieces, and the response comes over TLS.
             for piece in (b"GET /hea", b"lth HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"):
@@ -363,12 +369,12 @@ def test_unix_sockets_serve_tls(tmp_path, authority, kind):
         with grpc.secure_channel(f"unix:{path}", credentials, options=override) as channel:
             channel.unary_unary("/etcdserverpb.KV/Put")(b"\x0a\x01k\x12\x01v", timeout=10)
         assert member.all_keys()[0]["value"] == harness.b64("v")
-        trusting = ssl.create_default_context(cafile=authority.path)
+        trusting = authority.client_context()
         with unix_connection(path) as raw, trusting.wrap_socket(raw, server_hostname="localhost") as secured:
             assert secured.getpeercert(True) == server[2].public_bytes(serialization.Encoding.DER)
             secured.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
             assert b'"health":"true"' in secured.makefile("rb").read()
-        stranger = ssl.create_default_context(cafile=Authority(tmp_path, "other").path)
+        stranger = Authority(tmp_path, "other").client_context()
         with unix_connection(path) as raw, pytest.raises(ssl.SSLCertVerificationError):
             stranger.wrap_socket(raw, server_hostname="localhost")
         # Plain text gets no response, and the member keeps running.
