@@ -11,7 +11,7 @@ from processes import Faults
 CEILING = harness.ceiling()
 # Errors of requests while a cluster elects a leader.
 ELECTION = ("etcdserver: leader changed", "etcdserver: no leader", "etcdserver: request timed out", "context deadline exceeded")
-# Flags for tests that wait for election timeouts. Those that forbid an election keep the defaults.
+# Flags for tests that wait for election timeouts. Those that a needless election could fail keep the defaults.
 QUICK_ELECTIONS = ["--heartbeat-interval", "50", "--election-timeout", "500"]
 
 

@@ -615,7 +615,7 @@ def test_signed_tokens_are_verified(tmp_path, method):
             assert plain(old) == {"code": 3, "message": "etcdserver: revision of auth store is old"}
         assert etcdctl(member, "get", "a", "--user", "u:up").stdout == "a\n1\n"
         expect(member, "/v3/auth/user/list", {}, root)
-        time.sleep(3.2)
+        harness.wait_for(lambda: time.time() > claims["exp"] + 0.2)
         expect(member, "/v3/kv/range", {"key": "YQ=="}, token, 401)
     if public:
         reader = harness.Member(

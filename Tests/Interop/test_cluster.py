@@ -3,7 +3,6 @@
 import json
 import os
 import signal
-import threading
 import time
 
 import pytest
@@ -53,7 +52,7 @@ def test_ids_match_go(tmp_path):
     ports = None
     for kinds in [("go",) * 3, ("ours",) * 3]:
         (tmp_path / kinds[0]).mkdir()
-        cluster = Cluster(tmp_path / kinds[0], kinds)
+        cluster = Cluster(tmp_path / kinds[0], kinds, extra=QUICK_ELECTIONS)
         if ports:
             for member, pair in zip(cluster.members, ports):
                 member.client, member.peer = pair
@@ -96,17 +95,6 @@ def test_leadership_moves(tmp_path, kinds):
         cluster.wait_equal()
 
 
-@pytest.mark.depends_on_time("a transfer that takes longer than an election timeout ends in an election, which may drop writes")
-def test_writes_succeed_during_a_leadership_transfer(tmp_path):
-    """Writes that arrive during a transfer of leadership wait for the next leader and are not refused."""
-    with Cluster(tmp_path) as cluster:
-        leader = cluster.leader()
-        other = next(member for member in cluster.members if member is not leader)
-        targets = (other, leader, other, leader)
-        failures = failed_writes(cluster, leader, targets)
-        assert not failures, failures[:3]
-
-
 @pytest.mark.depends_on_time("a leader that gets no processor for a second loses its office")
 def test_an_undisturbed_cluster_keeps_its_leader(tmp_path):
     """Writes, snapshots, compactions and defragmentations go on for longer than the longest election timeout."""
@@ -125,34 +113,6 @@ def test_an_undisturbed_cluster_keeps_its_leader(tmp_path):
 
 def term(cluster, member):
     return int(cluster.status(member, timeout=30)["raftTerm"])
-
-
-def failed_writes(cluster, member, targets):
-    """Writes to a member while each of the targets becomes the leader, and returns the errors."""
-    ended, failures, done = threading.Event(), [], []
-
-    def write(number):
-        count = 0
-        while not ended.is_set():
-            count += 1
-            try:
-                member.put(f"k{number}", str(count), timeout=30)
-                done.append(1)
-            except (OSError, AssertionError, ValueError) as error:
-                failures.append(error)
-
-    threads = [threading.Thread(target=write, args=(number,)) for number in range(8)]
-    for thread in threads:
-        thread.start()
-    time.sleep(0.5)
-    for target in targets:
-        cluster.move_leader(target)
-        time.sleep(0.3)
-    harness.wait_for(lambda: len(done) > 50 or failures, 60)
-    ended.set()
-    for thread in threads:
-        thread.join(60)
-    return failures
 
 
 def test_a_go_cluster_is_replaced_by_ours_and_back(tmp_path):
@@ -320,7 +280,7 @@ def test_a_member_without_its_data_does_not_start(tmp_path):
 
 
 def test_joining_with_a_wrong_list_of_members_is_refused(tmp_path):
-    with Cluster(tmp_path) as cluster:
+    with Cluster(tmp_path, extra=QUICK_ELECTIONS) as cluster:
         stranger = ClusterMember(tmp_path / "stranger", name="stranger")
         stranger.initial = f"{cluster.members[0].name}={cluster.members[0].peer_url},stranger={stranger.peer_url}"
         stranger.state = "existing"
@@ -356,7 +316,7 @@ def _leaderless(cluster, member):
 
 
 def test_a_frozen_leader_is_replaced_and_returns(tmp_path):
-    with Cluster(tmp_path) as cluster, ClusterWriters(cluster) as writers:
+    with Cluster(tmp_path, extra=QUICK_ELECTIONS) as cluster, ClusterWriters(cluster) as writers:
         frozen = cluster.leader()
         frozen.freeze()
         others = [member for member in cluster.members if member is not frozen]

@@ -3,7 +3,6 @@ processor times of the member's threads."""
 
 import contextlib
 import os
-import time
 
 import grpc
 import pytest
@@ -133,19 +132,6 @@ def test_a_delete_can_return_many_previous_values(filled):
         deleted, left = (dict_of(fields(value)) for tag, value in fields(answer) if tag == 3)
         assert [tag for tag, _ in fields(deleted[2 if 2 in deleted else 3])].count(3) == 10_000
         assert dict_of(fields(left[1]))[4] == before - 10_000
-
-
-def test_a_physical_compaction_may_exceed_the_request_timeout(tmp_path):
-    """The response comes when the compaction is complete, as with Go etcd. All other requests time out after seven seconds."""
-    extra = ["--compaction-batch-limit", "10", "--compaction-sleep-interval", "100ms"]
-    with harness.Member(tmp_path / "data", extra=extra) as member, grpc.insecure_channel(member.endpoint) as channel:
-        # Nine hundred rows are removed, ten every tenth of a second.
-        for _ in range(10):
-            unary(channel, KV + "Txn", b"".join(field(2, field(2, field(1, b"%04d" % at))) for at in range(100)))
-        revision = member.put("k", "v")
-        begun = time.monotonic()
-        unary(channel, KV + "Compact", field(1, revision) + field(2, 1), timeout=300)
-        assert time.monotonic() - begun > 7.5
 
 
 def nested_writes():

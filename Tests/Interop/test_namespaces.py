@@ -8,7 +8,7 @@ import pytest
 
 import harness
 import namespaces
-from cluster import retry
+from cluster import QUICK_ELECTIONS, retry
 from harness import b64
 from test_linearizability import History, trouble
 
@@ -52,7 +52,7 @@ def leaderless(cluster, member):
 @pytest.mark.parametrize("hears,speaks", [(False, True), (True, False)], ids=["deaf", "mute"])
 def test_a_leader_with_a_one_way_connection_is_replaced(hosts, tmp_path, hears, speaks):
     """A leader that can only receive or only send messages must not block the other members."""
-    with namespaces.HostCluster(hosts, tmp_path) as cluster:
+    with namespaces.HostCluster(hosts, tmp_path, extra=QUICK_ELECTIONS) as cluster:
         half = cluster.leader()
         cluster.isolate(half, hears=hears, speaks=speaks)
         for member in others(cluster, half):

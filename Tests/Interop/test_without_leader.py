@@ -1,7 +1,6 @@
 """Tests the errors that clients get while the cluster has no leader, loses its leader, or a member cannot reach it. The texts are
 etcd's."""
 
-import signal
 import threading
 import urllib.request
 
@@ -119,44 +118,6 @@ def test_a_restarted_survivor_serves_reads_and_snapshots(tmp_path):
         assert answer(alone, "/etcdserverpb.KV/Range", field(1, b"k")) == (grpc.StatusCode.UNAVAILABLE, "etcdserver: no leader")
         cluster.members[1].start(wait=False)
         retry(lambda: alone.put("k", "w"))
-
-
-def test_writes_time_out_at_a_leader_without_followers(tmp_path):
-    """The write is in the leader's log, but no other member confirms it before the leader steps down."""
-    with Cluster(tmp_path) as cluster:
-        def attempt():
-            leader = cluster.leader()
-            try:
-                for member in cluster.members:
-                    if member is not leader:
-                        member.freeze()
-                assert answer(leader, "/etcdserverpb.KV/Put", KEY) == (
-                    grpc.StatusCode.UNAVAILABLE, "etcdserver: request timed out")
-            finally:
-                for member in cluster.members:
-                    member.process.send_signal(signal.SIGCONT)
-
-        # On a busy machine, the leader may step down before the request arrives. The write then waits for a leader, and the error
-        # is another one.
-        retry(attempt)
-
-
-def test_a_timeout_names_a_failed_leader(tmp_path):
-    with Cluster(tmp_path) as cluster:
-        def attempt():
-            leader = cluster.leader()
-            follower = next(member for member in cluster.members if member is not leader)
-            answer(follower, "/etcdserverpb.KV/Put", KEY)
-            # The frozen leader never reads the proposal from its socket.
-            leader.freeze()
-            try:
-                assert answer(follower, "/etcdserverpb.KV/Put", KEY) == (
-                    grpc.StatusCode.UNAVAILABLE, "etcdserver: request timed out, possibly due to previous leader failure")
-            finally:
-                leader.process.send_signal(signal.SIGCONT)
-
-        # On a busy machine, the others may elect a leader before the request arrives, or only long after.
-        retry(attempt)
 
 
 class OneWayRelay(Relay):

@@ -8,6 +8,7 @@ import EtcdLease
 import EtcdMVCC
 import EtcdMember
 import EtcdMembership
+import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
@@ -362,6 +363,10 @@ extension Simulation {
             finished(DatabaseTask(rawValue: token), problem, of: member)
         }
         if settings.bug == .progressBeforeEvents, !effects.measurements.changes.isEmpty { try reportProgressEarly(member) }
+        if settings.scenario != nil {
+            for case .end(let call, let error?) in effects.responses.flatMap(\.responses) { member.errors[call] = error }
+            for case .refused(let call, _) in effects.responses.flatMap(\.responses) { member.errors[call] = .limitExceeded }
+        }
         for (_, responses) in effects.responses { try receive(responses, from: member) }
     }
 

@@ -1,5 +1,5 @@
-// Situations that once showed a bug. A seed would replay one only until the next change of a member's timing, so a script brings it
-// about, and fails if it cannot. All checkers judge the run as usual.
+// Situations that once showed a bug, or that need exact times. A seed would replay one only until the next change of a member's timing,
+// so a script brings it about, and fails if it cannot. All checkers judge the run as usual.
 
 import EtcdBase
 import EtcdMember
@@ -19,11 +19,19 @@ package enum Scenario: String, Sendable, CaseIterable {
     case lateVote
     /// An operator adds a member before the clocks have counted the five seconds for which members must have been connected.
     case additionAfterBoot
+    /// A write is in the leader's log, but no other member confirms it before the leader steps down.
+    case timeoutWithoutFollowers
+    /// A follower passes a write to a leader that never reads it. The error names the failed leader.
+    case timeoutAfterLeaderFailure
+    /// A physical compaction gets its response when it is complete, also after the request timeout, as with Go etcd.
+    case compactionBeyondTimeout
+    /// Writes that arrive during a transfer of leadership wait for the next leader, and are not refused.
+    case writesDuringTransfers
 
     package func settings(seed: UInt64) -> SimulationSettings {
         var settings = SimulationSettings(seed: seed)
         (settings.scenario, settings.hasFaults, settings.checksReconfiguration, settings.clients) = (self, false, true, 1)
-        (settings.seconds, settings.servingSeconds, settings.catchUpSeconds) = (12, 4, 2)
+        (settings.seconds, settings.servingSeconds, settings.catchUpSeconds) = (self == .writesDuringTransfers ? 6 : 12, 4, 2)
         return settings
     }
 }
@@ -37,14 +45,18 @@ extension Simulation {
         case .powerFailureInDefragmentation: try failPowerInDefragmentation(of: leader)
         case .lateVote: try delayVote(of: leader, for: members[(leader.slot + 1) % members.count])
         case .additionAfterBoot: try addAfterBoot(at: leader)
+        case .timeoutWithoutFollowers: try writeWithoutFollowers(at: leader)
+        case .timeoutAfterLeaderFailure: try writeThroughFailed(leader)
+        case .compactionBeyondTimeout: try compactSlowly(at: leader)
+        case .writesDuringTransfers: try writeDuringTransfers(at: leader)
         }
     }
 
     private static func missed(_ state: String) -> Violation { Violation(checker: "scenario", text: "not reached: \(state)") }
 
-    private func require(_ state: String, _ isReached: Bool) throws(Violation) { if !isReached { throw Self.missed(state) } }
+    func require(_ state: String, _ isReached: Bool) throws(Violation) { if !isReached { throw Self.missed(state) } }
 
-    private func wait(_ state: String, _ isReached: () -> Bool) throws(Violation) {
+    func wait(_ state: String, _ isReached: () -> Bool) throws(Violation) {
         try run(until: faultsEnd, or: isReached)
         try require(state, isReached())
     }
@@ -52,12 +64,12 @@ extension Simulation {
     private func cutMessages(to member: SimulatedMember) { for other in members { network.cut(other.slot, member.slot) } }
 
     /// Keeps the requests for the database in the member's queue, until `writeFile` is called.
-    private func holdDatabase(of member: SimulatedMember) throws(Violation) {
+    func holdDatabase(of member: SimulatedMember) throws(Violation) {
         try wait("the database is idle") { !member.isCommitBusy }
         member.isCommitBusy = true
     }
 
-    private func commit(puts count: Int, at leader: SimulatedMember) throws(Violation) {
+    func commit(puts count: Int, at leader: SimulatedMember) throws(Violation) {
         let revision = checkers.reference.revision + Int64(count)
         for _ in 0..<count { try send(.put(PutRequest(key: randomKey(), value: Bytes("value-\(newNumber())"))), of: leader) }
         try wait("the puts are applied") { checkers.reference.revision >= revision }

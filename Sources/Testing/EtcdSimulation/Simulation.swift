@@ -13,6 +13,7 @@
 //     Simulation+Faults             random faults, and how they are healed
 //     Simulation+Overload           callers that compete for one resource
 //     Simulation+Scenarios          scripted faults that once showed a bug
+//     Simulation+Timeouts           scenarios about when a write ends
 //     Simulation+Checks             the checks after every step, and at the end
 
 import EtcdBase

@@ -176,7 +176,7 @@ struct SimulationTests {
         #expect(sum.logins > 50 && sum.accessChanges > 100 && sum.refusals > 50 && sum.acknowledged > 1000)
     }
 
-    @Test("situations that once showed a bug come about, and run clean", arguments: Scenario.allCases, UInt64(1)...2)
+    @Test("scripted situations come about, and run clean", arguments: Scenario.allCases, UInt64(1)...2)
     func regressions(scenario: Scenario, seed: UInt64) {
         let violation = Simulation(scenario.settings(seed: seed)).run().violation
         #expect(violation == nil, "seed \(seed): \(String(describing: violation))")

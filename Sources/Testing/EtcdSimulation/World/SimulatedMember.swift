@@ -4,6 +4,7 @@
 import EtcdBase
 import EtcdMember
 import EtcdMembership
+import EtcdMessages
 import EtcdRaft
 import EtcdReplica
 import EtcdSimulatedDisk
@@ -52,6 +53,8 @@ final class SimulatedMember {
     var diskHangsUntil: VirtualTime = 0
     /// The revision of the last snapshot that the member installed from a leader.
     var replacedAt: Int64 = 0
+    /// The errors with which the member has ended calls. Only scenarios record them.
+    var errors: [CallID: EtcdError] = [:]
 
     init(slot: Int, disk: SimulatedDisk, clock: SimulatedClock) {
         self.slot = slot

@@ -1,0 +1,80 @@
+// Scenarios about when a write ends, and with which error. Real processes would wait for seconds, and a busy machine would change
+// the order of a request and an election.
+
+import EtcdBase
+import EtcdMember
+import EtcdMessages
+import EtcdRaft
+import EtcdReplica
+
+extension Simulation {
+    private static let requestTimeout = Duration.seconds(7)
+    /// A member looks for late requests at each tick: every 100 ms, by a clock that may drift.
+    private static let timeoutDelayMax = Duration.milliseconds(105)
+
+    func writeWithoutFollowers(at leader: SimulatedMember) throws(Violation) {
+        try commit(puts: 1, at: leader)
+        for member in members where member !== leader { member.pausedUntil = faultsEnd }
+        try requireTimeout(at: leader, "etcdserver: request timed out")
+    }
+
+    func writeThroughFailed(_ leader: SimulatedMember) throws(Violation) {
+        let follower = members[(leader.slot + 1) % members.count]
+        try commit(puts: 1, at: follower)
+        leader.pausedUntil = faultsEnd
+        // The election then follows within two election timeouts of the write, whichever timeouts the members have drawn.
+        try run(until: now + .milliseconds(600))
+        try require("the follower has not noticed the failure", follower.state?.raftStatus.lead == leader.id)
+        try requireTimeout(at: follower, "etcdserver: request timed out, possibly due to previous leader failure")
+    }
+
+    func compactSlowly(at member: SimulatedMember) throws(Violation) {
+        try commit(puts: 20, at: member)
+        try holdDatabase(of: member)
+        let begun = clock(member)
+        let call = try begin(.compact(CompactionRequest(revision: checkers.reference.revision, physical: true)), at: member)
+        try wait("the request timeout is over") { clock(member) - begun > Self.requestTimeout + .seconds(1) }
+        try require("the compaction is still awaited", operations[call] != nil)
+        writeFile(member)
+        try requireSuccess(of: [call], at: member)
+    }
+
+    func writeDuringTransfers(at member: SimulatedMember) throws(Violation) {
+        let other = members[(member.slot + 1) % members.count]
+        try commit(puts: 1, at: member)
+        for (leader, target) in [(member, other), (other, member), (member, other), (other, member)] {
+            leader.post(.transferLeadership(to: target.id))
+            scheduleIteration(leader)
+            var calls: [CallID] = []
+            while !target.isLeader, calls.count < 1000 {
+                calls.append(try beginPut(at: member))
+                try run(until: now + .milliseconds(1))
+            }
+            try require("the leadership has moved during writes", target.isLeader && !calls.isEmpty)
+            try requireSuccess(of: calls, at: member)
+        }
+    }
+
+    private func begin(_ kind: ClientOperation.Kind, at member: SimulatedMember) throws(Violation) -> CallID {
+        try send(kind, of: member, timeout: Self.never)
+        return nextNumber
+    }
+
+    private func beginPut(at member: SimulatedMember) throws(Violation) -> CallID {
+        try begin(.put(PutRequest(key: randomKey(), value: Bytes("value-\(newNumber())"))), at: member)
+    }
+
+    private func requireSuccess(of calls: [CallID], at member: SimulatedMember) throws(Violation) {
+        try wait("the calls have ended") { calls.allSatisfy { operations[$0] == nil } }
+        let errors = calls.compactMap { member.errors[$0]?.message }
+        try require("all calls succeed, instead of \(errors.prefix(3))", errors.isEmpty)
+    }
+
+    private func requireTimeout(at member: SimulatedMember, _ message: String) throws(Violation) {
+        let begun = clock(member), call = try beginPut(at: member)
+        try wait("the write has ended") { operations[call] == nil }
+        let error = member.errors[call], delay = clock(member) - begun - Self.requestTimeout
+        try require("\(message), instead of \(error?.message ?? "success")", error?.code == .unavailable && error?.message == message)
+        try require("the write ends on time, instead of \(delay) later", delay >= .zero && delay <= Self.timeoutDelayMax)
+    }
+}
