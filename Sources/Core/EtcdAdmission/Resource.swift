@@ -10,7 +10,7 @@ package enum Resource: Int, Sendable, CaseIterable {
     /// Calls are refused by a rule of `--client-limits`.
     case clientLimits
     /// Requests wait for the thread that runs Raft. The member needs a faster processor, or less load.
-    case memberThread
+    case processor
     /// Calls are refused because unfinished ones use too much memory. Another queue shows what these wait for.
     case requestMemory
     /// Calls wait until their client has read the responses on their connection.

@@ -135,7 +135,7 @@ package struct SimulationSettings: Sendable {
         settings.hasFlood = seed % 16 == 7
         if seed % 16 == 11 { (settings.hasContenders, settings.hasFaults, settings.tokenKind) = (true, seed % 32 != 11, .none) }
         if seed % 16 == 13 {
-            (settings.overloaded, settings.hasFaults, settings.tokenKind) = (seed % 32 == 13 ? .log : .memberThread, false, .none)
+            (settings.overloaded, settings.hasFaults, settings.tokenKind) = (seed % 32 == 13 ? .log : .processor, false, .none)
         }
         // Among random faults, a replaced leader rarely survives until it can make a mistake.
         if seed % 16 == 15 {

@@ -93,7 +93,7 @@ final class AdmissionControl {
 
     init(_ settings: ServiceSettings, _ continuations: ContinuationQueue) {
         self.continuations = continuations
-        turns = WorkQueue(.memberThread, meter)
+        turns = WorkQueue(.processor, meter)
         smallReads = Slots(.smallReads, meter, capacity: Limits.smallReads)
         largeReads = Slots(.largeReads, meter, capacity: Limits.largeCalls)
         largeWrites = Slots(.largeWrites, meter, capacity: Limits.largeCalls)
