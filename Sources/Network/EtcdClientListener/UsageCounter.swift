@@ -1,6 +1,7 @@
 // Counts the calls of each client and the operations on each key prefix, for `etcdctl top`. Each event loop counts its own calls, and
 // the results are added when a member is asked for them. Nothing is counted while nobody asks.
 
+package import EtcdAdmission
 package import EtcdBase
 import EtcdHTTP2
 import EtcdMVCC
@@ -11,12 +12,17 @@ import EtcdMetrics
 /// What a client of the usage service wants to know.
 package enum UsageQuestion: Sendable {
     case clients
+    case queues
     /// - Parameter depth: the number of parts in a prefix.
     case prefixes(depth: Int)
 
     /// - Parameter request: the request of `rpc`, which the member has accepted.
     init(_ rpc: RPC, _ request: Bytes) {
-        self = rpc == .prefixUsage ? .prefixes(depth: (try? PrefixUsageRequest(decoding: request).depth) ?? 1) : .clients
+        switch rpc {
+        case .prefixUsage: self = .prefixes(depth: (try? PrefixUsageRequest(decoding: request).depth) ?? 1)
+        case .queueUsage: self = .queues
+        default: self = .clients
+        }
     }
 }
 
@@ -25,15 +31,18 @@ package struct UsageReport: Sendable {
     package internal(set) var countedNanoseconds: UInt64
     package internal(set) var clients: [CallerName: ClientUsage] = [:]
     package internal(set) var prefixes: [Bytes: PrefixUsage] = [:]
+    package internal(set) var queues: AdmissionCounts?
 
     package mutating func add(_ other: UsageReport) {
         countedNanoseconds = max(countedNanoseconds, other.countedNanoseconds)
+        if let counts = other.queues { queues?.add(counts) }
         for (client, usage) in other.clients { clients[client, default: ClientUsage()].add(usage) }
         for (prefix, usage) in other.prefixes { prefixes[prefix, default: PrefixUsage()].add(usage) }
     }
 
     /// The fields of the response, with the busiest clients or prefixes first.
     package var fields: Bytes {
+        if let queues { return queues.usageFields() }
         var fields = UsageFields()
         fields.add(countedNanoseconds: countedNanoseconds)
         func weight(_ client: ClientUsage) -> UInt64 { UsageCounter.weight(client) + client.watchers }
@@ -266,6 +275,7 @@ final class UsageResponder: CallResponder {
 extension ClientListener {
     /// What this event loop has counted, and the open watches of its clients.
     package func usage(_ question: UsageQuestion) -> UsageReport {
+        if case .queues = question { return UsageReport(countedNanoseconds: 0, queues: counts.admission) }
         let now = clock()
         if case .prefixes(let depth) = question { return usageCounter.prefixes(depth: depth, now: now) }
         // Visiting all streams for each question would let a flood of questions delay other clients.

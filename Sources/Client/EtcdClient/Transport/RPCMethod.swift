@@ -270,3 +270,7 @@ extension RPCMethod where Request == Swiftetcd_ClientUsageRequest, Response == S
 extension RPCMethod where Request == Swiftetcd_PrefixUsageRequest, Response == Swiftetcd_PrefixUsageResponse {
     package static var prefixUsage: Self { Self("swiftetcd.Usage", "Prefixes", repeatable: true) }
 }
+
+extension RPCMethod where Request == Swiftetcd_QueueUsageRequest, Response == Swiftetcd_QueueUsageResponse {
+    package static var queueUsage: Self { Self("swiftetcd.Usage", "Queues", repeatable: true) }
+}

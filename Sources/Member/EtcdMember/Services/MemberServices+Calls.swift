@@ -74,7 +74,7 @@ extension MemberServices {
     /// A learner may lag far behind, so it only serves its status and usage, snapshots and serializable ranges.
     private func checkLearnerServes(_ request: CheckedRequest) throws(EtcdError) {
         switch request.rpc {
-        case .status, .snapshot, .clientUsage, .prefixUsage: return
+        case .status, .snapshot, .clientUsage, .prefixUsage, .queueUsage: return
         case .range: if case .range(let range) = try request.decoded(), range.serializable { return }
         default: break
         }
@@ -143,6 +143,7 @@ extension MemberServices {
         case .healthWatch: try health.watch(request.encoded(), writer)
         case .healthList: try health.list(request.encoded(), writer)
 
+        case .queueUsage: try usage.queues(metadata, writer)
         case .clientUsage: try usage.clients(metadata, writer)
         case .prefixUsage: try usage.prefixes(request.encoded(), metadata, writer)
 

@@ -1,6 +1,7 @@
 // The usage service, for `etcdctl top`. The member checks the permission, and knows the sizes of prefixes, their watchers and its own
 // processor time. The client listener adds what it has counted on its event loops.
 
+package import EtcdAdmission
 package import EtcdBase
 import EtcdMVCC
 import EtcdMessages
@@ -30,18 +31,25 @@ final class UsageService {
     private let jobs: WorkerJobs
     private let hub: WatchHub
     private let processorUsage: ProcessorUsage
+    private let meter: AdmissionMeter
     private var sizes: [Int: Sizes] = [:]
 
     init(_ shared: SharedComponents, _ hub: WatchHub) {
         member = shared.member
         jobs = shared.jobs
         processorUsage = shared.processorUsage
+        meter = shared.admission.meter
         self.hub = hub
     }
 
     func clients(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
         respond(processorUsage.fields(now: member.now), writer)
+    }
+
+    func queues(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
+        try member.authorize(.administration, metadata)
+        respond(meter.counts.usageFields(clockNanoseconds: meter.now.nanoseconds), writer)
     }
 
     func prefixes(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -97,6 +105,27 @@ final class UsageService {
 
     private func respond(_ fields: Bytes, _ writer: any ResponseWriter) {
         writer.succeed(member.message(member.view.latestRevision, fields))
+    }
+}
+
+extension AdmissionCounts {
+    /// The fields of the response about queues.
+    /// - Parameter clockNanoseconds: 0 leaves the field out.
+    package func usageFields(clockNanoseconds: UInt64 = 0) -> Bytes {
+        var response = Swiftetcd_QueueUsageResponse()
+        response.clockNanoseconds = clockNanoseconds
+        response.queues = Resource.allCases.map { resource in
+            let row = self[resource]
+            var queue = Swiftetcd_QueueUsage()
+            queue.name = resource.name
+            queue.waiting = UInt64(clamping: row.waiting)
+            queue.waitedSeconds = row.waitedSeconds
+            queue.refusals = row.refusals
+            queue.lastRefusedUser = row.lastRefused?.user ?? ""
+            queue.lastRefusedAddress = row.lastRefused?.address ?? ""
+            return queue
+        }
+        return (try? response.encodedBytes()) ?? Bytes()
     }
 }
 

@@ -228,6 +228,10 @@ extension RPC {
             RPCDefinition(
                 "/swiftetcd.Usage/Prefixes", .unary, .read, [],
                 Swiftetcd_PrefixUsageRequest.self, Swiftetcd_PrefixUsageResponse.self)
+        case .queueUsage:
+            RPCDefinition(
+                "/swiftetcd.Usage/Queues", .unary, .read, [],
+                Swiftetcd_QueueUsageRequest.self, Swiftetcd_QueueUsageResponse.self, isUrgent: true)
         }
     }
 }

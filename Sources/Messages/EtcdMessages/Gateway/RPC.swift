@@ -94,6 +94,7 @@ package enum RPC: Int, Sendable, Hashable, CaseIterable {
 
     case clientUsage
     case prefixUsage
+    case queueUsage
 }
 
 /// The properties of an RPC.

@@ -171,6 +171,66 @@ package nonisolated struct Swiftetcd_PrefixUsage: Sendable {
   package init() {}
 }
 
+package nonisolated struct Swiftetcd_QueueUsageRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct Swiftetcd_QueueUsageResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var header: Etcdserverpb_ResponseHeader {
+    get {_header ?? Etcdserverpb_ResponseHeader()}
+    set {_header = newValue}
+  }
+  /// Returns true if `header` has been explicitly set.
+  package var hasHeader: Bool {self._header != nil}
+  /// Clears the value of `header`. Subsequent reads from it will return its default value.
+  package mutating func clearHeader() {self._header = nil}
+
+  /// the member's monotonic clock, for rates
+  package var clockNanoseconds: UInt64 = 0
+
+  /// a queue may occur twice; its numbers must then be added
+  package var queues: [Swiftetcd_QueueUsage] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _header: Etcdserverpb_ResponseHeader? = nil
+}
+
+package nonisolated struct Swiftetcd_QueueUsage: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var name: String = String()
+
+  package var waiting: UInt64 = 0
+
+  /// the sum over all work, including what still waits
+  package var waitedSeconds: Double = 0
+
+  package var refusals: UInt64 = 0
+
+  package var lastRefusedUser: String = String()
+
+  package var lastRefusedAddress: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 fileprivate nonisolated let _protobuf_package = "swiftetcd"
@@ -452,6 +512,124 @@ nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobu
     if lhs.deletes != rhs.deletes {return false}
     if lhs.reads != rhs.reads {return false}
     if lhs.watchers != rhs.watchers {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Swiftetcd_QueueUsageRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".QueueUsageRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Swiftetcd_QueueUsageRequest, rhs: Swiftetcd_QueueUsageRequest) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Swiftetcd_QueueUsageResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".QueueUsageResponse"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}header\0\u{3}clock_nanoseconds\0\u{1}queues\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._header) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.clockNanoseconds) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.queues) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._header {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if self.clockNanoseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.clockNanoseconds, fieldNumber: 2)
+    }
+    if !self.queues.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.queues, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Swiftetcd_QueueUsageResponse, rhs: Swiftetcd_QueueUsageResponse) -> Bool {
+    if lhs._header != rhs._header {return false}
+    if lhs.clockNanoseconds != rhs.clockNanoseconds {return false}
+    if lhs.queues != rhs.queues {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Swiftetcd_QueueUsage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".QueueUsage"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}waiting\0\u{3}waited_seconds\0\u{1}refusals\0\u{3}last_refused_user\0\u{3}last_refused_address\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.waiting) }()
+      case 3: try { try decoder.decodeSingularDoubleField(value: &self.waitedSeconds) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.refusals) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.lastRefusedUser) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.lastRefusedAddress) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if self.waiting != 0 {
+      try visitor.visitSingularUInt64Field(value: self.waiting, fieldNumber: 2)
+    }
+    if self.waitedSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.waitedSeconds, fieldNumber: 3)
+    }
+    if self.refusals != 0 {
+      try visitor.visitSingularUInt64Field(value: self.refusals, fieldNumber: 4)
+    }
+    if !self.lastRefusedUser.isEmpty {
+      try visitor.visitSingularStringField(value: self.lastRefusedUser, fieldNumber: 5)
+    }
+    if !self.lastRefusedAddress.isEmpty {
+      try visitor.visitSingularStringField(value: self.lastRefusedAddress, fieldNumber: 6)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: Swiftetcd_QueueUsage, rhs: Swiftetcd_QueueUsage) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.waiting != rhs.waiting {return false}
+    if lhs.waitedSeconds != rhs.waitedSeconds {return false}
+    if lhs.refusals != rhs.refusals {return false}
+    if lhs.lastRefusedUser != rhs.lastRefusedUser {return false}
+    if lhs.lastRefusedAddress != rhs.lastRefusedAddress {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

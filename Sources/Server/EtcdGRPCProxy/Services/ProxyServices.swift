@@ -84,7 +84,8 @@ final class ProxyServices: Sendable {
         case .lock, .unlock, .electionCampaign, .electionProclaim, .electionLeader, .electionResign:
             keys.invalidating(try Self.written(rpc, request), namespace.isEmpty ? .member(request) : try queue(rpc, request))
         // The response would name clients and keys outside the namespace.
-        case .clientUsage where !namespace.isEmpty, .prefixUsage where !namespace.isEmpty: throw .permissionDenied
+        case .clientUsage where !namespace.isEmpty, .prefixUsage where !namespace.isEmpty, .queueUsage where !namespace.isEmpty:
+            throw .permissionDenied
         default: .member(request)
         }
     }
