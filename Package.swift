@@ -194,7 +194,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC",
             "EtcdRaft", "EtcdWAL", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember",
-            "EtcdSimulatedDisk", "EtcdAdmission",
+            "EtcdSimulatedDisk", "EtcdAdmission", heap,
         ]),
     program("EtcdSimulateMain", in: "Testing", ["EtcdSimulation"]),
     module("EtcdDataDriven", in: "Testing", []),

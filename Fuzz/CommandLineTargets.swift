@@ -33,7 +33,7 @@ private let tree: Command = {
         _ = try? GoNumber.int(text, base: base)
         _ = try? GoNumber.unsigned(text, base: base)
     }
-    _ = try? Duration.parsed(goText: text)
+    _ = try? GoDuration(parsing: text)
     guard let words = try? QuotedText.words(text) else { return }
     _ = Parser.parse(tree, words)
     _ = Completion.candidates(tree, words)

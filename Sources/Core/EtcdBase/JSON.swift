@@ -79,7 +79,7 @@ extension JSONValue {
         case .unsigned(let value): output += String(value).utf8
         case .signed(let value): output += String(value).utf8
         case .number(let text): output += text.utf8
-        case .string(let text): Self.write(text, into: &output)
+        case .string(let text): Self.escapes.appendQuoted(text, to: &output)
         case .array(let values):
             output.append(UInt8(ascii: "["))
             for (position, value) in values.enumerated() {
@@ -91,7 +91,7 @@ extension JSONValue {
             output.append(UInt8(ascii: "{"))
             for (position, member) in members.enumerated() {
                 if position > 0 { output.append(UInt8(ascii: ",")) }
-                Self.write(member.key, into: &output)
+                Self.escapes.appendQuoted(member.key, to: &output)
                 output.append(UInt8(ascii: ":"))
                 member.value.write(into: &output)
             }
@@ -99,25 +99,7 @@ extension JSONValue {
         }
     }
 
-    private static func write(_ text: String, into output: inout [UInt8]) {
-        output.append(UInt8(ascii: "\""))
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": output += "\\\"".utf8
-            case "\\": output += "\\\\".utf8
-            case "\n": output += "\\n".utf8
-            case "\r": output += "\\r".utf8
-            case "\t": output += "\\t".utf8
-            case "\u{8}": output += "\\b".utf8
-            case "\u{c}": output += "\\f".utf8
-            case "<", ">", "&", "\u{2028}", "\u{2029}", "\0"..."\u{1f}":
-                let digits = String(scalar.value, radix: 16)
-                output += ("\\u" + String(repeating: "0", count: 4 - digits.count) + digits).utf8
-            default: output += Array(Character(scalar).utf8)
-            }
-        }
-        output.append(UInt8(ascii: "\""))
-    }
+    private static let escapes: JSONEscapes = [.shortForms, .html]
 }
 
 // MARK: - Reading

@@ -65,7 +65,7 @@ extension GoDuration {
     /// Reads what Go's `time.ParseDuration` reads: an optional sign and one or more numbers, each with a unit of
     /// ns, us (also µs, μs), ms, s, m or h. A bare `0` needs no unit.
     package init(parsing text: String) throws(GoDurationError) {
-        let invalid = GoDurationError(description: "time: invalid duration \(goQuoted(text))")
+        let invalid = GoDurationError(description: "time: invalid duration \(text.quoted)")
         var rest = Array(text.utf8)[...]
         let negative = rest.first == UInt8(ascii: "-")
         if rest.first == UInt8(ascii: "-") || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
@@ -82,12 +82,12 @@ extension GoDuration {
             guard let part = Self.parseNumber(&rest, limit: limit) else { throw invalid }
             let unit = Self.takeUnit(&rest)
             if unit.isEmpty {
-                throw GoDurationError(description: "time: missing unit in duration \(goQuoted(text))")
+                throw GoDurationError(description: "time: missing unit in duration \(text.quoted)")
             }
             let unitText = String(decoding: unit, as: UTF8.self)
             guard let unitNanoseconds = Self.units[unitText] else {
                 throw GoDurationError(
-                    description: "time: unknown unit \(goQuoted(unitText)) in duration \(goQuoted(text))"
+                    description: "time: unknown unit \(unitText.quoted) in duration \(text.quoted)"
                 )
             }
             let (whole, overflow) = part.whole.multipliedReportingOverflow(by: unitNanoseconds)
@@ -158,4 +158,12 @@ extension GoDuration {
         "ns": 1, "us": 1_000, "\u{00B5}s": 1_000, "\u{03BC}s": 1_000, "ms": 1_000_000,
         "s": 1_000_000_000, "m": 60_000_000_000, "h": 3_600_000_000_000,
     ]
+}
+
+extension Duration {
+    /// Reads `1h2m3.5s`, `100ms`, `0`; nil for anything else.
+    package init?(goText text: String) {
+        guard let parsed = try? GoDuration(parsing: text) else { return nil }
+        self = parsed.duration
+    }
 }

@@ -1,4 +1,4 @@
-// Parses numbers and durations as Go does, for the flags and arguments of etcd's tools, with Go's error messages.
+// Parses numbers and booleans as Go does, for the flags and arguments of etcd's programs, with Go's error messages.
 
 #if canImport(Glibc)
 import Glibc
@@ -20,6 +20,7 @@ package struct NumberError: Error, Equatable, CustomStringConvertible {
         self.reason = reason
     }
 
+    package var isOutOfRange: Bool { reason == "value out of range" }
     package var description: String { "strconv.\(function): parsing \(text.quoted): \(reason)" }
 }
 
@@ -29,6 +30,14 @@ package enum GoNumber {
         var buffer = [CChar](repeating: 0, count: 400)
         let count = withVaList([CInt(fractionDigits), value]) { vsnprintf(&buffer, buffer.count, "%.*f", $0) }
         return String(decoding: buffer.prefix(max(0, Int(count))).map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
+    }
+
+    package static func bool(_ text: String) -> Bool? {
+        switch text {
+        case "1", "t", "T", "true", "TRUE", "True": true
+        case "0", "f", "F", "false", "FALSE", "False": false
+        default: nil
+        }
     }
 
     /// - Parameter base: 2…36, or 0 to derive the base from the prefix (`0x`, `0o`, `0b`, or a leading zero for octal).
@@ -92,75 +101,5 @@ package enum GoNumber {
         guard !wasLine else { throw bad("invalid syntax") }
         guard !isTooLarge else { throw bad("value out of range") }
         return sum
-    }
-}
-
-/// The error for a text that cannot be parsed as a duration.
-package struct DurationError: Error, Equatable, CustomStringConvertible {
-    package let description: String
-
-    package init(description: String) {
-        self.description = description
-    }
-}
-
-extension Duration {
-    /// Reads `1h2m3.5s`, `100ms`, `-1.5h`, `0`.
-    package static func parsed(goText text: String) throws(DurationError) -> Duration {
-        let bad = DurationError(description: "time: invalid duration \(text.quoted)")
-        var rest = Array(text.utf8)[...]
-        let isNegative = rest.first == UInt8(ascii: "-")
-        if isNegative || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
-        if rest.elementsEqual("0".utf8) { return .zero }
-        guard !rest.isEmpty else { throw bad }
-        let limit: UInt64 = 1 << 63
-        var nanoseconds: UInt64 = 0
-        while !rest.isEmpty {
-            let whole = rest.prefix(while: isDigit)
-            rest = rest.dropFirst(whole.count)
-            var fraction: ArraySlice<UInt8> = []
-            if rest.first == UInt8(ascii: ".") {
-                rest.removeFirst()
-                fraction = rest.prefix(while: isDigit)
-                rest = rest.dropFirst(fraction.count)
-            }
-            guard !whole.isEmpty || !fraction.isEmpty else { throw bad }
-            let word = String(decoding: rest.prefix { !isDigit($0) && $0 != UInt8(ascii: ".") }, as: UTF8.self)
-            rest = rest.dropFirst(word.utf8.count)
-            guard !word.isEmpty else {
-                throw DurationError(description: "time: missing unit in duration \(text.quoted)")
-            }
-            guard let unit = units[word] else {
-                throw DurationError(description: "time: unknown unit \(word.quoted) in duration \(text.quoted)")
-            }
-            let number = whole.isEmpty ? 0 : UInt64(String(decoding: whole, as: UTF8.self))
-            guard let number, case (let product, false) = number.multipliedReportingOverflow(by: unit) else {
-                throw bad
-            }
-            var part = 0.0, scale = 1.0
-            for digit in fraction.prefix(18) {
-                part = part * 10 + Double(digit - UInt8(ascii: "0"))
-                scale *= 10
-            }
-            // Each summand must be within the limit, or the sum of two could overflow.
-            guard product <= limit else { throw bad }
-            nanoseconds += product + UInt64(part * (Double(unit) / scale))
-            guard nanoseconds <= limit else { throw bad }
-        }
-        guard isNegative || nanoseconds < limit else { throw bad }
-        return .nanoseconds(isNegative ? Int64(truncatingIfNeeded: 0 &- nanoseconds) : Int64(nanoseconds))
-    }
-
-    private static func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
-
-    private static let units: [String: UInt64] = [
-        "ns": 1, "us": 1000, "µs": 1000, "μs": 1000, "ms": 1_000_000, "s": 1_000_000_000, "m": 60_000_000_000,
-        "h": 3_600_000_000_000,
-    ]
-
-    /// Reads `1h2m3.5s`, `100ms`, `0`; nil for anything else.
-    package init?(goText text: String) {
-        guard let duration = try? Duration.parsed(goText: text) else { return nil }
-        self = duration
     }
 }

@@ -1,5 +1,7 @@
 // Text and bytes in double quotes, as Go's `%q` verb writes them.
 
+package import EtcdBase
+
 extension Collection<UInt8> {
     /// The bytes in double quotes, escaped as by Go's `%q`.
     package var quoted: String {
@@ -58,3 +60,8 @@ extension Collection<UInt8> {
 extension String {
     package var quoted: String { rawBytes.quoted }
 }
+
+/// Quotes ordinary text, in which no character stands for a raw byte.
+package func goQuoted(_ text: String) -> String { text.utf8.quoted }
+
+package func quoted(_ bytes: Bytes) -> String { bytes.array.quoted }

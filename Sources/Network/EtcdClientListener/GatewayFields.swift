@@ -1,6 +1,7 @@
 // Reads the metadata of a JSON gateway call from its HTTP header fields. As in grpc-gateway, `Grpc-Metadata-X` becomes the
 // metadata `x`, `Authorization` is passed through, and `Grpc-Timeout` limits the call's duration.
 
+import EtcdBase
 import EtcdMember
 import EtcdMessages
 import NIOCore
@@ -40,7 +41,7 @@ struct GatewayFields {
     /// Refuses binary metadata that isn't base64, as grpc-gateway does, although the member uses no binary metadata.
     private static func checkBinary(_ name: String, _ value: String) throws(EtcdError) {
         let text = Array(value.utf8)
-        guard case .failure(let failure) = Base64Decoder.decode(text, isPadded: text.count % 4 == 0) else { return }
+        guard case .failure(let failure) = Base64.standard.decode(text, isPadded: text.count % 4 == 0) else { return }
         let written = name.split(separator: "-", omittingEmptySubsequences: false).map {
             String($0.prefix(1)).uppercased() + String($0.dropFirst())
         }

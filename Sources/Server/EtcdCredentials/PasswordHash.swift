@@ -74,39 +74,8 @@ package enum PasswordHash {
         return difference == 0
     }
 
-    private static let digits = Array("./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
-
-    /// Encodes a salt or a hash in bcrypt's variant of base64, which has its own digits and no padding.
-    private static func encodeSalt(_ salt: [UInt8]) -> String {
-        var text: [UInt8] = []
-        var (buffer, bits): (UInt32, UInt32) = (0, 0)
-        for byte in salt {
-            buffer = buffer << 8 | UInt32(byte)
-            bits += 8
-            while bits >= 6 {
-                bits -= 6
-                text.append(digits[Int(buffer >> bits & 63)])
-            }
-        }
-        if bits > 0 { text.append(digits[Int(buffer << (6 - bits) & 63)]) }
-        return String(decoding: text, as: UTF8.self)
-    }
-
-    /// Decodes bcrypt's base64; nil if the text has other characters.
-    private static func decodeSalt(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-        var bytes: [UInt8] = []
-        var (buffer, bits): (UInt32, UInt32) = (0, 0)
-        for digit in text {
-            guard let value = digits.firstIndex(of: digit) else { return nil }
-            buffer = buffer << 6 | UInt32(value)
-            bits += 6
-            if bits >= 8 {
-                bits -= 8
-                bytes.append(UInt8(truncatingIfNeeded: buffer >> bits))
-            }
-        }
-        return bytes
-    }
+    /// Encodes a salt or a hash.
+    private static func encodeSalt(_ salt: [UInt8]) -> String { Base64.bcrypt.encode(Bytes(salt), isPadded: false) }
 
     /// Computes a bcrypt hash without libcrypt, so that the password can contain zero bytes.
     /// - Parameter setting: begins with `$2b$`, two digits of cost, `$` and 22 digits of salt.
@@ -114,7 +83,7 @@ package enum PasswordHash {
         let head = 7
         guard setting.count >= head + 22, setting[6] == UInt8(ascii: "$"),
             let cost = Int(String(decoding: setting[4..<6], as: UTF8.self)), costRange.contains(UInt64(cost)),
-            let salt = decodeSalt(setting[head..<(head + 22)]), salt.count == saltBytes
+            let salt = try? Base64.bcrypt.decode(Array(setting[head..<(head + 22)]), isPadded: false).get(), salt.count == saltBytes
         else { return nil }
         let hash = Blowfish.bcrypt(password, salt: salt, cost: cost)
         // Encoding the salt again clears the unused bits of its last digit, which may be set in `setting`.

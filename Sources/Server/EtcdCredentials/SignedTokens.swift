@@ -2,6 +2,7 @@
 // verify them, so no member stores them.
 
 package import EtcdAuth
+import EtcdBase
 import FoundationEssentials
 
 package struct SignedTokens: Sendable {
@@ -105,13 +106,11 @@ package struct SignedTokens: Sendable {
     // MARK: base64url without padding (RFC 4648, 5)
 
     static func encode(_ bytes: [UInt8]) -> String {
-        Data(bytes).base64EncodedString().replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
+        Base64.urlSafe.encode(Bytes(bytes), isPadded: false)
     }
 
     static func decodeBytes(_ text: Substring) -> [UInt8]? {
-        guard text.utf8.allSatisfy({ $0 != UInt8(ascii: "=") && $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "/") }) else { return nil }
-        var standard = String(text).replacing("-", with: "+").replacing("_", with: "/")
-        while standard.utf8.count % 4 != 0 { standard += "=" }
-        return Data(base64Encoded: standard).map { Array($0) }
+        if text.utf8.contains(where: { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }) { return nil }
+        return try? Base64.urlSafe.decode(Array(text.utf8), isPadded: false).get()
     }
 }

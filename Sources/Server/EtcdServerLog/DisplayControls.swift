@@ -1,5 +1,7 @@
 // Characters with which a name could change how the text around it is shown, in a terminal or in a browser.
 
+import EtcdBase
+
 extension Unicode.Scalar {
     /// Whether this is a control character, a line separator, or a character that changes the direction of text.
     package var isDisplayControl: Bool {
@@ -11,8 +13,9 @@ extension Unicode.Scalar {
 
     /// The escape that stands for a display control in JSON, such as `\u202e`.
     package var unicodeEscape: String {
-        let digits = String(value, radix: 16)
-        return "\\u" + String(repeating: "0", count: Swift.max(0, 4 - digits.count)) + digits
+        var escape: [UInt8] = []
+        for unit in utf16 { JSONEscapes().appendEscape(unit, to: &escape) }
+        return String(decoding: escape, as: UTF8.self)
     }
 }
 

@@ -3,6 +3,7 @@
 // Control characters become \u00xx (only \n, \r and \t have short forms). Unlike zap, the encoder also escapes the display controls
 // that JSON allows, such as U+202E.
 
+import EtcdBase
 import EtcdGoCompatibility
 
 struct LogLine {
@@ -93,39 +94,10 @@ enum LogEncoder {
 
     /// Appends a JSON string literal.
     static func appendString(_ text: String, to buffer: inout [UInt8]) {
-        buffer.append(UInt8(ascii: "\""))
         let start = buffer.count
-        var text = text
-        text.withUTF8 { bytes in
-            var begin = 0
-            for (position, byte) in bytes.enumerated() where mustEscape(byte) {
-                buffer.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[begin..<position]))
-                appendEscaped(byte, to: &buffer)
-                begin = position + 1
-            }
-            buffer.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[begin...]))
-        }
+        JSONEscapes.shortWhitespace.appendQuoted(text, to: &buffer)
         buffer.escapeDisplayControls(from: start)
-        buffer.append(UInt8(ascii: "\""))
     }
-
-    private static func mustEscape(_ byte: UInt8) -> Bool { byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") }
-
-    private static func appendEscaped(_ byte: UInt8, to buffer: inout [UInt8]) {
-        buffer.append(UInt8(ascii: "\\"))
-        switch byte {
-        case UInt8(ascii: "\n"): buffer.append(UInt8(ascii: "n"))
-        case UInt8(ascii: "\r"): buffer.append(UInt8(ascii: "r"))
-        case UInt8(ascii: "\t"): buffer.append(UInt8(ascii: "t"))
-        case 0..<0x20:
-            buffer.append(contentsOf: "u00".utf8)
-            buffer.append(hexDigits[Int(byte >> 4)])
-            buffer.append(hexDigits[Int(byte & 0xF)])
-        default: buffer.append(byte)
-        }
-    }
-
-    private static let hexDigits = Array("0123456789abcdef".utf8)
 
     /// Appends the shortest decimal text without an exponent. Not-a-number and infinities become strings.
     private static func appendDouble(_ value: Double, to buffer: inout [UInt8]) {

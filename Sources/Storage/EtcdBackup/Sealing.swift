@@ -34,20 +34,7 @@ package struct BackupKey: Sendable {
 
 /// Decodes base64, and ignores spaces and line feeds. Returns nil for other text.
 private func decodedBase64(_ text: [UInt8]) -> [UInt8]? {
-    let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-    var bytes: [UInt8] = []
-    var bits: UInt32 = 0
-    var bitCount = 0
-    for character in text where !" \t\r\n=".utf8.contains(character) {
-        guard let value = alphabet.firstIndex(of: character) else { return nil }
-        bits = bits << 6 | UInt32(value)
-        bitCount += 6
-        if bitCount >= 8 {
-            bitCount -= 8
-            bytes.append(UInt8(truncatingIfNeeded: bits >> UInt32(bitCount)))
-        }
-    }
-    return bytes
+    try? Base64.standard.decode(text.filter { !" \t=".utf8.contains($0) }, isPadded: false).get()
 }
 
 enum SealedFormat {

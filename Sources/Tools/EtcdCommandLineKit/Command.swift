@@ -33,7 +33,7 @@ package struct Invocation: Sendable {
     package let raw: [String]
 
     package func string(_ name: String) -> String { values[name] ?? "" }
-    package func bool(_ name: String) -> Bool { Flag.bool(string(name)) ?? false }
+    package func bool(_ name: String) -> Bool { GoNumber.bool(string(name)) ?? false }
     package func int(_ name: String) -> Int64 { (try? GoNumber.int(string(name), base: 0)) ?? 0 }
     package func unsigned(_ name: String) -> UInt64 { (try? GoNumber.unsigned(string(name), base: 0)) ?? 0 }
     package func duration(_ name: String) -> Duration { Duration(goText: string(name)) ?? .zero }

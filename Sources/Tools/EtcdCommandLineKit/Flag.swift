@@ -63,22 +63,14 @@ package struct Flag: Sendable {
         switch kind {
         case .string, .stringList: return nil
         case .bool:
-            return Flag.bool(text) == nil ? "strconv.ParseBool: parsing \"\(text)\": invalid syntax" : nil
+            return GoNumber.bool(text) == nil ? "strconv.ParseBool: parsing \"\(text)\": invalid syntax" : nil
         case .int:
             do { _ = try GoNumber.int(text, base: 0) } catch { return error.description }
         case .uint:
             do { _ = try GoNumber.unsigned(text, base: 0) } catch { return error.description }
         case .duration:
-            do { _ = try Duration.parsed(goText: text) } catch { return error.description }
+            do { _ = try GoDuration(parsing: text) } catch { return error.description }
         }
         return nil
-    }
-
-    package static func bool(_ text: String) -> Bool? {
-        switch text {
-        case "1", "t", "T", "true", "TRUE", "True": true
-        case "0", "f", "F", "false", "FALSE", "False": false
-        default: nil
-        }
     }
 }

@@ -76,7 +76,7 @@ enum Settings {
         call.changed.contains(name) || environmentValue(name, call) != nil
     }
 
-    static func isOn(_ name: String, _ call: Invocation) -> Bool { Flag.bool(text(name, call)) ?? false }
+    static func isOn(_ name: String, _ call: Invocation) -> Bool { GoNumber.bool(text(name, call)) ?? false }
 
     static func duration(_ name: String, _ call: Invocation) -> Duration { Duration(goText: text(name, call)) ?? .zero }
 

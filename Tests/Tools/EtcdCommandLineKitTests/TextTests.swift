@@ -47,7 +47,7 @@ import Testing
             ("7ns", .nanoseconds(7)), ("1.s", .seconds(1)),
         ]
     )
-    func durations(text: String, value: Duration) throws { #expect(try Duration.parsed(goText: text) == value) }
+    func durations(text: String, value: Duration) throws { #expect(try GoDuration(parsing: text).duration == value) }
 
     @Test(
         "invalid durations",
@@ -64,7 +64,7 @@ import Testing
         ]
     )
     func invalidDurations(text: String, message: String) {
-        #expect(throws: DurationError(description: message)) { try Duration.parsed(goText: text) }
+        #expect(throws: GoDurationError(description: message)) { try GoDuration(parsing: text) }
     }
 
     @Test(

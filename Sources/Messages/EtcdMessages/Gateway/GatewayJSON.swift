@@ -80,7 +80,7 @@ package enum GatewayJSON {
 
     /// The body of a failed call; its HTTP status is `error.code.httpStatus`.
     package static func errorBody(_ error: EtcdError) -> Bytes {
-        Bytes("{\"code\":\(error.code.rawValue),\"message\":\(quoted(error.message))}")
+        Bytes("{\"code\":\(error.code.rawValue),\"message\":\(JSONEscapes.shortForms.quoted(error.message))}")
     }
 
     /// The last line of a streaming call's HTTP body, if the call failed.
@@ -91,25 +91,4 @@ package enum GatewayJSON {
 
     /// The error for an unknown path. Its HTTP status is 404.
     package static let unknownPath = EtcdError(code: .notFound, message: "Not Found")
-
-    /// The text as a JSON string. Works on bytes, which is faster than on characters: an error message may quote megabytes of the
-    /// request.
-    private static func quoted(_ text: String) -> String {
-        var result = [UInt8(ascii: "\"")]
-        for byte in text.utf8 {
-            switch byte {
-            case UInt8(ascii: "\""): result += "\\\"".utf8
-            case UInt8(ascii: "\\"): result += "\\\\".utf8
-            case UInt8(ascii: "\n"): result += "\\n".utf8
-            case UInt8(ascii: "\r"): result += "\\r".utf8
-            case UInt8(ascii: "\t"): result += "\\t".utf8
-            case 0x08: result += "\\b".utf8
-            case 0x0c: result += "\\f".utf8
-            case 0..<0x20: result += ("\\u00" + twoHexadecimalDigits(byte)).utf8
-            default: result.append(byte)
-            }
-        }
-        result.append(UInt8(ascii: "\""))
-        return String(decoding: result, as: UTF8.self)
-    }
 }

@@ -164,7 +164,7 @@ struct JSONMessageReader {
     /// included, is a multiple of four.
     private static func bytes(_ text: [UInt8]) -> Bytes? {
         let isURLSafe = text.contains { $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
-        let decoded = Base64Decoder.decode(text, isURLSafe: isURLSafe, isPadded: text.count % 4 == 0)
+        let decoded = (isURLSafe ? Base64.urlSafe : .standard).decode(text, isPadded: text.count % 4 == 0)
         guard case .success(let bytes) = decoded else { return nil }
         return Bytes(bytes)
     }

@@ -150,29 +150,13 @@ package struct PlainJSONReader {
         guard let text = string(), text.count % 4 == 0 else { return false }
         var padding = 0
         while padding < 2, padding < text.count, text[text.count - 1 - padding] == UInt8(ascii: "=") { padding += 1 }
+        // Only these digits leave the bits after the last byte 0. Texts with others need the general conversion.
+        if padding > 0, !(padding == 2 ? "AQgw" : "AEIMQUYcgkosw048").utf8.contains(text[text.count - 1 - padding]) { return false }
         let size = text.count / 4 * 3 - padding
         if size == 0, !field.isInOneof { return text.isEmpty }
         output.tag(field.number, .lengthDelimited)
         output.varint(UInt64(size))
-        let start = output.count
-        output.array.append(contentsOf: repeatElement(0, count: size))
-        return output.array.withUnsafeMutableBufferPointer { output in
-            base64Digits.withUnsafeBufferPointer { table in
-                var (bits, count, end): (UInt32, Int, Int) = (0, 0, start)
-                for character in text.dropLast(padding) {
-                    let digit = table[Int(character)]
-                    if digit > 63 { return false }
-                    bits = bits << 6 | UInt32(digit)
-                    count += 6
-                    guard count >= 8 else { continue }
-                    count -= 8
-                    output[end] = UInt8(truncatingIfNeeded: bits >> UInt32(count))
-                    end += 1
-                }
-                // The unused bits after the last byte must be 0. Texts with other bits need the general conversion.
-                return bits & (1 << UInt32(count) - 1) == 0
-            }
-        }
+        return Base64.standard.decode(text, isPadded: true, into: &output.array) == nil
     }
 
     /// An integer, with or without quotes.
@@ -237,12 +221,3 @@ package struct PlainJSONReader {
         if field.isInOneof { output.explicit(field.number, value) } else { output.field(field.number, value) }
     }
 }
-
-/// The values of base64's digits, and 255 for all other characters.
-private let base64Digits: [UInt8] = {
-    var table = [UInt8](repeating: 255, count: 256)
-    for (value, digit) in base64Alphabet.enumerated() { table[Int(digit)] = UInt8(value) }
-    return table
-}()
-
-let base64Alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)

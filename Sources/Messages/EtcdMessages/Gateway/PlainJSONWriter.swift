@@ -127,27 +127,7 @@ package struct PlainJSONWriter {
 
     private mutating func base64(_ bytes: Bytes) {
         output.append(UInt8(ascii: "\""))
-        let start = output.count
-        output.append(contentsOf: repeatElement(UInt8(ascii: "="), count: (bytes.count + 2) / 3 * 4))
-        output.withUnsafeMutableBufferPointer { output in
-            base64Alphabet.withUnsafeBufferPointer { alphabet in
-                bytes.withUnsafeBytes { bytes in
-                    var (index, end) = (0, start)
-                    while index < bytes.count {
-                        let left = bytes.count - index
-                        let second = left > 1 ? UInt32(bytes[index + 1]) : 0
-                        let third = left > 2 ? UInt32(bytes[index + 2]) : 0
-                        let bits = UInt32(bytes[index]) << 16 | second << 8 | third
-                        output[end] = alphabet[Int(bits >> 18)]
-                        output[end + 1] = alphabet[Int(bits >> 12 & 63)]
-                        if left > 1 { output[end + 2] = alphabet[Int(bits >> 6 & 63)] }
-                        if left > 2 { output[end + 3] = alphabet[Int(bits & 63)] }
-                        index += 3
-                        end += 4
-                    }
-                }
-            }
-        }
+        Base64.standard.encode(bytes, into: &output)
         output.append(UInt8(ascii: "\""))
     }
 }

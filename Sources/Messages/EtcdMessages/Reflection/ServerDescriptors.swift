@@ -51,7 +51,7 @@ package struct ServerDescriptors: Sendable {
 
     private init(base64: String) {
         // This cannot fail in a running member: the text is compiled in, and `ServerDescriptorsTests` decodes it.
-        guard let set = try? Google_Protobuf_FileDescriptorSet(serializedBytes: decodeBase64(base64)) else { return }
+        guard let set = try? Google_Protobuf_FileDescriptorSet(serializedBytes: Base64.decode(base64)?.array ?? []) else { return }
         for file in set.file {
             guard let encoded = try? file.encodedBytes() else { continue }
             files[file.name] = File(encoded: encoded, dependencies: file.dependency)
@@ -126,30 +126,4 @@ struct FieldSchema: Sendable {
             default: .bytes
             }
     }
-}
-
-/// Decodes standard base64. Other characters are skipped.
-private func decodeBase64(_ text: String) -> [UInt8] {
-    var result: [UInt8] = []
-    result.reserveCapacity(text.utf8.count / 4 * 3)
-    var bits: UInt32 = 0
-    var count = 0
-    for character in text.utf8 {
-        let digit: UInt8
-        switch character {
-        case UInt8(ascii: "A")...UInt8(ascii: "Z"): digit = character - UInt8(ascii: "A")
-        case UInt8(ascii: "a")...UInt8(ascii: "z"): digit = character - UInt8(ascii: "a") + 26
-        case UInt8(ascii: "0")...UInt8(ascii: "9"): digit = character - UInt8(ascii: "0") + 52
-        case UInt8(ascii: "+"): digit = 62
-        case UInt8(ascii: "/"): digit = 63
-        default: continue
-        }
-        bits = bits << 6 | UInt32(digit)
-        count += 6
-        if count >= 8 {
-            count -= 8
-            result.append(UInt8(truncatingIfNeeded: bits >> UInt32(count)))
-        }
-    }
-    return result
 }

@@ -34,7 +34,8 @@ package enum KeyText {
                 }
                 let byte = bytes[index]
                 if byte < 0x80 {
-                    append(ascii: byte, to: &buffer)
+                    if byte == UInt8(ascii: "\\") { buffer += "\\\\".utf8 }
+                    JSONEscapes().appendEscape(UInt16(byte), to: &buffer)
                     index += 1
                     continue
                 }
@@ -53,17 +54,6 @@ package enum KeyText {
 
     private static func mustEscape(_ byte: UInt8) -> Bool {
         byte < 0x20 || byte >= 0x80 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\")
-    }
-
-    private static func append(ascii byte: UInt8, to buffer: inout [UInt8]) {
-        switch byte {
-        case UInt8(ascii: "\\"): buffer += "\\\\\\\\".utf8
-        case UInt8(ascii: "\""): buffer += "\\\"".utf8
-        case 0..<0x20:
-            buffer += "\\u00".utf8
-            appendHexadecimal(byte, to: &buffer)
-        default: buffer.append(byte)
-        }
     }
 
     /// The size of the UTF-8 character at the beginning of `bytes`; 0 if there is none. The first byte must not be ASCII.

@@ -2,6 +2,7 @@
 // interleaving can occur.
 
 import EtcdBase
+import HeapModule
 
 /// Nanoseconds since the run began.
 typealias VirtualTime = UInt64
@@ -11,13 +12,16 @@ extension VirtualTime {
 }
 
 struct Scheduler {
-    struct Item {
+    private struct Item: Comparable {
         var time: VirtualTime
         var tie: UInt64
         var event: Event
+
+        static func < (left: Item, right: Item) -> Bool { left.time != right.time ? left.time < right.time : left.tie < right.tie }
+        static func == (left: Item, right: Item) -> Bool { left.time == right.time && left.tie == right.tie }
     }
 
-    private var heap: [Item] = []
+    private var heap = Heap<Item>()
     private var rng: SeededRandom
     private(set) var now: VirtualTime = 0
 
@@ -26,14 +30,7 @@ struct Scheduler {
     }
 
     mutating func schedule(_ event: Event, at time: VirtualTime) {
-        heap.append(Item(time: Swift.max(time, now), tie: rng.next(), event: event))
-        var child = heap.count - 1
-        while child > 0 {
-            let parent = (child - 1) / 2
-            guard Self.isBefore(heap[child], heap[parent]) else { break }
-            heap.swapAt(child, parent)
-            child = parent
-        }
+        heap.insert(Item(time: Swift.max(time, now), tie: rng.next(), event: event))
     }
 
     mutating func schedule(_ event: Event, after delay: VirtualTime) {
@@ -42,32 +39,9 @@ struct Scheduler {
 
     /// Removes the next event and advances the time to it.
     mutating func next() -> Event? {
-        guard let first = heap.first else { return nil }
-        let last = heap.removeLast()
-        if !heap.isEmpty {
-            heap[0] = last
-            siftDown()
-        }
+        guard let first = heap.popMin() else { return nil }
         now = first.time
         return first.event
-    }
-
-    private mutating func siftDown() {
-        let moving = heap[0]
-        var parent = 0
-        while true {
-            var child = 2 * parent + 1
-            guard child < heap.count else { break }
-            if child + 1 < heap.count, Self.isBefore(heap[child + 1], heap[child]) { child += 1 }
-            guard Self.isBefore(heap[child], moving) else { break }
-            heap[parent] = heap[child]
-            parent = child
-        }
-        heap[parent] = moving
-    }
-
-    private static func isBefore(_ left: Item, _ right: Item) -> Bool {
-        left.time != right.time ? left.time < right.time : left.tie < right.tie
     }
 }
 

@@ -50,7 +50,7 @@ enum HistoryCommand {
         history.add(calls)
         let values = call.bool("values")
         if printer.format == .json { return Terminal.out(history.json(values: values)) }
-        let draw = printer.format == .table ? table : KeyHistory.text
+        let draw = printer.format == .table ? TextTable.drawing : KeyHistory.text
         let (header, rows) = history.table(callers: !logs.isEmpty, values: values)
         Terminal.out(draw(header, rows))
         if history.unconfirmed.isEmpty { return }

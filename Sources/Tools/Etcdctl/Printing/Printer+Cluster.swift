@@ -37,7 +37,7 @@ extension Printer {
                             + "\"IsLearner\" : \(member.isLearner)\n\n"
                     }.joined()
             },
-            table: { table(["ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"], rows) },
+            table: { TextTable.drawing(["ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"], rows) },
             json: isHex ? { hexMembers(response.header, nil, response.members) } : nil
         )
     }
@@ -102,7 +102,7 @@ extension Printer {
             )
         case .table:
             return (
-                table(
+                TextTable.drawing(
                     ["endpoint", "health", "took", "error"],
                     list.map { [$0.endpoint, "\($0.isHealthy)", $0.took, $0.error] }
                 ), ""
@@ -130,7 +130,7 @@ extension Printer {
                 list.map { "{\"Endpoint\":\(jsonText($0.endpoint)),\"Status\":\(try json($0.response))}" }
             ) + "\n"
         case .table:
-            return table(
+            return TextTable.drawing(
                 [
                     "endpoint", "ID", "version", "storage version", "db size", "in use", "percentage not in use",
                     "quota", "is leader",
@@ -162,7 +162,7 @@ extension Printer {
             return try self.list(
                 list.map { "{\"Endpoint\":\(jsonText($0.endpoint)),\"HashKV\":\(try json($0.response))}" }
             ) + "\n"
-        case .table: return table(["endpoint", "hash", "hash_revision"], rows)
+        case .table: return TextTable.drawing(["endpoint", "hash", "hash_revision"], rows)
         case .fields:
             return list.map {
                 header($0.response.header) + "\"Endpoint\" : \($0.endpoint.quoted)\n\"Hash\" : \($0.response.hash)\n"
