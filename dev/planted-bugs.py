@@ -190,7 +190,7 @@ BUGS = [
     Bug(
         name="skipRevisionOfSlowWatcher",
         description="The watcher of a slow client continues one revision too late.",
-        file="Watch/WatchHub.swift",
+        file="Watch/SyncedWatchers.swift",
         text="fallBehind(watcher, at: batch.revision(of: first))\n",
         replacement="fallBehind(watcher, at: batch.revision(of: first) + (PLANTED ? 1 : 0))\n",
         checker="watch",

@@ -104,7 +104,7 @@ extension Simulation {
         // On one member, watchers read all revisions with more than one change from the history.
         if member.slot == 1 { member.running?.services.watches.changesMax = 1 }
         // Another one notifies its watchers one after the other, in different iterations.
-        if member.slot == 2 { member.running?.services.watches.notifiedMax = 1 }
+        if member.slot == 2 { member.running?.services.watches.limitIterations(toWatchers: 1) }
         // In a third of the runs, all watchers often have to continue with the history.
         if self.settings.seed % 3 == 0 { member.running?.services.watches.rangesMax = 1 }
         // On half of the members, requests that arrive together wait, and are handled one per iteration.

@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdBase
 import EtcdMember
 import EtcdMessages
@@ -98,6 +99,7 @@ struct SlowWatchersTests {
         let refused = try create(large(8))
         #expect(refused.created && refused.canceled && refused.watchID == -1)
         #expect(refused.cancelReason == EtcdError.requestTooManyRequests.message)
+        #expect(host.services?.admissionCounts[.watches].refusals == 1)
         #expect(try !create("short").canceled)
         host.watches?.received(.cancel(watchID: 3), CallMetadata(), client)
         host.watches?.received(.cancel(watchID: 4), CallMetadata(), client)

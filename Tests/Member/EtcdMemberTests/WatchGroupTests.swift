@@ -1,4 +1,5 @@
 import EtcdBase
+import EtcdMVCC
 import EtcdMember
 import EtcdMessages
 import Testing
@@ -9,7 +10,7 @@ struct WatchGroupTests {
     @Test("an iteration notifies a limited number of them")
     func iterations() throws {
         let host = try HostedMember()
-        host.watches?.notifiedMax = 10
+        host.watches?.limitIterations(toWatchers: 20)
         let clients = (0..<100).map { _ in RecordingClient() }
         for client in clients { host.watches?.received(.create(WatchCreateRequest(key: "k")), CallMetadata(), client) }
         host.endsWithMore = true
@@ -27,11 +28,36 @@ struct WatchGroupTests {
         #expect(before == clients.count)
     }
 
+    /// This is why late watchers do not simply become unsynced.
+    @Test("late ones survive a compaction and then get progress, unless they have to read the history", arguments: [false, true])
+    func compaction(readsHistory: Bool) throws {
+        let (host, client, count) = (try HostedMember(), RecordingClient(), 10_000)
+        let watches = try #require(host.watches)
+        if readsHistory { watches.changesMax = 0 }
+        for _ in 0..<count { watches.received(.create(WatchCreateRequest(key: "k")), CallMetadata(), client) }
+        (client.messages, host.endsWithMore) = ([], true)
+        let calls = [
+            host.call(.put, PutRequest(key: "k").encoded()), host.call(.put, PutRequest(key: "k").encoded()),
+            host.call(.compact, CompactionRequest(revision: 3).encoded()),
+        ]
+        try host.run([.clients(loop: 0, calls.map(\.event))])
+        #expect(host.state?.view.compactRevision == 3 && client.messages.count < count)
+        watches.received(.progress, CallMetadata(), client)
+        host.endsWithMore = false
+        try host.run([])
+        let responses = try client.messages.map { try WatchResponse(decoding: $0) }
+        #expect(responses.contains { $0.compactRevision == 3 } == readsHistory)
+        if readsHistory { return }
+        #expect(responses.reduce(0) { $0 + $1.events.count } == 2 * count)
+        #expect(responses.last?.watchID == -1 && responses.last?.header?.revision == 3)
+    }
+
     @Test("if a key is in very many different watched ranges, the watches get its change from the history")
     func manyRanges() throws {
         let host = try HostedMember()
         let watches = try #require(host.watches)
-        (watches.notifiedMax, watches.rangesMax) = (10, 50)
+        watches.limitIterations(toWatchers: 20)
+        watches.rangesMax = 50
         let client = RecordingClient()
         for number in 0..<100 {
             watches.received(.create(WatchCreateRequest(key: "k", rangeEnd: Bytes("l\(number)"))), CallMetadata(), client)
@@ -49,7 +75,8 @@ struct WatchGroupTests {
     func progressBesideManyRanges() throws {
         let host = try HostedMember()
         let watches = try #require(host.watches)
-        (watches.notifiedMax, watches.rangesMax) = (10, 50)
+        watches.limitIterations(toWatchers: 20)
+        watches.rangesMax = 50
         let (many, other) = (RecordingClient(), RecordingClient())
         for number in 0..<1000 {
             watches.received(.create(WatchCreateRequest(key: "k", rangeEnd: Bytes("l\(number)"))), CallMetadata(), many)
@@ -74,7 +101,8 @@ struct WatchGroupTests {
         let host = try HostedMember()
         let watches = try #require(host.watches)
         // Some watchers read changes from the history instead.
-        (watches.notifiedMax, watches.changesMax, watches.shortHistoryRevisions) = (4, 6, 20)
+        (watches.changesMax, watches.shortHistoryRevisions) = (6, 20)
+        watches.limitIterations(toWatchers: 8)
         watches.rangesMax = rangesMax
         host.endsWithMore = true
         let clients = (0..<12).map { _ in RecordingClient() }

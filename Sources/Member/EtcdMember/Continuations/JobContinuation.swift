@@ -68,7 +68,7 @@ extension MemberServices {
                 return kv.send(piece, of: RangeStream(streamer: streamer, stamp: stream.stamp, writer: stream.writer), memory)
             }
         case .history(let watchers, let queue):
-            if case .history(let parts) = result { return watches.scanFinished(queue, for: watchers, parts) }
+            if case .history(let parts) = result { return watches.unsynced.scanFinished(queue, for: watchers, parts) }
         case .leases(let writer): if case .leases(let message) = result { return writer.succeed(message) }
         case .leaseTime(let recipient): if case .leaseTime(let fields) = result { return leases.respond(to: recipient, fields: fields) }
         case .verifiedToken(let token):

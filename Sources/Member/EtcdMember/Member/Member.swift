@@ -77,7 +77,6 @@ package struct Member: ~Copyable {
         if !hasWork {
             collectResponses()
             services.admission.iterationEnded()
-            services.watches.iterationEnded()
         }
         return takeEffects()
     }

@@ -1,5 +1,6 @@
 // Makes all synced watchers unsynced, in several iterations, because there may be millions of them.
 
+import DequeModule
 import EtcdBase
 import EtcdMVCC
 
@@ -22,7 +23,7 @@ struct DetachedWatchers {
         }
     }
 
-    private var tables: [Table] = []
+    private var tables = Deque<Table>()
     /// The watchers that are left of the current group, and the first revision whose events they may lack.
     private var (watchers, revision): ([Watcher], Int64) = ([], 0)
 

@@ -4,14 +4,12 @@
 // a removed one is replaced by the last one. So the group is notified from its end to its beginning, and no watcher is left out. A
 // watcher that is met twice has received the events already, as its `nextRevision` says.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMVCC
 
 /// The unfinished notification of one group of watchers.
 final class GroupNotification {
-    /// If the watchers still need larger changes than this in total, they read them from the history.
-    private static let changedBytesMax = 4 << 20
-
     fileprivate(set) var group: WatchGroup<Watcher>
     /// The events that the watchers are getting, and their numbers; empty if they have to read them from the history.
     var batch = EventBatch()
@@ -39,7 +37,9 @@ final class GroupNotification {
     func add(_ added: [StoreChange], countMax: Int) {
         for change in added { changedBytes += change.row.count }
         changes += added
-        if let first = changes.first, changes.count > countMax || changedBytes > Self.changedBytesMax { miss(from: first.revision.main) }
+        if let first = changes.first, changes.count > countMax || changedBytes > Limits.watchedChangeBytes {
+            miss(from: first.revision.main)
+        }
     }
 
     /// Lets the watchers read all changes since `revision` from the history.
@@ -78,7 +78,10 @@ final class GroupNotification {
 /// The unfinished notifications of a member. They take turns.
 struct GroupNotifications {
     private var byRange: [KeyRange: GroupNotification] = [:]
-    private var turns: ArraySlice<GroupNotification> = []
+    private let turns: WorkQueue<KeyRange, GroupNotification>
+    private let meter: AdmissionMeter
+
+    init(_ meter: AdmissionMeter) { (turns, self.meter) = (WorkQueue(.watches, meter), meter) }
 
     var isEmpty: Bool { byRange.isEmpty }
 
@@ -93,19 +96,19 @@ struct GroupNotifications {
         }
         let notification = GroupNotification(group)
         byRange[group.range] = notification
-        turns.append(notification)
+        turns.append(notification, for: group.range)
         return notification
     }
 
     /// Removes the notification whose turn it is. `continueLater` must be called for it.
-    mutating func popFirst() -> GroupNotification? { turns.popFirst() }
+    func popFirst() -> GroupNotification? { turns.popFirst()?.element }
 
     /// Returns the notification to the queue, unless it is finished.
-    mutating func continueLater(_ notification: GroupNotification) {
-        if notification.isFinished { byRange[notification.group.range] = nil } else { turns.append(notification) }
-        // Frees the storage. A slice keeps the elements that were removed from its front.
-        if turns.isEmpty { turns = [] }
+    mutating func continueLater(_ notification: GroupNotification, notified count: Int) {
+        let range = notification.group.range
+        if notification.isFinished { byRange[range] = nil } else { turns.append(notification, for: range) }
+        turns.charge(count)
     }
 
-    mutating func removeAll() { (byRange, turns) = ([:], []) }
+    mutating func removeAll() { self = GroupNotifications(meter) }
 }

@@ -1,13 +1,13 @@
 // A client's watch stream with its watchers, for `WatchHub`.
 
+import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
 import EtcdWireFormat
 
-/// One watcher. Confined to the member's thread. It has more than 15 properties because matching a change must access
-/// only one object, which therefore has each option of the request.
+/// One watcher. Confined to the member's thread.
 final class Watcher: WatchTableMember {
     enum State {
         /// In the table of synced watchers: gets events when changes are applied.
@@ -117,8 +117,7 @@ final class Watcher: WatchTableMember {
     }
 }
 
-/// A client's watch stream. Confined to the member's thread. It has more than 15 properties because each event for one of its watchers
-/// needs most of them.
+/// A client's watch stream. Confined to the member's thread.
 final class WatchStream {
     /// Why a stream gets no events.
     enum Blockage {
@@ -127,10 +126,6 @@ final class WatchStream {
         /// The unread events of all clients use too much memory.
         case eventMemory
     }
-
-    /// A stream with more unread bytes than this is blocked. Its watchers get the remaining events when
-    /// the client has read most of them.
-    static let queuedBytesMax = 1 << 20
 
     let writer: any ResponseWriter
     let caller: CallerName
@@ -151,7 +146,7 @@ final class WatchStream {
     var waiting: [ReadSize: WatcherQueue] = [:]
     /// The most watchers of this stream in one scan. It adapts to the number of watchers whose events the stream could take in the
     /// last scans.
-    var scanWatchersMax = WatchHub.scanWatchersMax
+    var scanWatchersMax = Limits.watchersPerTurn
     /// Whether the client has requested a progress notification that could not be sent yet.
     var isProgressRequested = false
     /// Whether the notification waits until other watchers were notified of events.
@@ -172,7 +167,7 @@ final class WatchStream {
     var isBlocked: Bool { blockage != nil }
 
     /// Whether no further events may be sent until the client has read some, or until others have if all use too much memory.
-    var isFull: Bool { isBlocked || writer.queuedBytes > Self.queuedBytesMax || !writer.hasEventMemory }
+    var isFull: Bool { isBlocked || writer.queuedBytes > Limits.streamUnreadBytes || !writer.hasEventMemory }
 
     /// The number of watchers in the table. Emptying the table begins a new generation, and need not visit the streams.
     subscript(tableCountIn generation: Int) -> Int {

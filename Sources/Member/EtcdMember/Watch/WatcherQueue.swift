@@ -1,17 +1,16 @@
 // The unsynced watchers of one stream, in the order in which scans of the history take them.
 
+import DequeModule
 import EtcdBase
 
 struct WatcherQueue {
-    /// Watchers that were put back at the front of the queue, in reverse order.
-    private var first: [Watcher] = []
-    private var rest: ArraySlice<Watcher> = []
+    private var watchers = Deque<Watcher>()
     /// Whether the next scans will take watchers from this queue.
     var isScheduled = false
 
     /// - Returns: whether the queue has watchers and was not scheduled before.
     mutating func schedule() -> Bool {
-        if isScheduled || (first.isEmpty && rest.isEmpty) { return false }
+        if isScheduled || watchers.isEmpty { return false }
         isScheduled = true
         return true
     }
@@ -19,21 +18,15 @@ struct WatcherQueue {
     mutating func append(_ watcher: Watcher) {
         // Removes ended watchers. Otherwise a client that reads nothing could make the queue grow without limit by creating and
         // cancelling watchers.
-        if rest.count > 2 * watcher.stream.watchers.count { rest.removeAll { $0.state == .ended } }
-        rest.append(watcher)
+        if watchers.count > 2 * watcher.stream.watchers.count { watchers.removeAll { $0.state == .ended } }
+        watchers.append(watcher)
     }
 
     /// Returns a watcher to the front of the queue.
-    mutating func putBack(_ watcher: Watcher) { first.append(watcher) }
+    mutating func putBack(_ watcher: Watcher) { watchers.prepend(watcher) }
 
     /// Removes and returns the next watcher, which may have ended.
-    mutating func next() -> Watcher? {
-        if let watcher = first.popLast() { return watcher }
-        let watcher = rest.popFirst()
-        // Frees the storage. A slice keeps the elements that were removed from its front.
-        if rest.isEmpty { rest = [] }
-        return watcher
-    }
+    mutating func next() -> Watcher? { watchers.popFirst() }
 }
 
 extension KeyRange {

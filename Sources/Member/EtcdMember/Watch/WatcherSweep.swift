@@ -1,9 +1,11 @@
 // Visits watchers in several iterations, because there may be millions of them.
 
+import EtcdAdmission
+
 /// A queue of streams whose watchers have to be ended or checked. Their order is deterministic only within a small stream.
 struct WatcherSweep {
-    /// The most watchers and streams that an iteration visits. This takes a millisecond for single keys, and some for ranges.
-    static let visitsMax = 1024
+    /// Sorting more watchers would take too long.
+    private static let sortedMax = 1024
 
     /// Whether a stream forgets its watchers when it is their turn, so that they are freed one by one.
     private let takesWatchers: Bool
@@ -13,7 +15,6 @@ struct WatcherSweep {
     private var current: WatchStream?
     /// The watchers of `current` that are left, in reverse order.
     private var watchers: [Watcher] = []
-    private var visits = 0
 
     init(takesWatchers: Bool) { self.takesWatchers = takesWatchers }
 
@@ -24,10 +25,10 @@ struct WatcherSweep {
 
     mutating func removeAll() { (streams, current, watchers) = ([], nil, []) }
 
-    /// The next watcher that has not ended; nil if none is left, or if the iteration has visited enough.
-    mutating func next() -> Watcher? {
-        while visits < Self.visitsMax, !isEmpty {
-            visits += 1
+    /// The next watcher that has not ended; nil if none is left, or if the slice is over.
+    mutating func next(_ slice: WatchSlice) -> Watcher? {
+        while !slice.isOver, !isEmpty {
+            slice.budget.charge(Limits.watcherVisitCost, to: .watches)
             guard let watcher = watchers.popLast() else {
                 beginNextStream()
                 continue
@@ -41,11 +42,7 @@ struct WatcherSweep {
         current = streams.popLast()
         watchers = []
         guard let stream = current else { return }
-        // Sorting the watchers of a large stream would take too long.
-        watchers = stream.watchers.count <= Self.visitsMax ? stream.sortedWatchers.reversed() : Array(stream.watchers.values)
+        watchers = stream.watchers.count <= Self.sortedMax ? stream.sortedWatchers.reversed() : Array(stream.watchers.values)
         if takesWatchers { stream.watchers = [:] }
     }
-
-    /// To be called at the end of an iteration.
-    mutating func iterationEnded() { visits = 0 }
 }
