@@ -167,12 +167,14 @@ let modules: [Target] = [
             "EtcdBase", "EtcdMetrics", "EtcdGoCompatibility", "EtcdMessages", "EtcdHostLookup", "EtcdServiceLookup", "EtcdHTTP2",
             "EtcdTransportSecurity", "EtcdClient", "EtcdClientTLS", "EtcdProfiling", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdListener", "EtcdTCPGateway", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioTLS, "EtcdAdmission",
+            "EtcdPeerTransport",
         ]),
     module(
         "Etcdctl", in: "Tools",
         [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient", "EtcdClientTLS",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
+            "EtcdPeerTransport", nioHTTP1,
         ]),
     module(
         "Etcdutl", in: "Tools",

@@ -1,29 +1,27 @@
-// Reads a member's metrics page with a plain HTTP/1.0 request, with TLS if the endpoint requires it.
+// Reads a member's metrics page, with TLS if the endpoint requires it.
 
+import EtcdBase
 import EtcdCertificates
 import EtcdClient
 import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdGoCompatibility
+import EtcdPeerTransport
 import FoundationEssentials
 import NIOCore
+import NIOHTTP1
 import NIOPosix
 import NIOSSL
 
 /// A member's metrics page, with the member's clock and the expiry time of its certificate, which the same connection reveals.
 package struct MetricsPage: Sendable {
-    /// The whole HTTP response, including its header.
     let text: String
     /// How far the member's clock is ahead of the local one; nil if the response has no date.
     var clock: ClockReading?
     /// The expiry time of the member's certificate, in seconds since 1970; nil without TLS.
     var certificateEnd: Int64?
 
-    /// The maximal size of a response in bytes. A metrics page has some hundred kilobytes.
-    private static let bytesMax = 16 << 20
-    private static let connectTimeout = TimeAmount.seconds(5)
-    /// How long the TLS handshake and the first part of the page may take, and the longest pause between two parts.
-    private static let silenceMax = TimeAmount.seconds(5)
+    private static let timeout = TimeAmount.seconds(10)
 
     package init(text: String, clock: ClockReading? = nil, certificateEnd: Int64? = nil) {
         self.text = text
@@ -55,62 +53,26 @@ package struct MetricsPage: Sendable {
         else {
             throw CommandExit(ExitCode.error, "fetch error: \(endpoint) is no address of HTTP")
         }
-        var received: [UInt8] = []
-        var certificateEnd: Int64?
-        var sent = Date().timeIntervalSince1970, responded = sent
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let certificateEnd = loop.makePromise(of: Int64?.self)
         do {
             let tls = scheme == "https" ? try (security ?? TransportSecurity()).context(protocols: []) : nil
-            let (channel, certificate) = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton).connectTimeout(
-                connectTimeout
-            ).connect(
-                host: host,
-                port: url.port ?? 2379
-            ) { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    if let tls { try channel.pipeline.syncOperations.addHandler(tls.handler(host: host)) }
-                    let certificate = channel.eventLoop.makePromise(of: Int64?.self)
-                    try channel.pipeline.syncOperations.addHandler(CertificateReader(certificate))
-                    try channel.pipeline.syncOperations.addHandlers(IdleStateHandler(readTimeout: silenceMax), SilenceCloser())
-                    return (
-                        try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel), certificate.futureResult
-                    )
-                }
+            if tls == nil { certificateEnd.succeed(nil) }
+            let sent = Date().timeIntervalSince1970
+            let response = try await PeerHTTPClient.get(
+                "/metrics", host: host, port: url.port ?? 2379, isSecure: tls != nil, on: loop, timeout: timeout
+            ) { name in
+                guard let tls else { return [] }
+                return [try tls.handler(host: name), CertificateReader(certificateEnd)]
             }
-            try await channel.executeThenClose { inbound, outbound in
-                sent = Date().timeIntervalSince1970
-                try await outbound.write(ByteBuffer(string: "GET /metrics HTTP/1.0\r\nHost: \(host)\r\n\r\n"))
-                for try await chunk in inbound {
-                    if received.isEmpty {
-                        responded = Date().timeIntervalSince1970
-                        certificateEnd = try await certificate.get()
-                    }
-                    received += chunk.readableBytesView
-                    if received.count > bytesMax { throw CommandExit(ExitCode.error, "the page has no end") }
-                }
-            }
+            let date = "Date: " + (response.headers.first(name: "Date") ?? "")
+            let clock = ClockReading(response: date, sent: sent, received: Date().timeIntervalSince1970)
+            return MetricsPage(text: response.body.description, clock: clock, certificateEnd: try await certificateEnd.futureResult.get())
         } catch {
-            // Once data has arrived, the error is ignored, because the server may close the connection without TLS's close_notify.
-            // If the page is truncated, the metric is missing, and the caller reports that.
-            if received.isEmpty { throw CommandExit(ExitCode.error, "fetch error: \(error)") }
+            certificateEnd.succeed(nil)
+            let isSilent = [PeerRequestError.timeout, .handshakeTimeout].contains { $0 == error as? PeerRequestError }
+            throw CommandExit(ExitCode.error, "fetch error: " + (isSilent ? "the member does not respond" : "\(error)"))
         }
-        let text = String(decoding: received, as: UTF8.self)
-        let clock = ClockReading(response: text, sent: sent, received: responded)
-        return MetricsPage(text: text, clock: clock, certificateEnd: certificateEnd)
-    }
-}
-
-/// Fails the connection when an `IdleStateHandler` reports that the server is silent.
-private final class SilenceCloser: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
-
-    private struct Silence: Error, CustomStringConvertible {
-        let description = "the member does not respond"
-    }
-
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        guard event is IdleStateHandler.IdleStateEvent else { return context.fireUserInboundEventTriggered(event) }
-        context.fireErrorCaught(Silence())
-        context.close(promise: nil)
     }
 }
 
@@ -129,8 +91,6 @@ private final class CertificateReader: ChannelInboundHandler {
         end.succeed(certificate.map { Int64($0.notValidAfter) })
         context.fireChannelRead(data)
     }
-
-    func handlerRemoved(context: ChannelHandlerContext) { end.succeed(nil) }
 }
 
 /// How far a member's clock is ahead of the local one, in seconds. Only bounds are known, because the member sends its time in

@@ -39,8 +39,8 @@ package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConverti
 
     static let eof = PeerRequestError("EOF")
     static let unexpectedEnd = PeerRequestError("unexpected EOF")
-    static let timeout = PeerRequestError("i/o timeout")
-    static let handshakeTimeout = PeerRequestError("net/http: TLS handshake timeout")
+    package static let timeout = PeerRequestError("i/o timeout")
+    package static let handshakeTimeout = PeerRequestError("net/http: TLS handshake timeout")
     static let stopped = PeerRequestError("stopped")
 }
 
