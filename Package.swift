@@ -78,7 +78,7 @@ let modules: [Target] = [
     module("EtcdAdmission", in: "Core", ["EtcdBase", deque, heap]),
     module("EtcdGoCompatibility", in: "Core", ["EtcdBase"]),
     // A separate module, so that the member's own modules cannot start threads.
-    module("EtcdThreads", in: "Core", ["CEtcdSystem", "EtcdGoCompatibility"]),
+    module("EtcdThreads", in: "Core", ["CEtcdSystem", "EtcdGoCompatibility", "EtcdBase"]),
     module("EtcdRaftMessages", in: "Messages", ["EtcdBase", "EtcdWireFormat"]),
     module("EtcdMessages", in: "Messages", ["EtcdBase", "EtcdWireFormat", protobuf]),
     module("EtcdFileIO", in: "Storage", ["EtcdBase"]),
@@ -150,6 +150,18 @@ let modules: [Target] = [
     module("EtcdServerLog", in: "Server", ["CEtcdArguments", "CEtcdZlib", "EtcdBase", "EtcdGoCompatibility"]),
     module("EtcdServerConfiguration", in: "Server", ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdAdmission"]),
     module(
+        "EtcdBackupThread", in: "Server",
+        [
+            "EtcdBBolt", "EtcdBackend", "EtcdBackup", "EtcdBase", "EtcdFileIO", "EtcdGoCompatibility", "EtcdMetrics", "EtcdRaftMessages",
+            "EtcdServerConfiguration", "EtcdServerLog", "EtcdThreads", "EtcdWAL", nioCore,
+        ]),
+    module(
+        "EtcdStatusPage", in: "Server",
+        [
+            "EtcdBase", "EtcdClientListener", "EtcdCredentials", "EtcdGoCompatibility", "EtcdMember", "EtcdMembership", "EtcdMessages",
+            "EtcdMetrics", "EtcdServerLog", "EtcdWireFormat",
+        ]),
+    module(
         "EtcdServer", in: "Server",
         [
             "CEtcdSystem", "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdThreads", "EtcdGoCompatibility",
@@ -157,7 +169,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdHostLookup", "EtcdServiceLookup",
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
-            "EtcdAdmission", deque,
+            "EtcdAdmission", deque, "EtcdBackupThread", "EtcdStatusPage",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility"]),
@@ -293,7 +305,7 @@ let modules: [Target] = [
             "EtcdBBolt", "EtcdBackend", "EtcdWAL", "EtcdRaft", "EtcdAuth", "EtcdReplica", "EtcdMember", "EtcdClient",
             "EtcdClientListener", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdServer", "EtcdSimulatedDisk", "EtcdMembership", "EtcdWireFormat", nioCore, nioPosix,
-            .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission",
+            .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage",
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",

@@ -50,15 +50,15 @@ struct LayeringTests {
     /// System modules, with the modules of the project that may import them. "Glibc" also stands for Musl and Darwin.
     static let systemModules = [
         "Dispatch": """
-        EtcdCertificates
-        EtcdGRPCProxy EtcdHostLookup EtcdProgram EtcdProgramsMain EtcdServer EtcdServerLog EtcdTraceExport Etcdctl EtcdListener
+        EtcdCertificates EtcdGRPCProxy EtcdHostLookup EtcdProgram EtcdProgramsMain EtcdServer EtcdServerLog EtcdTraceExport Etcdctl
+        EtcdListener EtcdThreads EtcdBackupThread
         """,
         "Foundation": """
         EtcdCertificates EtcdClient EtcdClientTLS EtcdMessages
         """,
         "FoundationEssentials": """
-        EtcdClient EtcdClientTLS EtcdCredentials EtcdGRPCProxy EtcdMessages EtcdProgram EtcdServer EtcdServerLog
-        EtcdCertificates EtcdTransportSecurity Etcdctl
+        EtcdClient EtcdClientTLS EtcdCredentials EtcdGRPCProxy EtcdMessages EtcdProgram EtcdServer EtcdServerLog EtcdCertificates
+        EtcdTransportSecurity Etcdctl EtcdThreads EtcdBackupThread
         """,
         "Glibc": """
         EtcdBase EtcdCommandLineKit EtcdCredentials EtcdFileIO EtcdGRPCClient EtcdGRPCProxy
@@ -67,9 +67,9 @@ struct LayeringTests {
         Etcdutl EtcdutlMain EtcdListener
         """,
         "Synchronization": """
-        EtcdCertificates
-        EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdProfiling
-        EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener EtcdCommandLineKit
+        EtcdCertificates EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup
+        EtcdProfiling EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
+        EtcdCommandLineKit EtcdBackupThread
         """,
     ].mapValues { Set($0.split { $0.isWhitespace }.map(String.init)) }
 

@@ -1,5 +1,6 @@
 // Distributed tracing: sends the spans of calls to an OTLP collector if the flags enable it.
 
+import EtcdThreads
 import EtcdBase
 import EtcdClientListener
 import EtcdGoCompatibility
@@ -67,7 +68,5 @@ extension MemberHost {
     }
 
     /// The difference between Unix time and `now()`, in nanoseconds.
-    static var unixOffset: Int64 {
-        Int64(Date().timeIntervalSince1970 * 1e9) - Int64(clamping: now().nanoseconds)
-    }
+    static var unixOffset: Int64 { HostClock.unixOffset }
 }

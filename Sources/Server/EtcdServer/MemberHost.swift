@@ -6,6 +6,7 @@
 
 import Dispatch
 import EtcdBBolt
+import EtcdBackupThread
 import EtcdBase
 import EtcdFileIO
 import EtcdGoCompatibility
@@ -20,6 +21,7 @@ import EtcdReplica
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdStateMachine
+import EtcdThreads
 import NIOCore
 import NIOPosix
 
@@ -73,7 +75,7 @@ final class MemberHost {
         reference.value.host = self
     }
 
-    static func now() -> Instant { Instant(nanoseconds: DispatchTime.now().uptimeNanoseconds) }
+    static func now() -> Instant { HostClock.now() }
 
     // MARK: Start
 

@@ -1,6 +1,7 @@
 // The page of `/metrics`: etcd's names, types, labels and buckets.
 
 import EtcdBBolt
+import EtcdBackupThread
 import EtcdBase
 import EtcdClientListener
 import EtcdLease

@@ -1,6 +1,7 @@
 // The data for the `/metrics` page.
 
 import EtcdBBolt
+import EtcdBackupThread
 import EtcdBase
 import EtcdMVCC
 import EtcdMember

@@ -3,6 +3,7 @@
 import EtcdBase
 import Testing
 
+@testable import EtcdBackupThread
 @testable import EtcdServer
 
 @Suite("Planning of backups")

@@ -11,6 +11,7 @@ import EtcdWAL
 import Synchronization
 import Testing
 
+@testable import EtcdBackupThread
 @testable import EtcdServer
 
 /// What the writer asks its member for.

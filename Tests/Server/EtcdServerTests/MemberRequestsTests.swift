@@ -2,6 +2,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
+@testable import EtcdBackupThread
 @testable import EtcdServer
 
 @Suite("Requests of the thread for backups")

@@ -5,6 +5,7 @@ import EtcdMetrics
 import Testing
 
 @testable import EtcdServer
+@testable import EtcdStatusPage
 
 @Suite("Status history")
 struct StatusHistoryTests {

@@ -9,6 +9,7 @@ import EtcdWireFormat
 import Testing
 
 @testable import EtcdServer
+@testable import EtcdStatusPage
 
 @Suite("Status page")
 struct StatusPageTests {

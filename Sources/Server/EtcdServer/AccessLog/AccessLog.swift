@@ -45,7 +45,7 @@ final class AccessLog: Sendable {
                 isLast = isStopping.isSet
                 let batch = queue.take(capacity: callCount)
                 callCount = batch.calls.count
-                output.write(batch, unixOffset: MemberHost.unixOffset)
+                output.write(batch, unixOffset: HostClock.unixOffset)
                 guard let (lost, reason) = output.takeReport(now: MemberHost.now(), isLast: isLast) else { continue }
                 logger.warn("lost lines of the access log", [.string("path", path), .uint("lines", lost), .error(reason)])
             }

@@ -14,6 +14,7 @@ import EtcdRaft
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdStateMachine
+import EtcdThreads
 import NIOCore
 import NIOHTTP1
 import NIOPosix

@@ -2,36 +2,49 @@
 // database have no additional work. A slow or full disk delays only this thread.
 
 import Dispatch
-import EtcdBackup
+package import EtcdBackup
 import EtcdBase
-import EtcdFileIO
+package import EtcdFileIO
 import EtcdGoCompatibility
-import EtcdServerConfiguration
-import EtcdServerLog
+package import EtcdServerConfiguration
+package import EtcdServerLog
 import EtcdThreads
 import FoundationEssentials
+import Synchronization
 
-final class BackupThread: Sendable {
+/// Where the backups are written.
+package struct BackupDisk: Sendable {
+    let fileSystem: any FileSystem
+    /// Throws unless so many more bytes leave enough space for the member.
+    let checkSpace: @Sendable (UInt64) throws -> Void
+
+    package init(_ fileSystem: any FileSystem, checkSpace: @escaping @Sendable (UInt64) throws -> Void) {
+        self.fileSystem = fileSystem
+        self.checkSpace = checkSpace
+    }
+}
+
+package final class BackupThread: Sendable {
     /// The longest time that a stopping member waits for the last part of its backup.
     private static let stopTimeout = DispatchTimeInterval.seconds(5)
 
-    let meter = BackupMeter(now: Date().timeIntervalSince1970)
+    package let meter = BackupMeter(now: Date().timeIntervalSince1970)
     private let wake = DispatchSemaphore(value: 0)
     private let ended = DispatchSemaphore(value: 0)
-    private let isStopping = Flag()
+    private let isStopping = Atomic(false)
     private let command = BackupCommandProcess()
     private let requests: MemberRequests
 
     /// - Parameter requests: what `member` uses to reach the member's event loop.
-    init(
+    package init(
         _ member: BackedUpMember, _ requests: MemberRequests, _ configuration: BackupConfiguration, _ key: BackupKey?,
-        _ reserve: DiskReserve, _ logger: ServerLogger
+        _ disk: BackupDisk, _ logger: ServerLogger
     ) {
         self.requests = requests
-        startThread(named: "etcd-backup", stackBytes: 1 << 20) { [meter, wake, ended, isStopping, command] in
+        startThread(named: "etcd-backup", stackBytes: 1 << 20) { [self] in
             lowerThreadPriority()
-            let work = BackupWork(member, configuration, key, reserve, command, logger, meter)
-            while !isStopping.isSet {
+            let work = BackupWork(member, configuration, key, disk, command, logger, meter)
+            while !isStopping.load(ordering: .relaxed) {
                 let pause = work.step()
                 if pause > .zero { _ = wake.wait(timeout: .now() + .nanoseconds(Int(pause.wholeNanoseconds))) }
             }
@@ -41,8 +54,8 @@ final class BackupThread: Sendable {
     }
 
     /// Copies what the member has applied by now, and ends the thread. Blocks for some seconds if the disk is slow.
-    func stop() {
-        isStopping.set()
+    package func stop() {
+        isStopping.store(true, ordering: .relaxed)
         wake.signal()
         _ = ended.wait(timeout: .now() + Self.stopTimeout)
         requests.end()
@@ -50,7 +63,7 @@ final class BackupThread: Sendable {
     }
 
     /// Ends the running command. Otherwise it would go on after the end of this process.
-    func endCommand() { command.end() }
+    package func endCommand() { command.end() }
 }
 
 /// Carries out the steps that `BackupPlanner` chooses. Confined to the thread for backups.
@@ -63,7 +76,7 @@ private final class BackupWork {
     private let directory: BackupDirectory
     private let writer: BackupWriter
     private var commands: BackupCommandRunner?
-    private let reserve: DiskReserve
+    private let disk: BackupDisk
     private let logger: ServerLogger
     private let meter: BackupMeter
     /// The kinds of work that failed and have not succeeded since. Only the first failure is logged.
@@ -71,17 +84,17 @@ private final class BackupWork {
     private var snapshotBegun = Instant(nanoseconds: 0)
 
     init(
-        _ member: BackedUpMember, _ configuration: BackupConfiguration, _ key: BackupKey?, _ reserve: DiskReserve,
+        _ member: BackedUpMember, _ configuration: BackupConfiguration, _ key: BackupKey?, _ disk: BackupDisk,
         _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
     ) {
-        let fileSystem = ReservingFileSystem(POSIXFileSystem(), reserve: reserve)
+        let fileSystem = disk.fileSystem
         planner = BackupPlanner(snapshotInterval: configuration.interval.duration)
         directory = BackupDirectory(configuration.directory, fileSystem: fileSystem, key: key)
         writer = BackupWriter(member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept))
         commands = configuration.command.map {
             BackupCommandRunner($0, directory: configuration.directory, in: fileSystem, command, logger, meter)
         }
-        self.reserve = reserve
+        self.disk = disk
         self.logger = logger
         self.meter = meter
     }
@@ -89,7 +102,7 @@ private final class BackupWork {
     /// Does the next step.
     /// - Returns: the pause before the next call.
     func step() -> Duration {
-        let begun = MemberHost.now()
+        let begun = HostClock.now()
         let step = planner.next(now: begun)
         if case .wait(let pause) = step {
             commands?.poll(now: begun)
@@ -113,29 +126,29 @@ private final class BackupWork {
             commands?.add(try directory.files())
             let age = snapshot.map { Duration.nanoseconds(Self.unixTime - $0.time) }
             meter.record { $0.snapshotAt = Double(snapshot?.time ?? 0) / 1e9 }
-            planner.opened(now: MemberHost.now(), snapshotAge: age)
+            planner.opened(now: HostClock.now(), snapshotAge: age)
         case .copyLog:
-            try reserve.check(0)
+            try disk.checkSpace(0)
             let time = try writer.copyLog()
             if let time { meter.record { $0.completeAt = Double(time) / 1e9 } }
-            planner.logCopied(now: MemberHost.now(), isComplete: time != nil)
+            planner.logCopied(now: HostClock.now(), isComplete: time != nil)
             if failing.remove(.log) != nil { logger.info("backups continue", [.string("backup-dir", directory.path)]) }
         case .beginSnapshot:
             snapshotBegun = begun
-            try writer.beginSnapshot(checkSpace: reserve.check)
-            planner.snapshotBegun(now: MemberHost.now())
+            try writer.beginSnapshot(checkSpace: disk.checkSpace)
+            planner.snapshotBegun(now: HostClock.now())
         case .copySnapshot:
             guard let (mark, sizeBytes) = try writer.copySnapshot() else {
-                return planner.snapshotPartCopied(begun: begun, now: MemberHost.now())
+                return planner.snapshotPartCopied(begun: begun, now: HostClock.now())
             }
-            planner.snapshotFinished(now: MemberHost.now())
+            planner.snapshotFinished(now: HostClock.now())
             failing.remove(.snapshot)
             meter.record { $0.snapshotAt = Double(mark.time) / 1e9 }
             logger.info(
                 "saved full backup",
                 [
                     .string("backup-dir", directory.path), .uint("index", mark.index), .int("revision", mark.revision),
-                    .uint("size-bytes", sizeBytes), .duration("took", MemberHost.now() - snapshotBegun),
+                    .uint("size-bytes", sizeBytes), .duration("took", HostClock.now() - snapshotBegun),
                 ])
         }
     }
@@ -143,7 +156,7 @@ private final class BackupWork {
     private static var unixTime: Int64 { Int64(Date().timeIntervalSince1970 * 1e9) }
 
     private func failed(_ step: BackupPlanner.Step, _ error: any Error) {
-        planner.failed(step, now: MemberHost.now())
+        planner.failed(step, now: HostClock.now())
         writer.abandonSnapshot()
         if error is BackupGap {
             return logger.warn(
@@ -166,7 +179,7 @@ private final class BackupWork {
         }
         commands?.addFinished(finished)
         commands?.remove(removed)
-        commands?.poll(now: MemberHost.now())
+        commands?.poll(now: HostClock.now())
     }
 
     /// Copies the last changes, so that the backup of a member that was stopped is complete.

@@ -2,6 +2,7 @@
 // their results.
 
 import EtcdBase
+import EtcdThreads
 
 struct BackupPlanner {
     enum Step: Equatable {

@@ -10,6 +10,7 @@ import EtcdMetrics
 import EtcdPeerTransport
 import EtcdRaft
 import EtcdStateMachine
+import EtcdStatusPage
 import FoundationEssentials
 import NIOCore
 
@@ -102,7 +103,7 @@ extension EtcdServer {
         for loop in clients.loops {
             let eventLoop = loop.eventLoop
             try eventLoop.submit {
-                let usage = StatusUsageSource(loop.listener.value)
+                let writer = StatusPageWriter(loop.listener.value)
                 loop.listener.value.statusPages = StatusPages(
                     eventLoop, clock: MemberHost.now,
                     findAudience: { caller, finish in
@@ -114,37 +115,10 @@ extension EtcdServer {
                         let data = memberLoop.flatSubmit { source.value.data(for: audience) }.hop(to: eventLoop)
                         data.assumeIsolated().whenComplete { result in
                             guard let data = try? result.get() else { return finish(nil) }
-                            usage.add(to: data) { finish(StatusPage($0).response) }
+                            writer.write(data) { finish($0) }
                         }
                     })
             }.wait()
-        }
-    }
-}
-
-/// Adds the busiest clients and prefixes to the data for the page. Confined to an event loop of clients.
-private final class StatusUsageSource {
-    /// The number of parts in a prefix, as by default in `etcdctl top prefixes`.
-    private static let prefixDepth = 2
-
-    private unowned let listener: ClientListener
-    /// As in the counts themselves, 4 KB weigh as much as a request.
-    private var clients = UsageSampler(weights: [1, 1.0 / 4096])
-    private var prefixes = UsageSampler(weights: [1, 1])
-
-    init(_ listener: ClientListener) { self.listener = listener }
-
-    /// Members count clients and prefixes only while somebody asks, so the first page has none.
-    func add(to data: StatusPageData, _ finish: @escaping (StatusPageData) -> Void) {
-        guard data.audience == .administrator else { return finish(data) }
-        listener.collectUsage(.clients) { [self] clientReport in
-            listener.collectUsage(.prefixes(depth: Self.prefixDepth)) { [self] prefixReport in
-                var data = data
-                data.usage = StatusUsage(
-                    clients: clients.busiest(UsageCounts(clients: clientReport)),
-                    prefixes: prefixes.busiest(UsageCounts(prefixes: prefixReport)))
-                finish(data)
-            }
         }
     }
 }

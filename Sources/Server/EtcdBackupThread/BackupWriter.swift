@@ -1,22 +1,32 @@
 // Writes the backups of one member: a log without gaps, and full snapshots beside it.
 
-import EtcdBackup
-import EtcdBase
+package import EtcdBackup
+package import EtcdBase
 import EtcdFileIO
 import EtcdRaftMessages
 import EtcdWAL
 
 /// The member that is backed up. Its functions wait for the member's thread, which spends microseconds on them.
-struct BackedUpMember: Sendable {
+package struct BackedUpMember: Sendable {
     let source: BackupSource
     let walDirectory: String
     /// Nil if the member has ended.
     let position: @Sendable () -> MemberPosition?
     /// A reader of the database with everything that was applied before the call; nil if the database is busy for too long.
     let readDatabase: @Sendable () -> RevocableReader?
+
+    package init(
+        source: BackupSource, walDirectory: String, position: @escaping @Sendable () -> MemberPosition?,
+        readDatabase: @escaping @Sendable () -> RevocableReader?
+    ) {
+        self.source = source
+        self.walDirectory = walDirectory
+        self.position = position
+        self.readDatabase = readDatabase
+    }
 }
 
-struct MemberPosition: Sendable {
+package struct MemberPosition: Sendable {
     /// The current time and what the member has applied by now.
     var mark: BackupMark
     /// The term of the last applied entry.
@@ -26,13 +36,20 @@ struct MemberPosition: Sendable {
     var isCurrent = true
     /// Whether the member knows that its keys or its database are corrupt.
     var isCorrupt = false
+
+    package init(mark: BackupMark, term: Term, isCurrent: Bool = true, isCorrupt: Bool = false) {
+        self.mark = mark
+        self.term = term
+        self.isCurrent = isCurrent
+        self.isCorrupt = isCorrupt
+    }
 }
 
-struct BackupInterruption: Error, CustomStringConvertible {
-    let description: String
+package struct BackupInterruption: Error, CustomStringConvertible {
+    package let description: String
 
     static let memberStopped = BackupInterruption(description: "the member has stopped")
-    static let databaseBusy = BackupInterruption(description: "the database is busy")
+    package static let databaseBusy = BackupInterruption(description: "the database is busy")
     static let notCurrent = BackupInterruption(description: "the member does not have the newest changes")
     static let corrupt = BackupInterruption(description: "the data of this member are corrupt")
     static let tooSlow = BackupInterruption(description: "copying the database took so long that its file kept growing")

@@ -1,12 +1,12 @@
 // Limits how long a full snapshot keeps a state of the database.
 
-import EtcdBBolt
-import EtcdBase
+package import EtcdBBolt
+package import EtcdBase
 import Synchronization
 
 /// A reader of the database that another thread can take away. Until then, the database cannot use its old pages again, and its file
 /// grows with each write. The thread for backups may hang while it writes, so the member's thread calls `revokeIfSlow`.
-final class RevocableReader: Sendable {
+package final class RevocableReader: Sendable {
     /// The longest time in which the copy may make no progress.
     private static let pauseMax = Duration.seconds(60)
 
@@ -25,7 +25,7 @@ final class RevocableReader: Sendable {
     private let state: Mutex<State>
 
     /// - Parameter quotaBytes: the quota of the database; 0 for none.
-    init(_ reader: ReadTransaction, quotaBytes: UInt64, now: Instant) {
+    package init(_ reader: ReadTransaction, quotaBytes: UInt64, now: Instant) {
         let size = reader.sizeBytes
         sizeBytes = size
         // Half of the room below the quota remains for the writes after the copy.
@@ -49,7 +49,7 @@ final class RevocableReader: Sendable {
     /// Takes the reader away if the copy makes no progress, or if the database has grown too much meanwhile.
     /// - Parameter databaseBytes: the current size of the database.
     /// - Returns: whether the reader is still in use.
-    func revokeIfSlow(now: Instant, databaseBytes: UInt64) -> Bool {
+    package func revokeIfSlow(now: Instant, databaseBytes: UInt64) -> Bool {
         state.withLock { state in
             if state.uses != state.seen.uses { state.seen = (state.uses, now) }
             if now - state.seen.since >= Self.pauseMax || databaseBytes > databaseBytesMax { state.reader = nil }

@@ -1,15 +1,15 @@
 // What `/metrics` shows about backups.
 
-import EtcdMetrics
+package import EtcdMetrics
 import Synchronization
 
 /// Updated by the thread for backups, and read for the `/metrics` page.
-final class BackupMeter: Sendable {
+package final class BackupMeter: Sendable {
     enum Work: String, CaseIterable {
         case log, snapshot, command
     }
 
-    struct Measurements: Sendable {
+    package struct Measurements: Sendable {
         /// When the backup last had everything that the member had applied, in seconds since 1970.
         var completeAt: Double
         /// When the newest full snapshot was taken, in seconds since 1970; 0 if there is none.
@@ -24,14 +24,14 @@ final class BackupMeter: Sendable {
 
     init(now: Double) { measurements = Mutex(Measurements(completeAt: now)) }
 
-    var all: Measurements { measurements.withLock { $0 } }
+    package var all: Measurements { measurements.withLock { $0 } }
 
     func record(_ change: (inout Measurements) -> Void) { measurements.withLock { change(&$0) } }
 }
 
 extension BackupMeter.Measurements {
     /// - Parameter now: seconds since 1970.
-    func add(to page: inout MetricPage, now: Double) {
+    package func add(to page: inout MetricPage, now: Double) {
         page.gauge("etcd_backup_lag_seconds", max(0, now - completeAt))
         page.gauge("etcd_backup_last_success_timestamp_seconds", completeAt)
         page.gauge("etcd_backup_last_snapshot_timestamp_seconds", snapshotAt)

@@ -2,6 +2,7 @@
 // finished.
 
 import EtcdBase
+import EtcdThreads
 
 /// Has no clock: `BackupCommandRunner` passes the time and runs the command.
 struct BackupCommandQueue {

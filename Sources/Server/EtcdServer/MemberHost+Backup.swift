@@ -2,6 +2,7 @@
 
 import EtcdBBolt
 import EtcdBackup
+import EtcdBackupThread
 import EtcdBase
 import EtcdFileIO
 import EtcdMVCC
@@ -36,7 +37,8 @@ extension MemberHost {
             readDatabase: { requests.response { bound.value.databaseReader() } })
         let reserve = DiskReserve(
             directory: settings.directory, memberDirectories: [configuration.dataDirectory, configuration.effectiveWALDirectory])
-        backup = BackupThread(member, requests, settings, key, reserve, logger)
+        let disk = BackupDisk(ReservingFileSystem(POSIXFileSystem(), reserve: reserve)) { try reserve.check($0) }
+        backup = BackupThread(member, requests, settings, key, disk, logger)
     }
 
     /// The position as soon as the member has applied everything that is committed now. After the timeout, the position without that.

@@ -1,15 +1,15 @@
 // What the status page shows, as a value. The member's thread only copies it; the event loop of the client's connection writes the
 // page.
 
-import EtcdBase
-import EtcdClientListener
-import EtcdMembership
-import EtcdMessages
+package import EtcdBase
+package import EtcdClientListener
+package import EtcdMembership
+package import EtcdMessages
 
-struct StatusPageData: Sendable {
+package struct StatusPageData: Sendable {
     /// A member of the cluster, as the member that serves the page sees it.
-    struct Member: Sendable {
-        enum Contact: Sendable {
+    package struct Member: Sendable {
+        package enum Contact: Sendable {
             /// The member that serves the page.
             case local
             case reachable
@@ -17,12 +17,17 @@ struct StatusPageData: Sendable {
         }
 
         let member: ClusterMember
-        var contact = Contact.reachable
+        package var contact = Contact.reachable
         /// Nil if the member did not say anything about itself, as those of Go etcd.
-        var report: StatusReport?
+        package var report: StatusReport?
         /// How many committed entries the member has not applied yet; nil if that is unknown.
-        var entriesBehind: UInt64?
-        var isReceivingSnapshot = false
+        package var entriesBehind: UInt64?
+        package var isReceivingSnapshot = false
+
+        package init(member: ClusterMember, contact: Contact = .reachable) {
+            self.member = member
+            self.contact = contact
+        }
 
         /// The member's name, or its identifier until it has started.
         var name: String { member.name.isEmpty ? hexadecimal(member.id) : member.name }
@@ -30,23 +35,27 @@ struct StatusPageData: Sendable {
 
     /// Seconds since 1970.
     var time: Int64
-    var audience = StatusPages.Audience.administrator
-    var clusterID: ClusterID = 0
+    package var audience = StatusPages.Audience.administrator
+    package var clusterID: ClusterID = 0
     /// Nil until the leader has set it.
-    var clusterVersion: String?
+    package var clusterVersion: String?
     /// The leader that the member knows; 0 for none.
-    var leader: MemberID = 0
-    var term: Term = 0
-    var members: [Member] = []
-    var alarms: [AlarmMember] = []
+    package var leader: MemberID = 0
+    package var term: Term = 0
+    package var members: [Member] = []
+    package var alarms: [AlarmMember] = []
     /// The store's latest revision.
-    var revision: Int64 = 0
+    package var revision: Int64 = 0
     /// How long the disk of the log has not responded; zero if it works.
-    var stalledFor = Duration.zero
+    package var stalledFor = Duration.zero
     /// The last hour, the newest point last.
-    var samples: [StatusSample] = []
+    package var samples: [StatusSample] = []
     /// Nil unless an administrator looks at the page.
     var usage: StatusUsage?
+
+    package init(time: Int64) {
+        self.time = time
+    }
 
     var local: Member? { members.first { $0.contact == .local } }
     func member(_ id: MemberID) -> Member? { members.first { $0.member.id == id } }

@@ -2,7 +2,6 @@
 
 import EtcdBase
 import EtcdCredentials
-import FoundationEssentials
 
 enum StatusPageAssets {
     /// The fields of the response. The policy allows exactly this style and this script, by their hashes, and loads nothing from
@@ -25,7 +24,7 @@ enum StatusPageAssets {
     private static func hash(of part: HTML) -> String {
         var hash = SHA256Hash()
         Array(part.text.utf8).withUnsafeBytes { hash.update($0) }
-        return "sha256-" + Data(hash.finish().array).base64EncodedString()
+        return "sha256-" + Base64.encode(hash.finish())
     }
 
     /// A drawing of 24 by 24 units in the colour of the text. The text beside it says the same.
