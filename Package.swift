@@ -159,7 +159,7 @@ let modules: [Target] = [
         "EtcdStatusPage", in: "Server",
         [
             "EtcdBase", "EtcdClientListener", "EtcdCredentials", "EtcdGoCompatibility", "EtcdMember", "EtcdMembership", "EtcdMessages",
-            "EtcdMetrics", "EtcdServerLog", "EtcdWireFormat",
+            "EtcdMetrics", "EtcdServerLog", "EtcdWireFormat", "EtcdAdmission",
         ]),
     module(
         "EtcdServer", in: "Server",

@@ -153,7 +153,10 @@ package final class EtcdServer {
             configuration, logger, tracer: tracer, post: { number, events in inbox.post(.clients(loop: number, events)) },
             metrics: { eventLoop in Self.metricsPage(member, loop, on: eventLoop) })
         clientLoops = clients
-        try loop.submit { member.value.clientLoops = clients }.wait()
+        try loop.submit {
+            member.value.clientLoops = clients
+            member.value.startRefusalWarnings()
+        }.wait()
         if configuration.monitoring.enableStatusPage { try Self.serveStatusPage(member, loop, clients) }
         return clients
     }

@@ -1,5 +1,6 @@
 // The page of `/metrics`: etcd's names, types, labels and buckets.
 
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBackupThread
 import EtcdBase
@@ -32,10 +33,20 @@ extension MemberMetrics {
         clients.accessLog?.add(to: &page)
         store(&page, member)
         calls(&page, member, clients)
+        queues(&page, member, clients)
         peers(&page, member)
         unused(&page)
         process(&page)
         return page.text()
+    }
+
+    private func queues(_ page: inout MetricPage, _ member: MetricsPageData, _ clients: ClientCounts) {
+        var counts = member.admission
+        counts.add(clients.listeners.admission)
+        let rows = Resource.allCases.map { (label: MetricPage.label("queue", $0.name), row: counts[$0]) }.sorted { $0.label < $1.label }
+        page.family("etcd_admission_waiting", "gauge", rows.map { ($0.label, Double($0.row.waiting)) })
+        page.family("etcd_admission_waited_seconds_total", "counter", rows.map { ($0.label, $0.row.waitedSeconds) })
+        page.family("etcd_admission_refusals_total", "counter", rows.map { ($0.label, Double($0.row.refusals)) })
     }
 
     private func server(_ page: inout MetricPage, _ member: MetricsPageData) {

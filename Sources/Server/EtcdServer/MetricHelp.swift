@@ -4,6 +4,9 @@ enum MetricHelp {
     static let texts: [String: String] = [
         "etcd_access_log_lines_total": "Total number of lines written to the access log.",
         "etcd_access_log_lost_lines_total": "Total number of lines that the access log has lost, because its disk is full or too slow.",
+        "etcd_admission_refusals_total": "Total number of calls that a queue or limit has refused.",
+        "etcd_admission_waited_seconds_total": "Total time that work has waited in a queue, including the work that still waits.",
+        "etcd_admission_waiting": "The number of calls or other pieces of work that wait in a queue.",
         "etcd_backup_command_waiting_files": "The number of finished backup files for which --backup-command has not succeeded yet.",
         "etcd_backup_failures_total": "Total number of failed attempts to write a backup, or to run --backup-command.",
         "etcd_backup_lag_seconds": "The time since the backup last had everything that this member had applied.",

@@ -1,5 +1,6 @@
 // The data for the `/metrics` page.
 
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBackupThread
 import EtcdBase
@@ -13,7 +14,7 @@ import EtcdServerConfiguration
 import EtcdStateMachine
 
 /// A copy of all values on the `/metrics` page. The member's thread only copies them, which is quick; another thread writes the
-/// text. It has more than 15 properties because each part of the server contributes values.
+/// text.
 struct MetricsPageData: Sendable {
     let metrics: MemberMetrics
     let configuration: ServerConfiguration
@@ -42,6 +43,7 @@ struct MetricsPageData: Sendable {
     let latestRevision: Int64
     let compactRevision: Int64
     let compactedRows: UInt64
+    let admission: AdmissionCounts
     let watches: WatchCounts
     /// The other members, and whether they can be reached.
     let peers: [(id: MemberID, isActive: Bool)]
@@ -74,6 +76,7 @@ struct MetricsPageData: Sendable {
         (latestRevision, compactRevision) = (view.latestRevision, view.compactRevision)
         operations = member.state.replica.apply.state.operations
         compactedRows = member.state.replica.apply.compactedRows
+        admission = member.services.admissionCounts
         watches = member.services.watches.counts
         peers = (member.transport?.peerIDs ?? []).map { ($0, member.transport?.activeSince($0) != nil) }
         peerCounters = member.transport?.counters ?? [:]

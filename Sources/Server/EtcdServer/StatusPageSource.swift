@@ -1,5 +1,6 @@
 // Collects the data for the status page on the member's event loop, and connects the page to the clients' ports.
 
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBase
 import EtcdClientListener
@@ -20,11 +21,20 @@ final class StatusPageSource {
     private let host: MemberHost
     private let reports = StatusReports()
     private var history = StatusHistory()
+    private var queues = RecentQueues()
 
     init(_ host: MemberHost) {
         self.host = host
         record()
         host.schedule.every(.seconds(StatusHistory.intervalSeconds)) { self.record() }
+        host.schedule.every(.seconds(RecentQueues.periodSeconds)) { self.updateQueues { self.queues.endPeriod() } }
+    }
+
+    private func updateQueues(then done: @escaping () -> Void) {
+        host.admissionCounts().assumeIsolated().whenComplete { [self] result in
+            if let threads = try? result.get() { queues.update(threads) }
+            done()
+        }
     }
 
     private static var unixTime: Int64 { Int64(Date().timeIntervalSince1970) }
@@ -53,7 +63,7 @@ final class StatusPageSource {
         let promise = host.eventLoop.makePromise(of: StatusPageData.self)
         let others = host.membership.members.filter { host.transport?.activeSince($0.id) != nil }
         reports.update(others, host.transport?.client, commitIndex: host.raftStatus.commit, now: MemberHost.now()) { [self] in
-            promise.succeed(collect(for: audience))
+            updateQueues { promise.succeed(self.collect(for: audience)) }
         }
         return promise.futureResult
     }
@@ -69,6 +79,7 @@ final class StatusPageSource {
         data.alarms = host.alarms.members
         data.revision = host.view.latestRevision
         data.stalledFor = host.stalledFor
+        data.queues = queues
         data.samples = history.samples
         return data
     }

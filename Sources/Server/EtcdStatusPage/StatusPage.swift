@@ -37,7 +37,7 @@ struct StatusPage {
             <header>
             <p><strong>etcd</strong> as <bdi>\(place)</bdi> sees it at \(clockText(data.time, withSeconds: true)) UTC</p>
             </header>
-            \(summary)\(attention)\(facts)\(members)\(history)\(usage)</main>
+            \(summary)\(attention)\(facts)\(members)\(history)\(queues)\(usage)</main>
             <footer>
             <p>This page only shows the cluster and changes nothing. \(audience)</p>
             </footer>
@@ -263,6 +263,21 @@ struct StatusPage {
             <h2 id="history">The last hour of <bdi>\(data.local?.name ?? "this member")</bdi></h2>
             <div class="charts">
             \(charts.map(\.html))</div></section>
+
+            """
+    }
+
+    // MARK: Queues
+
+    private var queues: HTML {
+        let rows = data.queues.rows
+        if rows.isEmpty { return "" }
+        return """
+            <section aria-labelledby="queues"><h2 id="queues">Where calls wait</h2>
+            <div class="charts">
+            \(table("Queue", ["Waiting", "Waited", "Refused"], rows, [shortNumber, durationText, shortNumber]))</div>
+            <p class="note">Sums of the last five to ten minutes, at this member. For all members:
+            <code>etcdctl top queues</code></p></section>
 
             """
     }

@@ -50,6 +50,7 @@ package struct StatusPageData: Sendable {
     package var stalledFor = Duration.zero
     /// The last hour, the newest point last.
     package var samples: [StatusSample] = []
+    package var queues = RecentQueues()
     /// Nil unless an administrator looks at the page.
     var usage: StatusUsage?
 

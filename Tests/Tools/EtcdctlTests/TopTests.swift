@@ -8,6 +8,20 @@ import Testing
 @testable import Etcdctl
 
 @Suite struct TopTests {
+    @Test("the entries of a queue are added, also after a restart, and a new member adds no rate")
+    func queues() {
+        func response(_ seconds: UInt64, _ refusals: [UInt64]) -> Swiftetcd_QueueUsageResponse {
+            .with { response in
+                response.clockNanoseconds = seconds * 1_000_000_000
+                response.queues = refusals.map { count in .with { ($0.name, $0.refusals) = ("log", count) } }
+            }
+        }
+        let rates = QueueRates.all(
+            before: ["a": response(1, [10, 1]), "b": response(5, [90])],
+            after: ["a": response(3, [14, 3]), "b": response(7, [8]), "c": response(9, [100])])
+        #expect(rates.map(\.refusals) == [7] && rates.map(\.refusalsTotal) == [125])
+    }
+
     private func clients(_ seconds: UInt64, _ requests: [String: UInt64]) -> Swiftetcd_ClientUsageResponse {
         .with {
             $0.countedNanoseconds = seconds * 1_000_000_000

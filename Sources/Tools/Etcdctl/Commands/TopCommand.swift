@@ -25,7 +25,7 @@ enum TopCommand {
             Flag("once", nil, .bool, "", "print the table once, also in a terminal"),
             Flag("limit", nil, .uint, "0", "the number of rows (0 means all, or as many as the terminal has)"),
         ]
-        command.commands = [clients, prefixes]
+        command.commands = [clients, prefixes, queues]
         return command
     }()
 
@@ -40,6 +40,10 @@ enum TopCommand {
     private static let prefixOrders: [Order<PrefixRates>] = [
         ("size", { Double($0.storedBytes ?? 0) }), ("keys", { Double($0.keys ?? 0) }), ("puts", { $0.puts }),
         ("deletes", { $0.deletes }), ("reads", { $0.reads }), ("watches", { Double($0.watchers) }),
+    ]
+
+    private static let queueOrders: [Order<QueueRates>] = [
+        ("waited", { $0.waitedSeconds }), ("waiting", { Double($0.waiting) }), ("refusals", { $0.refusals }),
     ]
 
     private static func sortFlag<Row>(_ orders: [Order<Row>]) -> Flag {
@@ -78,6 +82,20 @@ enum TopCommand {
         try await run(call, prefixOrders, .prefixUsage, request, PrefixRates.all, UsageTable.prefixes, name: "prefixes", json: \.json)
     }
 
+    private static let queues = Command(
+        "queues",
+        "",
+        "Shows where calls wait, and which limits refuse them",
+        long: """
+            Shows for each queue: how many calls wait now, the seconds waited and the refusals per second, both also since the members
+            started, and a client that was refused.
+            """,
+        example: "  etcdctl top queues --sort refusals",
+        flags: [sortFlag(queueOrders)]
+    ) { call in
+        try await run(call, queueOrders, .queueUsage, .init(), QueueRates.all, UsageTable.queues, name: "queues", json: \.json)
+    }
+
     /// The responses of the members by their hexadecimal IDs, and for each other member the reason why it has none.
     private struct Sample<Response: Sendable>: Sendable {
         var responses: [String: Response] = [:]
@@ -96,7 +114,6 @@ enum TopCommand {
 
     /// The size of a terminal that does not report its size.
     private static let defaultSize = (rows: 24, columns: 80)
-    private static let unsupported = CommandExit(ExitCode.error, "it does not count requests, like other implementations of etcd")
     /// Counts of different members must not be compared, and those of one member must not be added twice.
     private static let otherMember = CommandExit(ExitCode.error, "its address leads to a proxy or to another member")
     /// How long each further table waits for a member that has not answered the last time.
@@ -173,7 +190,7 @@ enum TopCommand {
                             if response.header.memberID == member.id { return (position, .success(response)) }
                             failure = otherMember
                         } catch {
-                            failure = error.code == .unimplemented ? unsupported : failed(error)
+                            failure = error.code == .unimplemented ? CommandExit(ExitCode.error, Response.unsupported) : failed(error)
                         }
                     }
                     return (position, .failure(failure))
@@ -200,6 +217,16 @@ enum TopCommand {
 /// A response of the usage service.
 private protocol UsageResponse: SwiftProtobuf.Message {
     var header: Etcdserverpb_ResponseHeader { get }
+    /// Why a member does not have the method.
+    static var unsupported: String { get }
+}
+
+extension UsageResponse {
+    fileprivate static var unsupported: String { "it does not count requests, like other implementations of etcd" }
+}
+
+extension Swiftetcd_QueueUsageResponse: UsageResponse {
+    fileprivate static var unsupported: String { "it does not report its queues, like older versions and other implementations of etcd" }
 }
 
 extension Swiftetcd_ClientUsageResponse: UsageResponse {}

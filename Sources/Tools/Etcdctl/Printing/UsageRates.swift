@@ -193,15 +193,15 @@ package struct UsageTable: Sendable {
     }
 
     /// One digit after the point for small numbers.
-    private static func number(_ value: Double) -> String {
-        if value >= 100 { return "\(Int(value.rounded()))" }
+    static func number(_ value: Double) -> String {
+        if value >= 100 { return "\(Int(min(value, 1e18).rounded()))" }
         let tenths = Int((value * 10).rounded())
         return tenths == 0 ? "0" : "\(tenths / 10).\(tenths % 10)"
     }
 
     private static func size(_ value: Double) -> String { value < 0.5 ? "0" : humanizedBytes(UInt64(value.rounded())) }
 
-    private static func duration(_ seconds: Double) -> String {
+    static func duration(_ seconds: Double) -> String {
         if seconds >= 1 { return number(seconds) + "s" }
         if seconds >= 0.001 { return number(seconds * 1000) + "ms" }
         return number(seconds * 1_000_000) + "µs"
@@ -235,4 +235,4 @@ extension PrefixRates {
 }
 
 /// A rate with three digits after the point.
-private func rounded(_ value: Double) -> Double { (value * 1000).rounded() / 1000 }
+func rounded(_ value: Double) -> Double { (value * 1000).rounded() / 1000 }

@@ -1,0 +1,36 @@
+// Collects the numbers of the queues from all threads, and logs refusals.
+
+import EtcdAdmission
+import EtcdBase
+import EtcdClientListener
+import EtcdMember
+import EtcdServerLog
+import NIOCore
+
+extension MemberHost {
+    /// The counts of the member, and then those of each event loop of clients.
+    func admissionCounts() -> EventLoopFuture<[AdmissionCounts]> {
+        let own = services.admissionCounts
+        // The event loops may have ended after a stop.
+        let loops = lifecycle.ignoresEvents ? [] : clientLoops?.loops ?? []
+        let each = loops.map { loop in loop.eventLoop.submit { loop.listener.value.counts.admission } }
+        return EventLoopFuture.whenAllSucceed(each, on: eventLoop).map { [own] + $0 }
+    }
+
+    func startRefusalWarnings() {
+        var warnings = RefusalWarnings()
+        schedule.every(.seconds(1)) { [self] in
+            admissionCounts().assumeIsolated().whenSuccess { [logger] threads in
+                for warning in warnings.due(threads, now: MemberHost.now()) {
+                    logger.warn(
+                        "refused calls because a limit was reached",
+                        [
+                            .string("queue", warning.queue.name), .uint("calls", warning.calls),
+                            .string("last-user", warning.lastCaller?.user ?? ""),
+                            .string("last-address", warning.lastCaller?.address ?? ""),
+                        ])
+                }
+            }
+        }
+    }
+}
