@@ -120,7 +120,7 @@ let modules: [Target] = [
         "EtcdPeerTransport", in: "Network",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdRaft", "EtcdHostLookup", nioCore, nioPosix,
-            nioHTTP1, nioTLS,
+            nioHTTP1, nioTLS, "EtcdAdmission",
         ]),
     module("EtcdCertificates", in: "Network", ["EtcdBase", "EtcdGoCompatibility", nioCore, nioSSL, swiftASN1, crypto, cryptoExtras]),
     module(
@@ -297,7 +297,9 @@ let modules: [Target] = [
     tests("EtcdCredentialsTests", in: "Server", ["EtcdBase", "EtcdAuth", "EtcdCredentials", crypto, cryptoExtras, x509, swiftASN1]),
     tests("EtcdTraceExportTests", in: "Server", ["EtcdTracing", "EtcdTraceExport"]),
     tests("EtcdServerLogTests", in: "Server", ["CEtcdZlib", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
-    tests("EtcdServerConfigurationTests", in: "Server", ["EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdServerConfiguration"]),
+    tests(
+        "EtcdServerConfigurationTests", in: "Server",
+        ["EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdServerConfiguration", "EtcdAdmission"]),
     tests(
         "EtcdServerTests", in: "Server",
         [

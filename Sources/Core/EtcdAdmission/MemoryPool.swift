@@ -28,6 +28,12 @@ package struct MemoryLimit: Sendable {
         if used == 0 || needed <= total { return true }
         return own + bytes <= (needed > ceiling ? 0 : total / (weights + (own == 0 ? weight : 1)) * weight)
     }
+
+    /// Whether a connection may keep what it has. A client can open any number of them, and with equal shares three would reach the
+    /// ceiling. So ever more shares are kept for connections that have yet to come, the less is left.
+    package func admitsConnection(used: Int, own: Int) -> Bool {
+        admits(0, used: used, own: own, weights: Limits.connectionShares * min(used, total) / max(1, ceiling - used))
+    }
 }
 
 /// Confined to one thread.

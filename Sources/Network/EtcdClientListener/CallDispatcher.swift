@@ -1,6 +1,7 @@
 // Passes the calls of all clients on one event loop to the member, and the member's responses back to the calls. All calls that
 // arrive in one iteration of the event loop go to the member in one batch.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import EtcdMember
@@ -162,7 +163,7 @@ protocol ResponseBuffer: AnyObject {
 
 extension ResponseBuffer {
     /// Runs `body` once when the client has taken most of the queued bytes; never if the client disconnects before that.
-    func whenWritable(_ body: @escaping () -> Void) { whenWritable(bytesMax: StreamFlow.lowMarkBytes, body) }
+    func whenWritable(_ body: @escaping () -> Void) { whenWritable(bytesMax: Limits.streamResumeBytes, body) }
 }
 
 extension ServerStream: ResponseBuffer {}
@@ -175,8 +176,6 @@ final class StreamFlow {
     private var sentBytes = 0
     private var reportedBytes = 0
     private var (isWaitingForMost, isWaitingForAll) = (false, false)
-    /// If more response bytes than this are unsent, the next report to the member waits until most of them are sent.
-    static let lowMarkBytes = 256 << 10
 
     init(_ calls: CallDispatcher, _ id: CallID, _ buffer: any ResponseBuffer) {
         self.calls = calls
@@ -193,7 +192,7 @@ final class StreamFlow {
     private func report() {
         let queuedBytes = buffer.queuedBytes
         let readBytes = sentBytes - min(queuedBytes, sentBytes)
-        let hasMuchQueued = queuedBytes > Self.lowMarkBytes
+        let hasMuchQueued = queuedBytes > Limits.streamResumeBytes
         if !hasMuchQueued, readBytes - reportedBytes >= ClientCalls.reportedBytesMin {
             reportedBytes = readBytes
             calls.bytesRead(id, total: readBytes)
@@ -202,7 +201,7 @@ final class StreamFlow {
         guard sentBytes - reportedBytes >= ClientCalls.reportedBytesMin else { return }
         if hasMuchQueued, !isWaitingForMost {
             isWaitingForMost = true
-            buffer.whenWritable(bytesMax: Self.lowMarkBytes) { [self] in
+            buffer.whenWritable(bytesMax: Limits.streamResumeBytes) { [self] in
                 isWaitingForMost = false
                 report()
             }

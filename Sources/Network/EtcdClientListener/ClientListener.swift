@@ -100,30 +100,29 @@ package final class ClientListener {
     private var dirty: [HTTP2ServerHandler] = []
     private var isReceiving = false
     private let output = OutputBuffer()
-    private let turns = DecompressionTurns()
-    let meter = AdmissionMeter()
-    let reads = ReadTurns()
-    let backlog: UnsentResponses
+    package let turns: LoopTurns
+    let memory: ConnectionMemory
     let clock: () -> Instant
 
     /// - Parameters:
-    ///   - backlog: the limits for unread responses, shared by all event loops.
+    ///   - memory: shared by all event loops.
     ///   - post: passes a batch of events to the member.
     package init(
-        _ eventLoop: any EventLoop, settings: ClientListenerSettings, backlog: UnsentResponses, clock: @escaping () -> Instant,
+        _ eventLoop: any EventLoop, settings: ClientListenerSettings, memory: ConnectionMemory, clock: @escaping () -> Instant,
         post: @escaping ([ClientEvent]) -> Void
     ) {
         self.eventLoop = eventLoop
         self.settings = settings
-        self.backlog = backlog
+        self.memory = memory
+        turns = LoopTurns(clock: clock)
         metricsPage = SharedPage(eventLoop, lifetime: .zero, clock: clock)
         self.clock = clock
-        let calls = CallDispatcher(eventLoop, settings.requestLimits) { [reads] events in
-            reads.socketsWereRead()
+        let calls = CallDispatcher(eventLoop, settings.requestLimits) { [turns] events in
+            turns.socketsWereRead()
             post(events)
         }
         self.calls = calls
-        conversions = JSONConversions(eventLoop, backlog)
+        conversions = JSONConversions(eventLoop, memory, turns)
         observers = CallObservers(findUser: { token, finish in calls.findUser(ofToken: token, finish) })
         usageCounter = UsageCounter(observers)
         calls.pause = { [unowned self] connection, isPaused in connections[connection]?.isPaused = isPaused }
@@ -131,10 +130,10 @@ package final class ClientListener {
     }
 
     package var counts: ClientListenerCounts {
-        meter.advance(to: clock())
+        turns.advanceMeter()
         return ClientListenerCounts(
             calls: statistics.counted, healthSuccesses: healthSuccesses, healthFailures: healthFailures, healthChecks: healthChecks,
-            prefixes: usageCounter.prefixMeter?.counts ?? PrefixCounts(), admission: meter.counts)
+            prefixes: usageCounter.prefixMeter?.counts ?? PrefixCounts(), admission: turns.meter.counts)
     }
 
     /// Counts the operations on keys with these prefixes from now on.
@@ -158,7 +157,7 @@ package final class ClientListener {
         // On such a port of etcd, Go's HTTP server accepts the gRPC calls, too. It does not limit pings, so some clients send many.
         if origin.isSecure, origin.traffic.servesHTTP { http2.pingIntervalMin = nil }
         let handler = HTTP2ServerHandler(
-            application: application, settings: http2, output: output, turns: turns, reads: reads, backlog: backlog)
+            application: application, settings: http2, output: output, turns: turns, memory: memory)
         // This closure and the application keep the listener in memory. Both are freed when the connection ends.
         handler.whenDirty = { [self] handler in
             dirty.append(handler)
@@ -170,8 +169,8 @@ package final class ClientListener {
     }
 
     /// Makes the first handler of a connection with TLS.
-    package func makeHandshakeTurns(_ channel: any Channel) -> HandshakeTurns {
-        HandshakeTurns(reads, CallerName(remote: channel.remoteAddress), clock: clock)
+    package func makeHandshakeGate(_ channel: any Channel) -> HandshakeGate {
+        HandshakeGate(turns, CallerName(remote: channel.remoteAddress))
     }
 
     func connectionClosed(_ connection: ConnectionID) { connections[connection] = nil }

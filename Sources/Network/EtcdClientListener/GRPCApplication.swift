@@ -21,7 +21,7 @@ final class GRPCApplication: HTTP2ServerApplication {
     private var usages: [ConnectionUsage] = []
     /// The most tokens of one connection that are counted separately. A proxy may pass on the calls of many users.
     private static let usagesMax = 64
-    private lazy var unfinishedGatewayRequests = UnfinishedGatewayRequests(clientListener.backlog)
+    private lazy var unfinishedGatewayRequests = UnfinishedGatewayRequests(clientListener.memory)
 
     /// A class, because each call would otherwise retain all its properties.
     private final class Route {

@@ -136,7 +136,7 @@ final class GatewayCall {
         let call = GatewayCall(rpc, request, fields, listener, responder, origin)
         return GatewayStream(
             call, listener.conversions, valueBytesMax: valueBytesMax,
-            messageBytesMax: listener.settings.http2.messageBytesMax, unfinished ?? UnfinishedGatewayRequests(listener.backlog))
+            messageBytesMax: listener.settings.http2.messageBytesMax, unfinished ?? UnfinishedGatewayRequests(listener.memory))
     }
 
     private static let jsonFields = [("Content-Type", "application/json")]

@@ -1,6 +1,7 @@
 // A streaming call through the JSON gateway. Its requests are JSON values, one after the other, in a body that may arrive in
 // pieces, or in the messages of a WebSocket. Its responses are lines of JSON.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import EtcdMember
@@ -9,15 +10,15 @@ import EtcdMessages
 /// Counts the unfinished requests of all gateway streams on a connection. They share the limits of the connection, because a client
 /// may open any number of streams over HTTP/2.
 final class UnfinishedGatewayRequests {
-    private var kept: KeptRequests
+    private var kept: SharedPool.Account
 
     /// - Parameter all: counts the unfinished requests of all connections.
-    init(_ all: UnsentResponses) { kept = KeptRequests(all) }
+    init(_ all: ConnectionMemory) { kept = all.requests.account() }
 
     /// - Returns: whether the connection keeps too much, so that the request that has grown must be refused.
     func record(_ change: Int) -> Bool {
         kept.record(change)
-        return change > 0 && kept.isOverloaded()
+        return change > 0 && kept.isOverloaded
     }
 }
 
@@ -31,13 +32,6 @@ final class GatewayStream {
     private var countedBytes = 0
     private let valueBytesMax: Int
     private let messageBytesMax: Int
-    /// While more response bytes than this are unsent, the next request waits. A body can contain millions of requests, whose
-    /// responses could otherwise fill the memory.
-    private static let unreadBytesMax = 1 << 20
-    /// How many requests of a complete body are handled before other connections are served.
-    private static let requestsPerIteration = 500
-    /// How much JSON is read before other connections are served. A message over a WebSocket may have several megabytes.
-    private static let bytesPerIteration = 64 << 10
     private var isWaiting = false
     private var hasEnded = false
 
@@ -75,6 +69,7 @@ final class GatewayStream {
         guard recordKeptBytes() else { return }
         requests = JSONStreamReader()
         recordKeptBytes()
+        conversions.turns.meter.refuse(call.caller, for: .incompleteRequests)
         call.finish(.requestTooManyRequests)
     }
 
@@ -90,13 +85,13 @@ final class GatewayStream {
     private func deliverRequests() {
         guard !isWaiting else { return }
         var handled = 0
-        let limit = requests.position + Self.bytesPerIteration
+        let limit = requests.position + Limits.httpBurstBytes
         do throws(EtcdError) {
             while call.isOpen {
                 if call.hasManyRequests { return wait(call.whenRequestsHandled) }
                 // The limit of requests applies only to complete bodies. While a body is still arriving, each read of the
                 // connection delivers only a limited number of requests anyway.
-                if call.queuedBytes > Self.unreadBytesMax || hasEnded && handled == Self.requestsPerIteration {
+                if call.queuedBytes > Limits.streamUnreadBytes || hasEnded && handled == Limits.httpBurstRequests {
                     return wait(call.whenWritable)
                 }
                 guard let value = try nextValue(before: limit) else {
@@ -104,7 +99,7 @@ final class GatewayStream {
                     return wait(call.runSoon)
                 }
                 handled += 1
-                if value.count > JSONConversions.smallBytes { return convert(value) }
+                if value.count > Limits.httpBurstBytes { return convert(value) }
                 call.forward(try GatewayJSON.request(value: value, of: call.rpc).checked(messageBytesMax))
             }
         } catch {

@@ -13,7 +13,7 @@ struct HTTP1Body {
     }
 
     private let bytesMax: Int
-    private var kept: KeptRequests
+    private var kept: SharedPool.Account
     private var buffer = ByteBuffer()
     /// How many bytes of the body have arrived, including those that were not kept.
     private(set) var byteCount = 0
@@ -22,9 +22,9 @@ struct HTTP1Body {
     /// - Parameters:
     ///   - bytesMax: the size of the largest body.
     ///   - all: counts the unfinished requests of all connections.
-    init(bytesMax: Int, _ all: UnsentResponses) {
+    init(bytesMax: Int, _ all: ConnectionMemory) {
         self.bytesMax = bytesMax
-        kept = KeptRequests(all)
+        kept = all.requests.account()
     }
 
     mutating func append(_ piece: ByteBuffer) {
@@ -33,7 +33,7 @@ struct HTTP1Body {
         if byteCount > bytesMax { return drop(.tooLarge) }
         if buffer.readableBytes == 0 { buffer = piece } else { buffer.writeImmutableBuffer(piece) }
         kept.record(piece.readableBytes)
-        if kept.isOverloaded() { drop(.tooManyRequests) }
+        if kept.isOverloaded { drop(.tooManyRequests) }
     }
 
     private mutating func drop(_ reason: Refusal) {

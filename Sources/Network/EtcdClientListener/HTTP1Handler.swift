@@ -1,5 +1,6 @@
 // HTTP/1 on the client port. Requests of a connection are answered one after the other.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import EtcdMember
@@ -14,8 +15,6 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
 
     /// How much the connection has used of its turn on the event loop.
     private struct Turn {
-        /// After this many bytes of responses, the connection's next request waits for the event loop's next iteration.
-        static let responseBytesMax = 64 << 10
         /// How many bytes of responses the connection has sent since the event loop last served other connections.
         var responseBytes = 0
         /// Whether the waiting requests will be handled when it is the client's turn again.
@@ -49,7 +48,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
         self.clientListener = clientListener
         self.router = router
         self.slowRequestGuard = slowRequestGuard
-        body = HTTP1Body(bytesMax: clientListener.settings.http2.bodyBytesMax, clientListener.backlog)
+        body = HTTP1Body(bytesMax: clientListener.settings.http2.bodyBytesMax, clientListener.memory)
     }
 
     func handlerAdded(context: ChannelHandlerContext) { clientListener.http1Connections[ObjectIdentifier(self)] = self }
@@ -87,7 +86,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
 
     /// Whether the next part of a request has to wait.
     private func mustWait(_ context: ChannelHandlerContext) -> Bool {
-        isResponding || turn.responseBytes > Turn.responseBytesMax || !context.channel.isWritable
+        isResponding || turn.responseBytes > Limits.httpBurstBytes || !context.channel.isWritable
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -99,7 +98,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
 
     /// Whether a new request has to wait for other clients, because the event loop has already handled many requests.
     private func mustTakeTurns(_ part: HTTPServerRequestPart) -> Bool {
-        if case .head = part { clientListener.reads.isOver } else { false }
+        if case .head = part { clientListener.turns.mustWait(caller) } else { false }
     }
 
     /// Reads nothing while parts of requests wait, or while the client does not read its responses.
@@ -114,7 +113,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
 
     private func take(_ part: HTTPServerRequestPart, _ context: ChannelHandlerContext) {
         let begun = clientListener.clock()
-        defer { clientListener.reads.charge(clientListener.clock() - begun) }
+        defer { clientListener.turns.charge(clientListener.clock() - begun) }
         switch part {
         case .head(let head): begin(head, context)
         case .body(let part):
@@ -155,7 +154,9 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
         }
         switch body.refusal {
         case .tooLarge: return router.refuse(request, bodyBytes: body.byteCount, responder)
-        case .tooManyRequests: return router.refuseOverload(request, responder)
+        case .tooManyRequests:
+            clientListener.turns.meter.refuse(caller, for: .incompleteRequests)
+            return router.refuseOverload(request, responder)
         case nil: request.body = body.take()
         }
         clientListener.batchBegins()
@@ -194,7 +195,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
     private func continueSoon(_ context: ChannelHandlerContext) {
         guard !turn.isContinuationScheduled else { return }
         turn.isContinuationScheduled = true
-        clientListener.reads.schedule(for: caller, on: context.eventLoop) { self.continueWaiting(context) }
+        clientListener.turns.wait(caller, on: context.eventLoop) { self.continueWaiting(context) }
     }
 
     private func continueWaiting(_ context: ChannelHandlerContext) {
@@ -250,9 +251,6 @@ extension HTTPRequest {
 
 /// Writes the response to a request over HTTP/1. Used on the event loop of its connection.
 final class HTTP1Responder: HTTPResponder {
-    /// How much of a response is written before other connections are served, as over HTTP/2.
-    private static let pieceBytes = 1 << 20
-
     private let channel: any Channel
     private let head: HTTPRequestHead
     private let unsent: UnsentBytes
@@ -293,7 +291,7 @@ final class HTTP1Responder: HTTPResponder {
     }
 
     func respond(_ status: Int, _ fields: [(String, String)], _ body: Bytes) {
-        if body.count > Self.pieceBytes { return respondInPieces(status, fields, body) }
+        if body.count > Limits.writeBurstBytes { return respondInPieces(status, fields, body) }
         guard let raw, head.version == .http1_1, keepsConnection else {
             return respondInParts(status, fields, body)
         }
@@ -334,8 +332,8 @@ final class HTTP1Responder: HTTPResponder {
 
     private func writePieces(_ body: Bytes) {
         guard isOpen else { return }
-        write(body.prefix(Self.pieceBytes))
-        let rest = body.dropFirst(Self.pieceBytes)
+        write(body.prefix(Limits.writeBurstBytes))
+        let rest = body.dropFirst(Limits.writeBurstBytes)
         if rest.isEmpty { return end() }
         whenWritable { [self] in
             channel.eventLoop.assumeIsolated().executeAfterSockets { self.writePieces(rest) }

@@ -1,6 +1,7 @@
 // Converts the large JSON of the gateway on other threads. A request of 16 MB with millions of small fields takes some seconds, and
 // the event loop has to serve other clients meanwhile.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import EtcdMessages
@@ -29,25 +30,24 @@ package final class JSONConversions {
         let finish: (Outcome?) -> Void
     }
 
-    /// Messages up to this size are converted at once. That usually takes less time than waking another thread. `KeptRequests` counts
-    /// all larger ones exactly.
-    static let smallBytes = 64 << 10
-
     /// Runs its argument on another thread.
     package var runElsewhere: (_ body: @escaping @Sendable () -> Void) -> Void = { $0() }
     /// Called on the event loop before the result of another thread is used.
     var batchBegins: () -> Void = {}
     private let eventLoop: any EventLoop
-    private let backlog: UnsentResponses
-    private var waiting = FairQueue<CallerName, Job>()
+    private let memory: ConnectionMemory
+    let turns: LoopTurns
+    private let slots: Slots<CallerName, Job>
     /// Receives the result of the conversion on the other thread; nil if there is none.
     private var current: ((Outcome?) -> Void)?
     private var isStopped = false
 
-    /// - Parameter backlog: counts the unfinished requests of all connections.
-    init(_ eventLoop: any EventLoop, _ backlog: UnsentResponses) {
+    /// - Parameter memory: counts the unfinished requests of all connections.
+    init(_ eventLoop: any EventLoop, _ memory: ConnectionMemory, _ turns: LoopTurns) {
         self.eventLoop = eventLoop
-        self.backlog = backlog
+        self.memory = memory
+        self.turns = turns
+        slots = Slots(.json, turns.meter, capacity: 1)
     }
 
     /// Converts a request. While a large one waits, it counts as unfinished, and it is refused if these take too much memory.
@@ -59,11 +59,12 @@ package final class JSONConversions {
         bytes: Int, of caller: @autoclosure () -> CallerName, isWanted: @escaping () -> Bool, _ convert: @escaping Conversion,
         finish: @escaping (Outcome?) -> Void
     ) {
-        guard bytes > Self.smallBytes else { return finish(Self.outcome(convert)) }
-        var kept = KeptRequests(backlog)
+        guard bytes > Limits.httpBurstBytes else { return finish(Self.outcome(convert)) }
+        var kept = memory.requests.account()
         kept.record(bytes)
-        if kept.isOverloaded() {
+        if kept.isOverloaded {
             kept.record(-bytes)
+            turns.meter.refuse(caller(), for: .incompleteRequests)
             return finish(.failure(ConversionFailure(.requestTooManyRequests)))
         }
         self.convert(bytes: bytes, of: caller(), isWanted: isWanted, convert) { outcome in
@@ -77,9 +78,11 @@ package final class JSONConversions {
         bytes: Int, of caller: @autoclosure () -> CallerName, isWanted: @escaping () -> Bool, _ convert: @escaping Conversion,
         finish: @escaping (Outcome?) -> Void
     ) {
-        guard bytes > Self.smallBytes else { return finish(Self.outcome(convert)) }
+        guard bytes > Limits.httpBurstBytes else { return finish(Self.outcome(convert)) }
         if isStopped { return }
-        waiting.append(Job(convert: convert, isWanted: isWanted, finish: finish), from: caller())
+        let caller = caller()
+        turns.advanceMeter()
+        slots.queue.append(Job(convert: convert, isWanted: isWanted, finish: finish), for: caller, weight: turns.weight(of: caller))
         beginNext()
     }
 
@@ -88,12 +91,13 @@ package final class JSONConversions {
     }
 
     private func beginNext() {
-        while current == nil, let job = waiting.popFirst()?.element {
+        while let job = slots.next() {
             guard job.isWanted() else {
-                waiting.charge(0)
+                slots.queue.charge(0)
                 job.finish(nil)
                 continue
             }
+            slots.take(1)
             current = job.finish
             // The other thread gets only values that it may also free.
             let (eventLoop, convert, bound) = (eventLoop, job.convert, NIOLoopBound(self, eventLoop: eventLoop))
@@ -108,7 +112,9 @@ package final class JSONConversions {
 
     private func ended(_ outcome: Outcome, _ duration: Duration) {
         guard let finish = current.take() else { return }
-        waiting.charge(Int(clamping: duration.wholeNanoseconds))
+        turns.advanceMeter()
+        slots.leave()
+        slots.queue.charge(Int(clamping: duration.wholeNanoseconds))
         beginNext()
         batchBegins()
         finish(outcome)
@@ -117,7 +123,7 @@ package final class JSONConversions {
     /// Forgets all large messages, because the connections are about to close.
     func stop() {
         isStopped = true
-        waiting = FairQueue()
+        slots.queue.removeAll()
         current = nil
     }
 }

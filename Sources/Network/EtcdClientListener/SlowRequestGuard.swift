@@ -1,13 +1,11 @@
 // Closes the connections of clients that send a request byte by byte and never end it. The head, and a body that is read as a
 // whole, must arrive within the time that etcd's HTTP server allows.
 
+import EtcdAdmission
 import NIOCore
 
 final class SlowRequestGuard: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
-
-    /// The longest time from a request's first byte to its last.
-    private static let requestTimeout = TimeAmount.minutes(5)
 
     /// When the current request began to arrive; nil if none is arriving.
     private var begun: NIODeadline?
@@ -20,7 +18,7 @@ final class SlowRequestGuard: ChannelInboundHandler, RemovableChannelHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if begun == nil, !isStream {
             begun = context.eventLoop.now
-            if timer == nil { startTimer(context, Self.requestTimeout) }
+            if timer == nil { startTimer(context, TimeAmount.seconds(Int64(Limits.slowRequestSeconds))) }
         }
         context.fireChannelRead(data)
     }
@@ -29,7 +27,7 @@ final class SlowRequestGuard: ChannelInboundHandler, RemovableChannelHandler {
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: delay) {
             self.timer = nil
             guard let begun = self.begun else { return }
-            let left = begun + Self.requestTimeout - context.eventLoop.now
+            let left = begun + TimeAmount.seconds(Int64(Limits.slowRequestSeconds)) - context.eventLoop.now
             if left <= .zero { context.close(promise: nil) } else { self.startTimer(context, left) }
         }
     }

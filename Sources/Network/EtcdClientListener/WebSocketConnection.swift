@@ -4,7 +4,9 @@
 // The token comes as `Sec-WebSocket-Protocol: Bearer, TOKEN` or in the cookie `token`, because browsers can set no other header
 // field. Unlike in etcd, the size of a message is limited, so that clients without a password cannot fill the memory.
 
+import EtcdAdmission
 import EtcdBase
+import EtcdHTTP2
 import EtcdMessages
 import NIOCore
 import NIOHTTP1
@@ -83,20 +85,19 @@ final class WebSocketConnection: ChannelDuplexHandler, HTTPResponder, HTTP1Conne
                     let pipeline = channel.pipeline.syncOperations
                     // A client that closes its side has left.
                     try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: false)
-                    let intake = WebSocketIntake(clientListener.backlog)
+                    let intake = WebSocketIntake(clientListener.memory) {
+                        clientListener.turns.meter.refuse(CallerName(router.origin), for: .incompleteRequests)
+                    }
                     let decoder = try pipeline.handler(type: ByteToMessageHandler<WebSocketFrameDecoder>.self)
                     try pipeline.addHandler(intake, position: .before(decoder))
                     try pipeline.addHandler(
                         NIOWebSocketFrameAggregator(
-                            minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: Self.fragmentsMax,
+                            minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: Limits.webSocketFragments,
                             maxAccumulatedFrameSize: messageBytesMax))
                     try pipeline.addHandler(WebSocketConnection(clientListener, router, head, channel, intake))
                 }
             })
     }
-
-    /// The most fragments of one message. Only an attacker would send more.
-    private static let fragmentsMax = 1024
 
     // MARK: In
 

@@ -9,13 +9,21 @@ import NIOWebSocket
 final class WebSocketIntake: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    private var kept: KeptRequests
+    private var kept: SharedPool.Account
+    private var refused: (() -> Void)?
 
-    init(_ all: UnsentResponses) { kept = KeptRequests(all) }
+    /// - Parameter refused: called once, before the connection is closed.
+    init(_ all: ConnectionMemory, refused: @escaping () -> Void) {
+        kept = all.requests.account()
+        self.refused = refused
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         kept.record(unwrapInboundIn(data).readableBytes)
-        if kept.isOverloaded() { return context.close(promise: nil) }
+        if kept.isOverloaded {
+            refused.take()?()
+            return context.close(promise: nil)
+        }
         context.fireChannelRead(data)
     }
 

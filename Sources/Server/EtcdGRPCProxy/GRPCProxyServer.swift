@@ -9,6 +9,7 @@ import EtcdServerLog
 import EtcdTransportSecurity
 import FoundationEssentials
 import NIOCore
+import NIOHTTP1
 
 /// Listens until the process ends. One event loop handles the connections of clients and those to the members, so that most calls
 /// need no other thread.
@@ -37,6 +38,7 @@ final class GRPCProxyServer: Sendable {
     private let pages: ProxyPages
     private let logger: ServerLogger
     private let loop: any EventLoop
+    private let memory = ConnectionMemory()
     private let descriptors = DescriptorBudget.raisingProcessLimit(eventLoops: 1)
 
     /// - Parameter loop: the event loop of the client's connections.
@@ -114,12 +116,12 @@ final class GRPCProxyServer: Sendable {
         let clientTLS = isSecure ? settings.clientTLS : nil
         // The certificate files are read now, so that invalid ones are reported at the start and not at the first connection.
         let tls = try await loop.submit { NIOLoopBound(try clientTLS.map { try ServerTLS($0) }, eventLoop: loop) }.get()
-        let shared = try await loop.submit { NIOLoopBound((OutputBuffer(), DecompressionTurns()), eventLoop: loop) }.get()
+        let shared = try await loop.submit { NIOLoopBound((OutputBuffer(), LoopTurns()), eventLoop: loop) }.get()
         let listener = try Listener(ListeningAddress.resolve(host: address.host, port: address.port))
         listener.accept(
             on: loop, limit: pagesOnly ? descriptors.metricsLimit() : descriptors.clientLimit(),
             failed: { logger.warn("failed to accept a connection; retrying", [.error($0)]) }
-        ) { [pages] channel in
+        ) { [pages, memory] channel in
             if let tls = tls.value {
                 let remote = channel.remoteAddress?.hostAndPort ?? ""
                 try tls.secure(
@@ -130,15 +132,18 @@ final class GRPCProxyServer: Sendable {
                     }
                 )
             }
-            let makeHTTP2 = {
-                HTTP2ServerHandler(
-                    application: ProxyConnection(services, pages, loop, servesCalls: !pagesOnly),
-                    settings: http2,
-                    output: shared.value.0,
-                    turns: shared.value.1
-                )
+            let sniffer = ProtocolSniffer { context, isHTTP2 in
+                let pipeline = context.pipeline.syncOperations
+                guard isHTTP2 else {
+                    try pipeline.configureHTTPServerPipeline(withErrorHandling: true)
+                    return try pipeline.addHandler(PageHandler(pages))
+                }
+                let (output, turns) = shared.value
+                let connection = ProxyConnection(services, pages, loop, servesCalls: !pagesOnly)
+                try pipeline.addHandler(
+                    HTTP2ServerHandler(application: connection, settings: http2, output: output, turns: turns, memory: memory))
             }
-            try channel.pipeline.syncOperations.addHandler(ProtocolSniffer(pages: pages, makeHTTP2: makeHTTP2))
+            try channel.pipeline.syncOperations.addHandler(sniffer)
         }
         return listener
     }

@@ -2,6 +2,7 @@
 // order.
 
 import Dispatch
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBase
 import EtcdClientListener
@@ -295,7 +296,7 @@ package final class EtcdServer {
             seed: .random(in: 0...UInt64.max), unsafeNoSync: configuration.storage.unsafeNoFsync)
         settings.existingCluster = existing
         // An operator who asks for a number of entries gets it, also with the flag's older name.
-        if configuration.explicitlySet.contains(where: { $0.hasSuffix("snapshot-catchup-entries") }) { settings.catchUpBytes = .max }
+        settings.catchUpBytes = configuration.requests.pools.followerEntries
         let gates = configuration.featureGates
         if gates.isEnabled(.leaseCheckpoint) {
             settings.leaseCheckpointInterval = configuration.storage.effectiveLeaseCheckpointInterval
@@ -496,7 +497,7 @@ extension ClientListenerSettings {
         self.init(
             http2: HTTP2ServerSettings(
                 // The limit is the largest request plus 512 KiB for the rest of its message, as in etcd.
-                messageBytesMax: requests.effectiveRequestBytes + 512 << 10,
+                messageBytesMax: requests.messageBytesMax,
                 concurrentStreamsMax: requests.maxConcurrentStreams,
                 pingIntervalMin: TimeAmount(requests.keepAliveMinTime), keepaliveInterval: TimeAmount(requests.keepAliveInterval),
                 keepaliveTimeout: TimeAmount(requests.keepAliveTimeout)),

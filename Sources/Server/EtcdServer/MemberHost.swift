@@ -5,6 +5,7 @@
 // left to do. The clients' responses are sent at its end.
 
 import Dispatch
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBackupThread
 import EtcdBase
@@ -82,6 +83,7 @@ final class MemberHost {
     func start() {
         let storage = configuration.storage
         state.replica.apply.batchOperationsMax = Int(clamping: max(1, storage.batchLimit))
+        state.replica.apply.uncommittedBytesMax = configuration.requests.pools.uncommitted
         if storage.compactionBatchLimitSetting > 0 {
             state.replica.apply.compactionRowsMax = Int(clamping: storage.compactionBatchLimitSetting)
         }

@@ -1,5 +1,6 @@
 // The member's settings, as the flags say.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdGoCompatibility
 import EtcdMember
@@ -23,7 +24,8 @@ extension MemberSettings {
             startMilliseconds: UInt64(Date().timeIntervalSince1970 * 1000),
             checksReconfiguration: configuration.cluster.strictReconfigCheck)
         settings.quota.alarmClearPercent = configuration.storage.quotaAlarmClearPercent
-        settings.readMemoryBudget = Int(clamping: requests.readMemoryBudget)
+        settings.readMemoryBudget = requests.pools.reads
+        settings.requestMemoryBytes = requests.pools.requests
         settings.slowReadNanoseconds = UInt64(max(0, requests.warningApplyDuration.nanoseconds))
         settings.tracedNanoseconds = RequestTrace.threshold
         settings.renewsBeforeApplied = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)

@@ -1,5 +1,6 @@
 // Reads all settings in etcd's order: flags; then either a configuration file alone or the environment; then the checks; then
 // the addresses derived from the name and the host. Collects the lines that etcd logs meanwhile.
+import EtcdAdmission
 import EtcdBase
 import EtcdGoCompatibility
 import EtcdServerLog
@@ -92,6 +93,7 @@ struct ConfigurationReader {
         }
 
         logRunning()
+        sizePools(memoryBytes: ControlGroups.memoryBytes(readFile) ?? .max)
         deriveAddresses(defaultHost: defaultHost(), defaultInitialCluster: defaultInitialCluster)
         if configuration.dataDirectory.isEmpty {
             configuration.dataDirectory = configuration.name + ".etcd"
@@ -139,6 +141,24 @@ struct ConfigurationReader {
     }
 
     // MARK: Steps
+
+    private mutating func sizePools(memoryBytes: Int) {
+        var pools = PoolSizes(memoryBytes: memoryBytes, messageBytes: configuration.requests.messageBytesMax)
+        let budget = Int(clamping: configuration.requests.readMemoryBudget)
+        // The keys of a file match in any case. The defaults of an image change a value without being explicit.
+        let explicit = configuration.explicitlySet.map { $0.lowercased() }
+        if explicit.contains("read-memory-budget") || budget != Limits.readMemoryBytes { pools.reads = budget }
+        if explicit.contains(where: { $0.hasSuffix("snapshot-catchup-entries") }) { pools.followerEntries = .max }
+        configuration.requests.pools = pools
+        guard memoryBytes < Limits.fullSizeMemoryBytes else { return }
+        log(
+            .info, "sized memory pools for the limit of the cgroup",
+            [
+                .int("memory-limit-bytes", memoryBytes), .int("read-memory-budget", pools.reads), .int("request-bytes", pools.requests),
+                .int("incomplete-request-bytes", pools.incompleteRequests), .int("uncommitted-bytes", pools.uncommitted),
+                .int("follower-entry-bytes", pools.followerEntries),
+            ])
+    }
 
     private mutating func readFlags() throws(Stop) -> CommandLineFlags {
         do throws(CommandLineFlags.Problem) {

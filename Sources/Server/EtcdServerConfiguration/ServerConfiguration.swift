@@ -3,6 +3,7 @@
 //
 // Settings with a fixed set of values are stored as text, because flags and files check them at different times. Typed properties
 // return the values of these texts. The typed properties are only reliable once the configuration has passed its checks.
+package import EtcdAdmission
 package import EtcdBase
 package import EtcdGoCompatibility
 package import EtcdServerLog
@@ -216,7 +217,9 @@ package struct RequestConfiguration: Sendable, Equatable {
     package var maxTxnOps: UInt64 = 128
     package var maxRequestBytes: UInt64 = 1_572_864
     /// The memory for responses that clients have not read yet, and for those of running large reads, in bytes.
-    package var readMemoryBudget: UInt64 = 256 << 20
+    package var readMemoryBudget = UInt64(Limits.readMemoryBytes)
+    /// The sizes that apply, with this budget and the memory limit of the cgroup.
+    package var pools = PoolSizes()
     /// The file with limits for clients; empty if there are none.
     package var clientLimitsFile = ""
     /// The content of this file at the start.
@@ -235,6 +238,8 @@ package struct RequestConfiguration: Sendable, Equatable {
     /// The limits that apply. A message of gRPC has at most 4 GiB, so higher limits would have no other effect.
     package var effectiveTxnOps: Int { Int(min(maxTxnOps, 1 << 32)) }
     package var effectiveRequestBytes: Int { Int(min(maxRequestBytes, 1 << 32)) }
+    /// The largest message that a connection accepts, with the same allowance for gRPC as in etcd.
+    package var messageBytesMax: Int { effectiveRequestBytes + 512 << 10 }
 
     package var watchProgressNotifyInterval: GoDuration {
         watchProgressNotifyIntervalSetting == .zero

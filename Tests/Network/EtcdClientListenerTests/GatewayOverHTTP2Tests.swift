@@ -77,8 +77,8 @@ struct GatewayOverHTTP2Tests {
 
     @Test("the streams of a connection share the limit for unfinished requests")
     func sharedLimit() {
-        let all = UnsentResponses()
-        var others = KeptRequests(all)
+        let all = ConnectionMemory()
+        var others = all.requests.account()
         others.record(600 << 20)
         let unfinished = UnfinishedGatewayRequests(all)
         #expect(!unfinished.record(1 << 20) && unfinished.record(1 << 20))

@@ -24,7 +24,7 @@ struct HTTP1TurnsTests {
             let connection = try TestConnection()
             let observer = Observer()
             connection.listener.observers.add(observer)
-            if isBusy { connection.listener.reads.charge(.milliseconds(1)) }
+            if isBusy { connection.listener.turns.charge(.milliseconds(1)) }
             try connection.channel.writeInbound(ByteBuffer(string: request))
             #expect(observer.requests == (isBusy ? 0 : 1))
             connection.channel.embeddedEventLoop.run()

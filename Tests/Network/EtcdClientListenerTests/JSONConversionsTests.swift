@@ -1,5 +1,6 @@
 // Tests of the gateway's conversions on other threads. The test takes the place of these threads.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import EtcdMember
@@ -157,7 +158,7 @@ struct JSONConversionsTests {
     @Test("clients take turns; those that have left lose theirs")
     func turns() {
         let eventLoop = EmbeddedEventLoop()
-        let conversions = JSONConversions(eventLoop, UnsentResponses())
+        let conversions = JSONConversions(eventLoop, ConnectionMemory(), LoopTurns())
         let other = OtherThread(conversions, eventLoop)
         var finished: [String] = []
         var lostCount = 0
@@ -183,10 +184,10 @@ struct JSONConversionsTests {
 
     @Test("requests that wait count as unfinished")
     func memory() {
-        let (eventLoop, all) = (EmbeddedEventLoop(), UnsentResponses())
-        var others = KeptRequests(all)
+        let (eventLoop, all) = (EmbeddedEventLoop(), ConnectionMemory())
+        var others = all.requests.account()
         others.record(600 << 20)
-        let conversions = JSONConversions(eventLoop, all)
+        let conversions = JSONConversions(eventLoop, all, LoopTurns())
         let other = OtherThread(conversions, eventLoop)
         var (converted, refused) = (0, 0)
         func convert(_ count: Int) {
@@ -197,7 +198,8 @@ struct JSONConversionsTests {
             }
         }
         convert(20)
-        #expect(refused > 0)
+        let counts = conversions.turns.meter.counts
+        #expect(refused > 0 && counts[.incompleteRequests].refusals == refused && counts[.json].waiting == 19 - refused)
         other.run()
         #expect(converted > 0 && converted + refused == 20)
         (converted, refused) = (0, 0)

@@ -21,13 +21,13 @@ final class TestConnection {
         var post: ([ClientEvent]) -> Void = { _ in }
         var now: UInt64 = 0
         listener = ClientListener(
-            channel.eventLoop, settings: settings, backlog: UnsentResponses(),
+            channel.eventLoop, settings: settings, memory: ConnectionMemory(),
             clock: {
                 now += 5
                 return Instant(nanoseconds: now)
             }, post: { post($0) })
         post = { [unowned self] in self.events += $0 }
-        try channel.pipeline.syncOperations.addHandler(ProtocolSniffer(listener, traffic: traffic, isSecure: isSecure))
+        try channel.pipeline.syncOperations.addHandler(ClientPipeline(listener, traffic: traffic, isSecure: isSecure).makeSniffer())
         channel.connect(to: try SocketAddress(unixDomainSocketPath: "/test"), promise: nil)
     }
 

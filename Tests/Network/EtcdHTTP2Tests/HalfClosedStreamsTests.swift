@@ -1,3 +1,4 @@
+import EtcdAdmission
 import NIOCore
 import NIOEmbedded
 import Testing
@@ -41,7 +42,7 @@ struct HalfClosedStreamsTests {
 
     @Test("only so many calls wait; ended ones make space")
     mutating func limit() throws {
-        let streams = try (0..<HalfClosedStreams.countMax).map { try stream(Int32(2 * $0 + 3)) }
+        let streams = try (0..<Limits.halfClosedStreams).map { try stream(Int32(2 * $0 + 3)) }
         let areAdded = streams.map { waiting.add($0) }
         let isAddedToFull = waiting.add(try stream(1001))
         streams[9].request.hasEnded = true

@@ -1,3 +1,4 @@
+import EtcdAdmission
 import NIOCore
 import Testing
 
@@ -10,10 +11,10 @@ struct PendingCallsTests {
 
     /// A connection that may keep only 64 KB, because other clients have used up the memory for unfinished requests.
     private func client() throws -> RawClient {
-        let all = UnsentResponses()
-        var others = KeptRequests(all)
-        others.record(KeptRequests.totalBytesMax)
-        let client = try RawClient(backlog: all)
+        let all = ConnectionMemory()
+        var others = all.requests.account()
+        others.record(640 << 20)
+        let client = try RawClient(memory: all)
         client.application.isResponding = false
         return client
     }
@@ -25,6 +26,7 @@ struct PendingCallsTests {
             client.call(stream)
             if hasMessage { client.data(stream, RawClient.message([1]), ends: false) }
         }
+        #expect(client.meter.counts[.incompleteRequests].refusals == 100 - client.handler.openStreams)
         if hasMessage {
             #expect(client.handler.openStreams == 100)
         } else {

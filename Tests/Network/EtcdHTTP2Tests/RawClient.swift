@@ -1,6 +1,7 @@
 // A client that builds its own frames, so that a test can send what no library sends.
 
 import CEtcdNGHTTP2
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import NIOCore
@@ -84,6 +85,7 @@ final class Recorder: HTTP2ServerApplication {
 final class RawClient {
     let channel = EmbeddedChannel()
     let application = Recorder()
+    let meter: AdmissionMeter
     let handler: HTTP2ServerHandler
     private(set) var frames: [Frame] = []
     private var received: [UInt8] = []
@@ -92,9 +94,10 @@ final class RawClient {
     /// - Parameter isLate: whether the shutdown is announced before the connection begins.
     init(
         _ settings: HTTP2ServerSettings = HTTP2ServerSettings(messageBytesMax: 1 << 20), greets: Bool = true, isLate: Bool = false,
-        turns: DecompressionTurns = DecompressionTurns(), backlog: UnsentResponses = UnsentResponses()
+        turns: LoopTurns = LoopTurns(), memory: ConnectionMemory = ConnectionMemory()
     ) throws {
-        handler = HTTP2ServerHandler(application: application, settings: settings, turns: turns, backlog: backlog)
+        meter = turns.meter
+        handler = HTTP2ServerHandler(application: application, settings: settings, turns: turns, memory: memory)
         if isLate { handler.announceShutDown() }
         try channel.pipeline.syncOperations.addHandler(handler)
         channel.connect(to: try SocketAddress(unixDomainSocketPath: "/test"), promise: nil)

@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdBase
 import NIOCore
 import NIOEmbedded
@@ -440,6 +441,7 @@ struct ServerHandlerTests {
             }
         }
         #expect(answered >= 64 && answered <= 66 && answered + waiting == 100)
+        #expect(client.meter.counts[.responseMemory].waiting == waiting)
         // The queued response of a cancelled call is removed.
         client.send(RawClient.frame(3, 0, 1, [0, 0, 0, 8]))
         let before = answered
@@ -447,7 +449,7 @@ struct ServerHandlerTests {
         #expect(answered > before && answered < 100, "eight megabytes taken")
         client.send(RawClient.frame(8, 0, 0, [0x70, 0, 0, 0]))
         for _ in 0..<100 where answered < 100 { client.send([]) }
-        #expect(answered == 100)
+        #expect(answered == 100 && client.meter.counts[.responseMemory].waiting == 0)
         #expect(client.fields(199)["grpc-status"] == "0")
     }
 

@@ -1,5 +1,6 @@
 // The ways to start a member. The data directory and the flags determine the plan, and `Bootstrap` carries it out.
 
+import EtcdAdmission
 package import EtcdBBolt
 package import EtcdBase
 package import EtcdMembership
@@ -20,7 +21,7 @@ package struct BootstrapSettings: Sendable {
     package var snapshotCount: UInt64
     package var catchUpEntries: UInt64
     /// The most memory for these entries. etcd's 5,000 fit into it if they have the size of a pod of Kubernetes.
-    package var catchUpBytes = 128 << 20
+    package var catchUpBytes = Limits.followerEntryBytes
     package var quotaBytes: UInt64
     package var learnersMax: Int
     /// The shortest time to live that a lease can get, in seconds.

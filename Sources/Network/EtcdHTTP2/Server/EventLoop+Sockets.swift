@@ -1,5 +1,6 @@
 // Lets an event loop serve its sockets between two parts of a long task.
 
+import EtcdAdmission
 package import NIOCore
 
 extension NIOIsolatedEventLoop {
@@ -7,7 +8,7 @@ extension NIOIsolatedEventLoop {
     /// loop serves another connection.
     /// - Parameter pause: the time until `body` runs. The event loop looks at its sockets only when no task is due. The pause must
     ///   therefore be longer than the event loop's other tasks take, such as freeing the memory of large requests.
-    package func executeAfterSockets(pause: TimeAmount = .microseconds(100), _ body: @escaping () -> Void) {
+    package func executeAfterSockets(pause: TimeAmount = .nanoseconds(Int64(Limits.loopGapNanosecondsMin)), _ body: @escaping () -> Void) {
         scheduleTask(in: pause, body)
     }
 }
@@ -17,11 +18,6 @@ extension NIOIsolatedEventLoop {
 /// An event loop runs tasks as long as there are any, and looks at its sockets only then. Under load, each batch from another thread
 /// arrives while the one before it is handled, so the sockets could wait for hundreds of milliseconds.
 package struct BatchSchedule: Sendable {
-    /// The sockets wait for batches at most this long.
-    private static let stretchMax: UInt64 = 2_000_000
-    /// If there was no batch for this long, the event loop was idle, and has served its sockets.
-    private static let pauseMin: UInt64 = 50_000
-
     /// When the first batch since the sockets were served began, and when the last one ended.
     private var (begun, ended): (UInt64, UInt64) = (0, 0)
 
@@ -30,8 +26,9 @@ package struct BatchSchedule: Sendable {
     /// Whether the sockets must be served before the next batch. It can then begin in any case.
     /// - Parameter now: the time in nanoseconds.
     package mutating func mustServeSockets(now: UInt64) -> Bool {
-        if now &- ended > Self.pauseMin { begun = now }
-        guard now &- begun > Self.stretchMax else { return false }
+        // After half a gap without a batch, the event loop was idle, and has served its sockets.
+        if now &- ended > Limits.loopGapNanosecondsMin / 2 { begun = now }
+        guard now &- begun > Limits.loopBatchesNanoseconds else { return false }
         begun = now
         return true
     }

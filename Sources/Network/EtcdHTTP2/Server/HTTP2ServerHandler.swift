@@ -7,6 +7,8 @@
 // connection.
 
 import CEtcdNGHTTP2
+import DequeModule
+import EtcdAdmission
 import EtcdBase
 package import NIOCore
 
@@ -36,18 +38,17 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
 
     /// - Parameters:
     ///   - output: the buffer for responses, shared by the connections of one event loop.
-    ///   - turns: the limit for decompression, shared by the connections of one event loop.
-    ///   - reads: the limit for reading, shared by the connections of one event loop.
-    ///   - backlog: the limits for unread responses, shared by all connections.
+    ///   - turns: shared by the connections of one event loop.
+    ///   - memory: shared by all connections.
     package init(
         application: any HTTP2ServerApplication, settings: HTTP2ServerSettings, output: OutputBuffer = OutputBuffer(),
-        turns: DecompressionTurns = DecompressionTurns(), reads: ReadTurns = ReadTurns(), backlog: UnsentResponses = UnsentResponses()
+        turns: LoopTurns = LoopTurns(), memory: ConnectionMemory = ConnectionMemory()
     ) {
-        reading = ReadState(turns: reads)
+        reading = ReadState(turns: turns)
         self.application = application
         self.settings = settings
         self.output = output
-        self.backlog = ConnectionBacklog(backlog, turns)
+        backlog = ConnectionBacklog(memory, turns)
         pings = PingPolicy(intervalMin: settings.pingIntervalMin)
     }
 
@@ -86,15 +87,14 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard let session else { return }
         let buffer = unwrapInboundIn(data)
-        let costBefore = reading.turns.cost
-        reading.turns.cost += buffer.readableBytes
+        reading.cost = buffer.readableBytes * Limits.loopByteNanoseconds
         keepalive.received(at: .now())
         flushes.readBegins()
         application.batchBegins()
         let consumed = buffer.withUnsafeReadableBytes { bytes in
             nghttp2_session_mem_recv(session, bytes.bindMemory(to: UInt8.self).baseAddress, bytes.count)
         }
-        reading.cost = reading.turns.cost - costBefore
+        reading.turns.charge(nanoseconds: reading.cost)
         if consumed < 0 {
             // nghttp2 has queued a GOAWAY if the protocol defines one for this error.
             flush()
@@ -119,20 +119,21 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         resumeReading()
     }
 
-    func resumeReading() {
+    private func resumeReading() {
         guard mayRead, !reading.isWaiting, let context else { return }
-        guard reading.turns.isOverForHTTP2 else { return readOnce(context) }
+        guard reading.turns.mustWaitToRead(application.caller) else { return readOnce(context) }
         reading.isWaiting = true
-        reading.turns.wait(application.caller, context.eventLoop) { [self] in
+        reading.turns.wait(application.caller, on: context.eventLoop) { [self] in
             reading.isWaiting = false
-            guard mayRead, let context = self.context else { return 0 }
+            guard mayRead, let context = self.context else { return }
             readOnce(context)
-            return reading.cost
+            // NIO reads later, so the last read stands for this one.
+            reading.turns.charge(nanoseconds: reading.cost)
         }
     }
 
     private var mayRead: Bool {
-        reading.isDue && !reading.isPaused && context?.channel.isWritable == true && !backlog.turns.hasMany(of: self)
+        reading.isDue && !reading.isPaused && context?.channel.isWritable == true && reading.compressed.count <= Limits.compressedStreams
     }
 
     private func readOnce(_ context: ChannelHandlerContext) {
@@ -163,6 +164,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         keepalive.cancel()
         halfClosed.cancel()
         backlog.forgetWaiting()
+        reading.compressed = []
         let open = streams.sorted { $0.id < $1.id }
         streams = []
         for stream in open { close(stream, .connectionLost) }
@@ -181,7 +183,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         defer { flushes.isWriting = false }
         var written = 0
         while nghttp2_session_want_write(session) != 0, context.channel.isWritable {
-            if written >= HTTP2ServerSettings.burstBytesMax { return continueSoon(context) }
+            if written >= Limits.writeBurstBytes { return continueSoon(context) }
             // Takes the shared buffer, so that no other connection can use it while it is filled: nghttp2 calls back for every
             // piece, and these callbacks may make other connections write.
             var buffer = output.take()
@@ -291,19 +293,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     func submitHead(_ stream: ServerStream, _ fields: [(String, String)]?, endsStream: Bool) {
         guard let session else { return }
         pings.recordSent()
-        var provider = nghttp2_data_provider()
-        provider.read_callback = readCallback
-        if let fields {
-            withHeaderFields(fields) { array, count in
-                _ = withUnsafePointer(to: provider) { provider in
-                    nghttp2_submit_response(session, stream.id, array, count, endsStream ? nil : provider)
-                }
-            }
-        } else {
-            _ = withUnsafePointer(to: provider) { provider in
-                nghttp2_submit_response(session, stream.id, grpcHead.pointer, grpcHead.count, provider)
-            }
-        }
+        submitResponse(session, stream.id, fields, endsStream: endsStream)
         becomeDirty()
     }
 
@@ -360,7 +350,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
 
     func requestReceived(_ id: Int32, endsStream: Bool) {
         guard let session, let context else { return }
-        reading.turns.cost += ReadTurns.requestCost
+        reading.cost += Limits.loopRequestNanoseconds
         guard let fields = head.finish() else {
             nghttp2_submit_rst_stream(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), id, NGHTTP2_PROTOCOL_ERROR.rawValue)
             return
@@ -473,10 +463,21 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
 
     /// Whether the stream's next message may be decompressed now. If not, the stream continues by itself later.
     private func mayDecompress(_ stream: ServerStream) -> Bool {
-        guard backlog.turns.isOver else { return true }
+        guard reading.turns.mustWait(application.caller) else { return true }
         stream.intake.waitsFor = .turn
-        backlog.turns.wait(stream, of: self)
+        reading.compressed.append(stream)
+        if reading.compressed.count == 1 { waitToDecompress() }
         return false
+    }
+
+    private func waitToDecompress() {
+        guard let context else { return }
+        reading.turns.wait(application.caller, on: context.eventLoop, afterGap: true) { [self] in
+            guard let stream = reading.compressed.popFirst() else { return }
+            if !reading.compressed.isEmpty { waitToDecompress() }
+            resumeReading()
+            continueRequests(stream)
+        }
     }
 
     private func deliverCompressed(_ stream: ServerStream, _ message: UnsafeRawBufferPointer) {
@@ -485,7 +486,8 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         }
         let result = inflate(message, limit: settings.messageBytesMax)
         // A message that could not be decompressed counts as the largest allowed one, because the attempt may have taken as long.
-        if let context { backlog.turns.record((try? result.get().count) ?? settings.messageBytesMax, context.eventLoop) }
+        let bytes = (try? result.get().count) ?? min(settings.messageBytesMax, Int(UInt32.max))
+        reading.turns.charge(nanoseconds: bytes * Limits.loopByteNanoseconds)
         switch result {
         case .success(let plain): plain.withUnsafeBytes { application.received(stream, message: $0) }
         case .failure(.tooLarge):
@@ -519,7 +521,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     /// Whether the next message has to wait until the client has read responses, or until the application can take more. If so, the
     /// stream continues by itself later.
     private func mustWait(_ stream: ServerStream) -> Bool {
-        if stream.queuedBytes > ServerStream.unreadBytesMax {
+        if stream.queuedBytes > Limits.streamUnreadBytes {
             stream.intake.waitsFor = .reader
         } else if stream.intake.isPaused {
             stream.intake.waitsFor = .application
@@ -553,7 +555,8 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         let change = stream.request.countChange(isPending: isWaiting || !stream.hasBegunRequest)
         guard change != 0 else { return }
         backlog.requests.record(change)
-        guard change > 0, backlog.requests.isOverloaded(isWaiting: isWaiting && stream.intake.waitsFor != .turn) else { return }
+        guard change > 0, backlog.hasTooManyRequests(isWaiting: isWaiting && stream.intake.waitsFor != .turn) else { return }
+        reading.turns.meter.refuse(application.caller, for: .incompleteRequests)
         if stream.isGRPC {
             fail(stream, 8, "etcdserver: too many requests")
         } else {

@@ -1,5 +1,6 @@
 // The streams of a connection whose response is complete, but whose client has not ended its side yet.
 
+import EtcdAdmission
 import NIOCore
 
 /// Gives clients some time to end their side of a call before the server resets it. Most do so with the next packet.
@@ -7,8 +8,6 @@ struct HalfClosedStreams {
     /// The minimum time that a client has to end its side. Streams in `old` have waited at least this long when the timer fires.
     /// Then those in `new` move to `old`.
     static let timeout = TimeAmount.milliseconds(100)
-    /// How many streams of a connection may wait. To save memory, further ones are reset at once.
-    static let countMax = 256
 
     private var old: [ServerStream] = []
     private var new: [ServerStream] = []
@@ -16,10 +15,10 @@ struct HalfClosedStreams {
 
     /// - Returns: false if too many streams wait.
     mutating func add(_ stream: ServerStream) -> Bool {
-        if old.count + new.count >= Self.countMax {
+        if old.count + new.count >= Limits.halfClosedStreams {
             old.removeAll { !$0.isHalfClosed }
             new.removeAll { !$0.isHalfClosed }
-            guard old.count + new.count < Self.countMax else { return false }
+            guard old.count + new.count < Limits.halfClosedStreams else { return false }
         }
         new.append(stream)
         return true

@@ -1,12 +1,13 @@
 // Closes connections whose clients send nothing or never complete their TLS handshake. Such connections would otherwise stay open
 // for ever.
 
+import EtcdAdmission
 package import NIOCore
 
 /// Closes a connection if its protocol is still unknown after `duration`. Confined to the connection's event loop.
 package final class HandshakeTimeout {
-    /// The same time as in gRPC's server for Go. It includes the TLS handshake, which also has a shorter timeout of its own.
-    package static let duration = TimeAmount.seconds(120)
+    /// Includes the TLS handshake, which also has a shorter timeout of its own.
+    package static let duration = TimeAmount.seconds(Int64(Limits.protocolSeconds))
 
     private let duration: TimeAmount
     private var timeout: Scheduled<Void>?

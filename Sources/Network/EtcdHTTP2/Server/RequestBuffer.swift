@@ -8,7 +8,7 @@ struct RequestBuffer {
     private(set) var bytes: [UInt8] = []
     /// The number of bytes of the body that have arrived. Counted only if the client has announced the body's length.
     private var receivedBytes = 0
-    /// How many bytes `KeptRequests` counts for the stream.
+    /// How many bytes `ConnectionMemory` counts for the stream.
     private var countedBytes = 0
     /// The memory of a large head, which the stream needs until it closes.
     private var headBytes = 0

@@ -4,6 +4,7 @@
 // head consists of the same bytes, nothing is parsed or allocated, and both requests share one `RequestHead`.
 
 import CEtcdNGHTTP2
+import EtcdAdmission
 import NIOCore
 
 /// The head of one request, or of many with the same fields. Immutable.
@@ -82,7 +83,7 @@ final class RequestHeadReader {
     func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         size += name.count + value.count + 32
         count += 1
-        guard size <= HTTP2ServerSettings.headBytesMax, count <= HTTP2ServerSettings.headFieldsMax else { return false }
+        guard size <= Limits.headBytes, count <= Limits.headFields else { return false }
         guard position >= 0, let remembered, let next = Self.end(ofField: remembered, at: position, name, value) else {
             addNew(name, value)
             return true

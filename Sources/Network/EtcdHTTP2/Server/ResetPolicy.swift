@@ -4,21 +4,18 @@
 // Other resets are not limited. Clients reset a call whenever they cancel a watch or renew a lease once, thousands of times a
 // second.
 
+import EtcdAdmission
 import NIOCore
 
 struct ResetPolicy {
-    /// How many such resets are allowed in each period.
-    private static let countMax = 5000
-    private static let period = TimeAmount.seconds(30)
-
     private var begun = NIODeadline.uptimeNanoseconds(0)
     private var count = 0
     /// Whether the client has reset too many calls. Its connection must then end.
     private(set) var isViolated = false
 
     mutating func recordReset(at now: NIODeadline) {
-        if now - begun >= Self.period { (begun, count) = (now, 0) }
+        if now - begun >= .seconds(Int64(Limits.earlyResetSeconds)) { (begun, count) = (now, 0) }
         count += 1
-        if count > Self.countMax { isViolated = true }
+        if count > Limits.earlyResets { isViolated = true }
     }
 }

@@ -70,18 +70,8 @@ package struct HTTP2ServerSettings: Sendable {
     package static let defaultKeepaliveInterval = TimeAmount.hours(2)
     package static let defaultKeepaliveTimeout = TimeAmount.seconds(20)
 
-    /// The largest request head that is accepted, in bytes. A legitimate head contains little more than a token and a few names.
-    static let headBytesMax = 64 << 10
-    static let headFieldsMax = 128
-    /// The flow-control windows of one stream and of the whole connection: how many bytes a client may send before the server has
-    /// taken them. They are large enough for the largest request in flight.
-    static let streamWindow: Int32 = 1 << 20
-    static let connectionWindow: Int32 = 8 << 20
     /// Bytes written to the socket at a time.
     static let writeBytesMax = 256 << 10
-    /// After writing this many bytes, a connection pauses until the event loop has served its other connections. Otherwise a client
-    /// on the same machine could take hundreds of megabytes without a pause.
-    static let burstBytesMax = 1 << 20
 }
 
 /// The buffer that responses are assembled in, shared by the connections of one event loop. Only one of them writes at a time,

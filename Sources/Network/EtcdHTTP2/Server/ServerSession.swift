@@ -1,6 +1,7 @@
 // The nghttp2 session of a connection, and the functions that nghttp2 calls.
 
 import CEtcdNGHTTP2
+import EtcdAdmission
 
 /// Runs `body` with the handler behind nghttp2's user pointer, without counting references: the handler outlives its
 /// session, which it deletes itself.
@@ -124,14 +125,31 @@ func makeServerSession(_ user: UnsafeMutableRawPointer, _ settings: HTTP2ServerS
             settings_id: Int32(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS.rawValue), value: settings.concurrentStreamsMax),
         nghttp2_settings_entry(
             settings_id: Int32(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE.rawValue),
-            value: UInt32(HTTP2ServerSettings.streamWindow)),
+            value: UInt32(Limits.streamWindowBytes)),
         nghttp2_settings_entry(
             settings_id: Int32(NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE.rawValue),
-            value: UInt32(HTTP2ServerSettings.headBytesMax)),
+            value: UInt32(Limits.headBytes)),
         nghttp2_settings_entry(settings_id: Int32(NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES.rawValue), value: 1),
     ]
     nghttp2_submit_settings(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), entries, entries.count)
     nghttp2_session_set_local_window_size(
-        session, UInt8(NGHTTP2_FLAG_NONE.rawValue), 0, HTTP2ServerSettings.connectionWindow)
+        session, UInt8(NGHTTP2_FLAG_NONE.rawValue), 0, Int32(Limits.connectionWindowBytes))
     return session
+}
+
+/// Queues the head of a response. nghttp2 copies the provider before it returns.
+func submitResponse(_ session: OpaquePointer, _ id: Int32, _ fields: [(String, String)]?, endsStream: Bool) {
+    var provider = nghttp2_data_provider()
+    provider.read_callback = readCallback
+    if let fields {
+        withHeaderFields(fields) { array, count in
+            _ = withUnsafePointer(to: provider) { provider in
+                nghttp2_submit_response(session, id, array, count, endsStream ? nil : provider)
+            }
+        }
+    } else {
+        _ = withUnsafePointer(to: provider) { provider in
+            nghttp2_submit_response(session, id, grpcHead.pointer, grpcHead.count, provider)
+        }
+    }
 }

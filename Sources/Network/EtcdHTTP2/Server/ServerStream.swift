@@ -1,6 +1,7 @@
 // One request on a connection, as the application sees it. Confined to the connection's event loop. The methods of a stream
 // that has ended do nothing.
 
+import EtcdAdmission
 package import EtcdBase
 package import NIOCore
 
@@ -41,9 +42,6 @@ package final class ServerStream {
     var backlogCallback: (() -> Void)?
     package private(set) var isClosed = false
 
-    /// While a stream has more unsent bytes than this, the client's next messages wait, and their flow-control window closes.
-    /// Otherwise a client could fill the memory with responses that it never reads.
-    static let unreadBytesMax = 1 << 20
     /// About how much memory a stream takes besides its queued bytes. Counted for streams that wait or whose response is unread.
     static let ownBytes = 1 << 10
 
@@ -133,7 +131,7 @@ package final class ServerStream {
     }
 
     /// Runs `body` once when most of the queued bytes have been sent.
-    package func whenWritable(_ body: @escaping () -> Void) { whenWritable(bytesMax: StreamResponse.lowMarkBytes, body) }
+    package func whenWritable(_ body: @escaping () -> Void) { whenWritable(bytesMax: Limits.streamResumeBytes, body) }
 
     /// Runs `body` once when at most `bytesMax` of the queued bytes are left.
     package func whenWritable(bytesMax: Int, _ body: @escaping () -> Void) {
@@ -147,8 +145,8 @@ package final class ServerStream {
     /// Runs `body` once when the client has read enough of its responses; never if the connection ends before that.
     package func whenBacklogShrinks(_ body: @escaping () -> Void) {
         guard let handler else { return }
+        if backlogCallback == nil { handler.waitForBacklog(self) }
         backlogCallback = body
-        handler.waitForBacklog(self)
     }
 
     /// Counts a response that is still being produced among the unread ones, even if the stream ends meanwhile.

@@ -1,5 +1,6 @@
 // The response on a stream: its state, and the bytes that nghttp2 has not taken yet.
 
+import EtcdAdmission
 import EtcdBase
 
 struct StreamResponse {
@@ -7,9 +8,6 @@ struct StreamResponse {
         case success
         case fields([(String, String)])
     }
-
-    /// When at most this many bytes are queued, the stream is writable.
-    static let lowMarkBytes = 256 << 10
 
     private var queue = OutgoingQueue()
     private(set) var trailers: Trailers?
@@ -22,7 +20,7 @@ struct StreamResponse {
     private var isDeferred = false
 
     var queuedBytes: Int { queue.byteCount }
-    var hasLittleQueued: Bool { queuedBytes <= Self.lowMarkBytes }
+    var hasLittleQueued: Bool { queuedBytes <= Limits.streamResumeBytes }
 
     // MARK: For the application
 
@@ -69,7 +67,7 @@ struct StreamResponse {
     mutating func abandon() { hasEnded = true }
 
     /// Adds a callback that runs when at most `bytesMax` bytes are queued.
-    mutating func whenWritable(bytesMax: Int = lowMarkBytes, _ body: @escaping () -> Void) {
+    mutating func whenWritable(bytesMax: Int = Limits.streamResumeBytes, _ body: @escaping () -> Void) {
         writableCallbacks.append((bytesMax, body))
     }
 

@@ -1,5 +1,6 @@
 // Leaves time for the leader's other work while it sends a snapshot.
 
+import EtcdAdmission
 import NIOCore
 
 /// Pauses the transfer for a fifth of the time. The network and the disk are then free for messages to other members and for other
@@ -11,7 +12,7 @@ struct SnapshotPace {
     /// The minimum number of bytes between two pauses. After fewer bytes, the pause would end before the system has sent the bytes
     /// that it still holds.
     private static let sliceBytesMin = 16 * PeerLimit.snapshotUnsent
-    private static let pauseMax = TimeAmount.seconds(1)
+    private static let pauseMax = TimeAmount.seconds(Int64(Limits.backgroundPauseSeconds))
 
     private var resumed: NIODeadline
     private var bytes = 0
@@ -24,7 +25,7 @@ struct SnapshotPace {
         bytes += pieceBytes
         let busy = now - resumed
         if busy < Self.sliceMin || bytes < Self.sliceBytesMin { return nil }
-        let pause = min(TimeAmount.nanoseconds(busy.nanoseconds / 4), Self.pauseMax)
+        let pause = min(TimeAmount.nanoseconds(busy.nanoseconds / Int64(Limits.snapshotWorkPerPause)), Self.pauseMax)
         resumed = now + pause
         bytes = 0
         return pause

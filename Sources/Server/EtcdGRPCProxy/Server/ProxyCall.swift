@@ -1,6 +1,7 @@
 // A client's gRPC call with a stream of responses. The task that serves the call gets the requests as an asynchronous sequence,
 // and can send responses from any thread.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdHTTP2
 import EtcdMessages
@@ -32,10 +33,8 @@ final class ProxyCall: Sendable {
     private static let requestsMax = 4096
     /// The largest total size of the requests that the task has not read yet.
     private static let requestBytesMax = 16 << 20
-    /// `sendWaiting` waits while more bytes than this are unsent.
-    private static let highMarkBytes = 1 << 20
     /// If more bytes than this are unsent, the call ends, because its client does not read.
-    private static let queuedBytesMax = 64 << 20
+    private static let queuedBytesMax = Limits.connectionUnreadBytes
 
     /// Called on the connection's event loop.
     init(_ rpc: RPC, _ caller: Caller, _ stream: ServerStream, _ loop: any EventLoop) {
@@ -107,7 +106,7 @@ final class ProxyCall: Sendable {
                     return continuation.resume(returning: false)
                 }
                 stream.send(message)
-                guard stream.queuedBytes > Self.highMarkBytes else { return continuation.resume(returning: true) }
+                guard stream.queuedBytes > Limits.streamUnreadBytes else { return continuation.resume(returning: true) }
                 state.value.waiting = continuation
                 stream.whenWritable { [self] in resumeWaiting(true) }
             }

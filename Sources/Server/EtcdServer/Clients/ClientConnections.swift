@@ -55,18 +55,18 @@ struct ClientConnections: Sendable {
     private static func prepare(
         _ channel: any Channel, _ listener: ClientListener, _ tls: ServerTLS?, _ traffic: PortTraffic, _ logger: ServerLogger
     ) throws {
-        let sniffer = ProtocolSniffer(listener, traffic: traffic, isSecure: tls != nil)
+        let pipeline = ClientPipeline(listener, traffic: traffic, isSecure: tls != nil)
         if let tls {
             let remote = channel.remoteAddress?.hostAndPort ?? ""
-            try channel.pipeline.syncOperations.addHandler(listener.makeHandshakeTurns(channel))
+            try channel.pipeline.syncOperations.addHandler(listener.makeHandshakeGate(channel))
             try tls.secure(
-                channel, identified: { [weak sniffer] name in sniffer?.certificateName = name },
+                channel, identified: { [weak pipeline] name in pipeline?.certificateName = name },
                 rejected: { reason in
                     logger.warn(
                         "rejected connection on client endpoint",
                         [.string("remote-addr", remote), .string("server-name", ""), .error(reason)])
                 })
         }
-        try channel.pipeline.syncOperations.addHandler(sniffer)
+        try channel.pipeline.syncOperations.addHandler(pipeline.makeSniffer())
     }
 }

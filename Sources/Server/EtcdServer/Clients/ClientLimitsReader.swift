@@ -73,8 +73,14 @@ extension MemberHost {
         let path = configuration.requests.clientLimitsFile
         if path.isEmpty { return }
         let (loop, host) = (eventLoop, NIOLoopBound(self, eventLoop: eventLoop))
-        let reader = ClientLimitsReader(path, logger) { limits in loop.execute { host.value.post(.limitsChanged(limits)) } }
+        let reader = ClientLimitsReader(path, logger) { limits in
+            loop.execute {
+                host.value.post(.limitsChanged(limits))
+                host.value.clientLoops?.use(limits)
+            }
+        }
         reader.use(configuration.requests.clientLimits)
-        schedule.every(ClientLimitsReader.interval) { reader.read() }
+        // The clients' event loops begin with the limits of the configuration, and must not miss a change.
+        schedule.every(ClientLimitsReader.interval) { if host.value.clientLoops != nil { reader.read() } }
     }
 }

@@ -2,6 +2,7 @@
 // with the member's thread, so that handling a client's bytes never delays Raft.
 
 import Dispatch
+import EtcdAdmission
 import EtcdBase
 import EtcdClientListener
 import EtcdGoCompatibility
@@ -56,7 +57,7 @@ final class ClientLoops: Sendable {
         self.tracer = tracer
         let isAuthEnabled = AuthFlag()
         self.isAuthEnabled = isAuthEnabled
-        let backlog = UnsentResponses(totalBytesMax: Int(clamping: configuration.requests.readMemoryBudget))
+        let memory = ConnectionMemory(configuration.requests.pools)
         let accessLog = AccessLog.start(configuration, logger)
         self.accessLog = accessLog
         group = MultiThreadedEventLoopGroup(numberOfThreads: Self.count)
@@ -65,10 +66,11 @@ final class ClientLoops: Sendable {
             let (listener, handling) = try eventLoop.submit {
                 nameThread("etcd-clients")
                 let listener = ClientListener(
-                    eventLoop, settings: ClientListenerSettings(configuration), backlog: backlog, clock: MemberHost.now,
+                    eventLoop, settings: ClientListenerSettings(configuration), memory: memory, clock: MemberHost.now,
                     post: { post(number, $0) })
                 listener.conversions.runElsewhere = { conversions.post($0) }
                 let handling = HandlingTimes()
+                listener.turns.rules = configuration.requests.clientLimits
                 listener.tracer = tracer
                 listener.isAuthEnabled = { isAuthEnabled.isSet }
                 listener.metricsPage.make = { finish in
@@ -106,6 +108,11 @@ final class ClientLoops: Sendable {
         return EventLoopFuture.whenAllSucceed(each, on: eventLoop).map { all in
             all.dropFirst().reduce(into: all[0]) { $0.add($1) }
         }
+    }
+
+    /// Gives the callers their weights on all event loops.
+    func use(_ limits: ClientLimits) {
+        for loop in loops { loop.eventLoop.execute { loop.listener.value.turns.rules = limits } }
     }
 
     func loop(of eventLoop: any EventLoop) -> Loop? { loops.first { $0.eventLoop === eventLoop } }

@@ -1,21 +1,22 @@
 // Slows down work on another thread that nobody waits for.
 
 import Dispatch
+import EtcdAdmission
 import EtcdThreads
 import Synchronization
 
 /// Pauses the calling thread in proportion to the time that it has worked.
 final class BackgroundPace: Sendable {
-    private static let pauseMax = Duration.seconds(1)
+    private static let pauseMax = Duration.seconds(Limits.backgroundPauseSeconds)
     private let pauseFactor: Int
     private let isStopping: Flag
     /// When the thread continued after the last pause; nil before the first one.
     private let resumed = Mutex<UInt64?>(nil)
 
     /// - Parameters:
-    ///   - pauseFactor: how many times longer than the work each pause is. By default, the thread sleeps nine tenths of the time.
+    ///   - pauseFactor: how many times longer than the work each pause is.
     ///   - isStopping: set when somebody waits for the end of the work. There are no more pauses then.
-    init(pauseFactor: Int = 9, until isStopping: Flag) {
+    init(pauseFactor: Int = Limits.backgroundPausePerWork, until isStopping: Flag) {
         self.pauseFactor = pauseFactor
         self.isStopping = isStopping
     }

@@ -6,7 +6,7 @@ package import NIOCore
 
 /// Keeps the bytes that a client sends for its handshake until it is the client's turn. The first handler of a connection with TLS,
 /// and removed after the handshake.
-package final class HandshakeTurns: ChannelDuplexHandler, RemovableChannelHandler {
+package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = ByteBuffer
     package typealias OutboundIn = ByteBuffer
@@ -15,9 +15,8 @@ package final class HandshakeTurns: ChannelDuplexHandler, RemovableChannelHandle
     /// The first byte of a record with a handshake's message (RFC 8446, section 5.1).
     private static let handshakeRecord: UInt8 = 22
 
-    private let turns: ReadTurns
+    private let turns: LoopTurns
     private let caller: CallerName
-    private let clock: () -> Instant
     /// The bytes that wait. Nothing is read until they are delivered.
     private var waiting: ByteBuffer?
     private var isReadPaused = false
@@ -25,10 +24,9 @@ package final class HandshakeTurns: ChannelDuplexHandler, RemovableChannelHandle
     /// Set if this handler has to leave the pipeline after the bytes that wait.
     private var removal: ChannelHandlerContext.RemovalToken?
 
-    package init(_ turns: ReadTurns, _ caller: CallerName, clock: @escaping () -> Instant) {
+    package init(_ turns: LoopTurns, _ caller: CallerName) {
         self.turns = turns
         self.caller = caller
-        self.clock = clock
     }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -38,7 +36,7 @@ package final class HandshakeTurns: ChannelDuplexHandler, RemovableChannelHandle
             return
         }
         waiting = bytes
-        turns.schedule(for: caller, on: context.eventLoop) { self.deliver(context) }
+        turns.wait(caller, on: context.eventLoop) { self.deliver(context) }
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
@@ -73,12 +71,12 @@ package final class HandshakeTurns: ChannelDuplexHandler, RemovableChannelHandle
     private func deliver(_ context: ChannelHandlerContext) {
         guard let bytes = waiting.take() else { return }
         hasBegun = true
-        let begun = clock()
+        let begun = turns.clock()
         // The bytes may complete the handshake, and this handler is then removed. So the following events go through the whole pipeline.
         let pipeline = context.pipeline.syncOperations
         context.fireChannelRead(wrapInboundOut(bytes))
         pipeline.fireChannelReadComplete()
-        turns.charge(clock() - begun)
+        turns.charge(turns.clock() - begun)
         if let removal = removal.take() { context.leavePipeline(removalToken: removal) }
         guard isReadPaused else { return }
         isReadPaused = false

@@ -1,25 +1,16 @@
-// The first handler of a client connection. It detects the protocol, since HTTP/2 and HTTP/1 share the port: HTTP/2 with prior
-// knowledge announces itself in its first bytes, everything else is HTTP/1.
+// Sets up the handlers of a client connection when its protocol is known.
 
 import EtcdBase
-import EtcdHTTP2
-package import NIOCore
+package import EtcdHTTP2
+import NIOCore
 import NIOHTTP1
 
-package final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHandler {
-    package typealias InboundIn = ByteBuffer
-
-    private static let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
-
+package final class ClientPipeline {
     private let clientListener: ClientListener
     private let traffic: PortTraffic
     private let isSecure: Bool
     /// The common name of the client's verified certificate.
     package var certificateName: String?
-    private var seen = ByteBuffer()
-    private var isDecided = false
-
-    private let limit = HandshakeTimeout()
 
     private func origin(_ context: ChannelHandlerContext) -> HTTPOrigin {
         let origin = HTTPOrigin(
@@ -28,7 +19,7 @@ package final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHand
             local: context.localAddress)
         let caller = CallerName(origin)
         clientListener.calls.connected(origin.connection, caller)
-        clientListener.reads.add(context.channel, of: caller)
+        clientListener.turns.add(context.channel, of: caller)
         return origin
     }
 
@@ -38,41 +29,17 @@ package final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHand
         self.isSecure = isSecure
     }
 
-    package func handlerAdded(context: ChannelHandlerContext) { limit.begin(context) }
+    /// Makes the connection's first handler after those of TLS. It keeps this object until the protocol is known.
+    package func makeSniffer() -> ProtocolSniffer { ProtocolSniffer(configure) }
 
-    package func handlerRemoved(context: ChannelHandlerContext) { limit.end() }
-
-    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if isDecided { return context.fireChannelRead(data) }
-        var buffer = unwrapInboundIn(data)
-        seen.writeBuffer(&buffer)
-        let head = seen.readableBytesView.prefix(Self.preface.count)
-        guard head.elementsEqual(Self.preface.prefix(head.count)) else { return decide(context, isHTTP2: false) }
-        if head.count == Self.preface.count { decide(context, isHTTP2: true) }
-    }
-
-    private func decide(_ context: ChannelHandlerContext, isHTTP2: Bool) {
-        isDecided = true
+    private func configure(_ context: ChannelHandlerContext, isHTTP2: Bool) throws {
         let pipeline = context.pipeline.syncOperations
-        if isSecure, let handshake = try? pipeline.handler(type: HandshakeTurns.self) {
+        if isSecure, let handshake = try? pipeline.handler(type: HandshakeGate.self) {
             pipeline.removeHandler(handshake, promise: nil)
         }
-        do {
-            if isHTTP2 {
-                try pipeline.addHandler(
-                    clientListener.makeHTTP2Handler(origin(context)),
-                    position: .last)
-            } else if traffic.servesHTTP {
-                try configureHTTP1(context)
-            } else {
-                return context.close(promise: nil)
-            }
-        } catch {
-            return context.close(promise: nil)
-        }
-        context.fireChannelRead(NIOAny(seen))
-        context.fireChannelReadComplete()
-        context.pipeline.syncOperations.removeHandler(self, promise: nil)
+        if isHTTP2 { return try pipeline.addHandler(clientListener.makeHTTP2Handler(origin(context))) }
+        guard traffic.servesHTTP else { throw ChannelError.operationUnsupported }
+        try configureHTTP1(context)
     }
 
     private func configureHTTP1(_ context: ChannelHandlerContext) throws {

@@ -1,60 +1,8 @@
-// The handlers of a listening port. Connections that begin with HTTP/2's preface get gRPC and pages, all others get pages over
-// HTTP/1.
+// The pages of the proxy for connections that do not use HTTP/2.
 
 import EtcdBase
-import EtcdHTTP2
 import NIOCore
 import NIOHTTP1
-
-/// The first handler of a connection: chooses HTTP/2 or HTTP/1 by the first bytes and removes itself. Closes connections that
-/// don't send enough bytes in time.
-final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHandler {
-    typealias InboundIn = ByteBuffer
-
-    private static let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
-
-    private let makeHTTP2: () -> HTTP2ServerHandler
-    private let pages: ProxyPages
-    private var seen = ByteBuffer()
-    private var isDecided = false
-    private let limit = HandshakeTimeout()
-
-    init(pages: ProxyPages, makeHTTP2: @escaping () -> HTTP2ServerHandler) {
-        self.pages = pages
-        self.makeHTTP2 = makeHTTP2
-    }
-
-    func handlerAdded(context: ChannelHandlerContext) { limit.begin(context) }
-
-    func handlerRemoved(context: ChannelHandlerContext) { limit.end() }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if isDecided { return context.fireChannelRead(data) }
-        var buffer = unwrapInboundIn(data)
-        seen.writeBuffer(&buffer)
-        let head = seen.readableBytesView.prefix(Self.preface.count)
-        guard head.elementsEqual(Self.preface.prefix(head.count)) else { return decide(context, isHTTP2: false) }
-        if head.count == Self.preface.count { decide(context, isHTTP2: true) }
-    }
-
-    private func decide(_ context: ChannelHandlerContext, isHTTP2: Bool) {
-        isDecided = true
-        let pipeline = context.pipeline.syncOperations
-        do {
-            if isHTTP2 {
-                try pipeline.addHandler(makeHTTP2(), position: .last)
-            } else {
-                try pipeline.configureHTTPServerPipeline(position: .last, withErrorHandling: true)
-                try pipeline.addHandler(PageHandler(pages), position: .last)
-            }
-        } catch {
-            return context.close(promise: nil)
-        }
-        context.fireChannelRead(NIOAny(seen))
-        context.fireChannelReadComplete()
-        context.pipeline.syncOperations.removeHandler(self, promise: nil)
-    }
-}
 
 /// Serves pages over HTTP/1, one request at a time.
 final class PageHandler: ChannelInboundHandler {

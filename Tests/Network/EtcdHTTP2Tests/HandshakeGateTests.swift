@@ -6,9 +6,9 @@ import Testing
 @testable import EtcdHTTP2
 
 @Suite("Turns of TLS handshakes")
-struct HandshakeTurnsTests {
+struct HandshakeGateTests {
     private final class State {
-        let turns = ReadTurns()
+        lazy var turns = LoopTurns { [unowned self] in now }
         let loop = EmbeddedEventLoop()
         var now = Instant(nanoseconds: 0)
         /// The clients in the order of their handshakes.
@@ -41,7 +41,7 @@ struct HandshakeTurnsTests {
 
     private func connect(_ client: String, _ state: State) throws -> EmbeddedChannel {
         let channel = EmbeddedChannel(loop: state.loop)
-        let turns = HandshakeTurns(state.turns, CallerName(user: nil, address: client)) { state.now }
+        let turns = HandshakeGate(state.turns, CallerName(user: nil, address: client))
         try channel.pipeline.syncOperations.addHandlers([Socket(state), turns, Handshake(client, state)])
         return channel
     }
@@ -103,10 +103,10 @@ struct HandshakeTurnsTests {
         let channel = try connect("a", state)
         try channel.writeInbound(ByteBuffer(string: "hello"))
         let pipeline = channel.pipeline.syncOperations
-        pipeline.removeHandler(try pipeline.handler(type: HandshakeTurns.self), promise: nil)
+        pipeline.removeHandler(try pipeline.handler(type: HandshakeGate.self), promise: nil)
         state.loop.run()
         #expect(state.order == "a")
-        #expect(throws: (any Error).self) { try pipeline.handler(type: HandshakeTurns.self) }
+        #expect(throws: (any Error).self) { try pipeline.handler(type: HandshakeGate.self) }
         try channel.writeInbound(ByteBuffer(string: "hello"))
         #expect(state.order == "aa")
     }

@@ -6,7 +6,8 @@ import Testing
 @testable import EtcdHTTP2
 
 @Suite("Compressed messages")
-struct DecompressionTurnsTests {
+struct DecompressionTests {
+    private static let gap = TimeAmount.milliseconds(1)
     /// A gRPC message of a megabyte, which takes a kilobyte on the wire.
     private static let message: [UInt8] = {
         var stream = z_stream()
@@ -27,7 +28,7 @@ struct DecompressionTurnsTests {
         return RawClient.message(Array(output[..<count]), flag: 1)
     }()
 
-    private func connection(_ turns: DecompressionTurns = DecompressionTurns()) throws -> RawClient {
+    private func connection(_ turns: LoopTurns = LoopTurns()) throws -> RawClient {
         let client = try RawClient(turns: turns)
         client.application.responseBytes = 1
         return client
@@ -47,12 +48,12 @@ struct DecompressionTurnsTests {
         #expect(client.application.messages.count == 1)
         client.channel.embeddedEventLoop.run()
         #expect(client.application.messages.count == 1, "the event loop has not looked at its sockets")
-        client.channel.embeddedEventLoop.advanceTime(by: DecompressionTurns.pause)
+        client.channel.embeddedEventLoop.advanceTime(by: Self.gap)
         #expect(client.application.messages.count == 2)
         // Messages that are not compressed need not wait.
         try call(client, [11], RawClient.message([1]))
         #expect(client.application.messages.map(\.count) == [1 << 20, 1 << 20, 1])
-        client.advanceTime(by: 10 * DecompressionTurns.pause)
+        client.advanceTime(by: 10 * Self.gap)
         #expect(client.application.messages.count == 6)
         #expect([1, 3, 5, 7, 9, 11].allSatisfy { client.fields($0)["grpc-status"] == "0" })
     }
@@ -62,18 +63,18 @@ struct DecompressionTurnsTests {
         let client = try connection()
         try call(client, [1], Self.message + RawClient.message([7]) + Self.message + Self.message)
         #expect(client.application.messages.map(\.count) == [1 << 20, 1])
-        client.advanceTime(by: 10 * DecompressionTurns.pause)
+        client.advanceTime(by: 10 * Self.gap)
         #expect(client.application.messages.map(\.count) == [1 << 20, 1, 1 << 20, 1 << 20])
         #expect(client.fields(1)["grpc-status"] == "0" && client.dataBytes(1).count == 4 * 6)
     }
 
     @Test("a connection with many of them does not keep back those of others")
     func connections() throws {
-        let turns = DecompressionTurns()
+        let turns = LoopTurns()
         let (heavy, light) = (try connection(turns), try connection(turns))
         try call(heavy, [1, 3, 5, 7, 9])
         try call(light, [1])
-        for _ in 0..<2 { heavy.channel.embeddedEventLoop.advanceTime(by: DecompressionTurns.pause) }
+        for _ in 0..<2 { heavy.channel.embeddedEventLoop.advanceTime(by: Self.gap) }
         #expect(heavy.application.messages.count == 2 && light.application.messages.count == 1)
     }
 
@@ -93,9 +94,9 @@ struct DecompressionTurnsTests {
         try call(client, (0..<70).map { UInt32(2 * $0 + 1) })
         client.channel.read()
         #expect(reads.count == 1)
-        for _ in 0..<4 { client.channel.embeddedEventLoop.advanceTime(by: DecompressionTurns.pause) }
+        for _ in 0..<4 { client.channel.embeddedEventLoop.advanceTime(by: Self.gap) }
         #expect(reads.count == 1, "65 wait")
-        client.channel.embeddedEventLoop.advanceTime(by: DecompressionTurns.pause)
+        client.channel.embeddedEventLoop.advanceTime(by: Self.gap)
         #expect(reads.count == 2)
     }
 
@@ -107,7 +108,7 @@ struct DecompressionTurnsTests {
         try call(client, [1, 3], damaged)
         client.collect()
         #expect(client.application.ends.count == 1)
-        client.advanceTime(by: 10 * DecompressionTurns.pause)
+        client.advanceTime(by: 10 * Self.gap)
         #expect(client.application.ends.count == 2 && client.fields(3)["grpc-status"] == "13")
     }
 }
