@@ -162,6 +162,12 @@ let modules: [Target] = [
             "EtcdMetrics", "EtcdServerLog", "EtcdWireFormat", "EtcdAdmission",
         ]),
     module(
+        "EtcdAccessLog", in: "Server",
+        [
+            "EtcdBase", "EtcdClientListener", "EtcdHTTP2", "EtcdMessages", "EtcdMetrics", "EtcdServerConfiguration", "EtcdServerLog",
+            "EtcdThreads", "EtcdWireFormat", nioCore,
+        ]),
+    module(
         "EtcdServer", in: "Server",
         [
             "CEtcdSystem", "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdThreads", "EtcdGoCompatibility",
@@ -169,7 +175,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdHostLookup", "EtcdServiceLookup",
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
-            "EtcdAdmission", deque, "EtcdBackupThread", "EtcdStatusPage",
+            "EtcdAdmission", deque, "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility"]),
@@ -308,6 +314,7 @@ let modules: [Target] = [
             "EtcdClientListener", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdServer", "EtcdSimulatedDisk", "EtcdMembership", "EtcdWireFormat", nioCore, nioPosix,
             .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage",
+            "EtcdAccessLog",
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",

@@ -1,5 +1,6 @@
 // The page of `/metrics`: etcd's names, types, labels and buckets.
 
+import EtcdAccessLog
 import EtcdAdmission
 import EtcdBBolt
 import EtcdBackupThread

@@ -10,6 +10,7 @@ import NIOCore
 import Synchronization
 import Testing
 
+@testable import EtcdAccessLog
 @testable import EtcdClientListener
 @testable import EtcdServer
 

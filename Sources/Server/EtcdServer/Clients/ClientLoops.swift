@@ -2,6 +2,7 @@
 // with the member's thread, so that handling a client's bytes never delays Raft.
 
 import Dispatch
+import EtcdAccessLog
 import EtcdAdmission
 import EtcdBase
 import EtcdClientListener
@@ -58,7 +59,7 @@ final class ClientLoops: Sendable {
         let isAuthEnabled = AuthFlag()
         self.isAuthEnabled = isAuthEnabled
         let memory = ConnectionMemory(configuration.requests.pools)
-        let accessLog = AccessLog.start(configuration, logger)
+        let accessLog = AccessLog.start(configuration.accessLog, logger, leaving: DiskReserve.accessLog(configuration))
         self.accessLog = accessLog
         group = MultiThreadedEventLoopGroup(numberOfThreads: Self.count)
         let conversions = conversions
@@ -77,7 +78,7 @@ final class ClientLoops: Sendable {
                     metrics(eventLoop).assumeIsolated().whenSuccess { finish(SharedPage.Content(metrics: $0)) }
                 }
                 listener.serve(configuration, logger, handling)
-                if let accessLog { listener.observers.add(AccessLogObserver(accessLog.queue, configuration.accessLog.verbs)) }
+                if let accessLog { listener.observers.add(accessLog.observer(of: configuration.accessLog.verbs)) }
                 return (NIOLoopBound(listener, eventLoop: eventLoop), NIOLoopBound(handling, eventLoop: eventLoop))
             }.wait()
             let batches = NIOLoopBoundBox.makeBoxSendingValue(BatchSchedule(), eventLoop: eventLoop)
@@ -124,7 +125,7 @@ final class ClientLoops: Sendable {
         }
         return EventLoopFuture.whenAllSucceed(each, on: eventLoop).map { [accessLog] all in
             var counts = all.dropFirst().reduce(into: all[0]) { $0.add($1) }
-            counts.accessLog = accessLog?.meter.all
+            counts.accessLog = accessLog?.counts
             return counts
         }
     }

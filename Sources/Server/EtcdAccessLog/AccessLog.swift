@@ -2,14 +2,14 @@
 // lines, which are counted, but never delays a call.
 
 import Dispatch
-import EtcdClientListener
+package import EtcdClientListener
 import EtcdMessages
-import EtcdServerConfiguration
-import EtcdServerLog
+package import EtcdServerConfiguration
+package import EtcdServerLog
 import EtcdThreads
 import Synchronization
 
-final class AccessLog: Sendable {
+package final class AccessLog: Sendable {
     /// The lines of this time are written together, so that the thread rarely wakes.
     private static let gatheringTime = DispatchTimeInterval.milliseconds(50)
     /// The longest time that a stopping member waits for the last lines.
@@ -19,7 +19,7 @@ final class AccessLog: Sendable {
     let queue: AccessLogQueue
     private let stopping = DispatchSemaphore(value: 0)
     private let ended = DispatchSemaphore(value: 0)
-    private let isStopping = Flag()
+    private let isStopping = Atomic(false)
     private let wake = DispatchSemaphore(value: 0)
 
     /// Starts the thread.
@@ -31,7 +31,7 @@ final class AccessLog: Sendable {
         write: @escaping @Sendable ([UInt8]) -> LogWriteFailure?
     ) {
         queue = AccessLogQueue(callsMax: callsMax) { [wake] in wake.signal() }
-        startThread(named: "etcd-access-log", stackBytes: 1 << 20) { [meter, queue, wake, stopping, ended, isStopping] in
+        startThread(named: "etcd-access-log", stackBytes: 1 << 20) { [self] in
             // Opens the file, so that a wrong path is reported at the start and not with the first call.
             if let failure = write([]) {
                 logger.warn("cannot write the access log", [.string("path", path), .error(failure.reason)])
@@ -42,11 +42,11 @@ final class AccessLog: Sendable {
             while !isLast {
                 wake.wait()
                 _ = stopping.wait(timeout: .now() + Self.gatheringTime)
-                isLast = isStopping.isSet
+                isLast = isStopping.load(ordering: .relaxed)
                 let batch = queue.take(capacity: callCount)
                 callCount = batch.calls.count
                 output.write(batch, unixOffset: HostClock.unixOffset)
-                guard let (lost, reason) = output.takeReport(now: MemberHost.now(), isLast: isLast) else { continue }
+                guard let (lost, reason) = output.takeReport(now: HostClock.now(), isLast: isLast) else { continue }
                 logger.warn("lost lines of the access log", [.string("path", path), .uint("lines", lost), .error(reason)])
             }
             ended.signal()
@@ -54,8 +54,8 @@ final class AccessLog: Sendable {
     }
 
     /// Writes the remaining lines and ends the thread. Blocks for up to two seconds if the disk is slow.
-    func stop() {
-        isStopping.set()
+    package func stop() {
+        isStopping.store(true, ordering: .relaxed)
         stopping.signal()
         wake.signal()
         _ = ended.wait(timeout: .now() + Self.stopTimeout)
@@ -64,12 +64,18 @@ final class AccessLog: Sendable {
 
 extension AccessLog {
     /// Starts the access log; nil if `--access-log` is not set.
-    static func start(_ server: ServerConfiguration, _ logger: ServerLogger) -> AccessLog? {
-        let configuration = server.accessLog
+    package static func start(
+        _ configuration: AccessLogConfiguration, _ logger: ServerLogger, leaving reserve: @autoclosure () -> LogReserve
+    ) -> AccessLog? {
         guard configuration.isEnabled else { return nil }
-        let file = AccessLogFile(path: configuration.path, configuration.rotation, leaving: DiskReserve.accessLog(server))
+        let file = AccessLogFile(path: configuration.path, configuration.rotation, leaving: reserve())
         return AccessLog(path: configuration.path, logger) { file.write($0) }
     }
+
+    package var counts: AccessLogMeter.Counts { meter.all }
+
+    /// Makes the observer for one event loop.
+    package func observer(of verbs: Set<AccessLogVerb>) -> any CallObserver { AccessLogObserver(queue, verbs) }
 }
 
 /// The file, which only the thread of the access log uses.

@@ -3,14 +3,14 @@
 import EtcdBase
 import EtcdHTTP2
 import EtcdMessages
-import EtcdMetrics
+package import EtcdMetrics
 import EtcdServerLog
 import NIOCore
 import Synchronization
 
 /// Updated by the thread of the access log, and read for the `/metrics` page.
-final class AccessLogMeter: Sendable {
-    struct Counts: Sendable, Equatable {
+package final class AccessLogMeter: Sendable {
+    package struct Counts: Sendable, Equatable {
         var written: UInt64 = 0
         /// Lines that were lost because the disk did not keep up.
         var lostInQueue: UInt64 = 0
@@ -28,7 +28,7 @@ final class AccessLogMeter: Sendable {
 }
 
 extension AccessLogMeter.Counts {
-    func add(to page: inout MetricPage) {
+    package func add(to page: inout MetricPage) {
         page.counter("etcd_access_log_lines_total", written)
         page.family(
             "etcd_access_log_lost_lines_total", "counter",
