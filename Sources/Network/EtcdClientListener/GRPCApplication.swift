@@ -197,7 +197,7 @@ final class GRPCApplication: HTTP2ServerApplication {
     fileprivate func begin(_ call: GRPCCall, _ request: Bytes) -> CallID {
         let responder: any CallResponder =
             switch call.rpc {
-            case .clientUsage, .prefixUsage: UsageResponder(call, request, clientListener)
+            case .clientUsage, .prefixUsage, .queueUsage: UsageResponder(call, request, clientListener)
             default: call
             }
         return clientListener.calls.begin(call.rpc, request, call.metadata, connection: origin.connection, trace: call.trace, responder)
