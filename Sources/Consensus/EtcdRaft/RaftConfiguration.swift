@@ -57,6 +57,8 @@ package struct RaftConfiguration: Sendable {
     /// Whether to log acknowledgements of the disk for entries that a newer acknowledgement has already covered. Under
     /// load there are many.
     package var logsStaleAcknowledgements: Bool
+    /// Whether a follower responds to an append that only raises its commit index, as in etcd. The response repeats an earlier one.
+    package var acknowledgesCommits = true
 
     /// The defaults are those of etcd's server, except for `asyncStorageWrites`.
     package init(

@@ -111,7 +111,11 @@ extension RaftNode {
             return
         }
         let previous = EntryPosition(term: message.logTerm, index: message.index)
+        let committed = log.committed
         if let last = try log.append(message.entries, after: previous, commit: message.commit, &lines) {
+            // An entry of this term was acknowledged to this leader when it came. If that response was lost, or if the leader probes,
+            // it repeats the append after the next heartbeat. That one raises no commit index, and so gets a response.
+            if !configuration.acknowledgesCommits, message.entries.isEmpty, message.logTerm == term, log.committed > committed { return }
             send(Message(type: .appendResponse, to: message.from, index: last))
             return
         }

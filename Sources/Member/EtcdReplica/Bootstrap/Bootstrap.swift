@@ -311,9 +311,10 @@ package struct Bootstrap {
 
     /// - Parameter applied: the last applied index; Raft does not return entries up to it again.
     func startRaft(_ storage: MemoryStorage, localID: MemberID, applied: LogIndex) throws(BootstrapError) -> RaftNode {
-        let configuration = RaftConfiguration(
+        var configuration = RaftConfiguration(
             id: localID, electionTicks: settings.electionTicks, preVote: settings.preVote, seed: settings.seed, applied: applied,
             logsStaleAcknowledgements: false)
+        configuration.acknowledgesCommits = false
         do throws(RaftError) {
             return try RaftNode(configuration, storage: storage)
         } catch {

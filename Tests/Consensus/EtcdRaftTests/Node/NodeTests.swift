@@ -395,6 +395,27 @@ struct NodeTests {
         let lines = node.drainLog()
         #expect(lines.last?.level == .error)
     }
+
+    @Test("an append that only raises the commit index needs no response, but its repetition and a new leader's probe do")
+    func commitsWithoutResponse() throws {
+        var settings = RaftConfiguration(id: 1)
+        settings.acknowledgesCommits = false
+        var node = try RaftNode(settings, storage: storage(voters: [1, 2, 3]))
+        let (base, baseTerm) = (node.storage.lastIndex, node.storage.snapshot.metadata.term)
+        let entries = (1...3).map { Entry(term: 5, index: base + $0) }
+        let commit = Message(type: .append, to: 1, from: 2, term: 5, logTerm: 5, index: base + 3, commit: base + 2)
+        let appends = [
+            Message(type: .append, to: 1, from: 2, term: 5, logTerm: baseTerm, index: base, entries: [entries[0]]),
+            Message(type: .append, to: 1, from: 2, term: 5, logTerm: 5, index: base + 1, entries: Array(entries[1...]), commit: base + 1),
+            commit, commit, Message(type: .append, to: 1, from: 3, term: 6, logTerm: 5, index: base + 3, commit: base + 3),
+        ]
+        var responses: [Int] = []
+        for append in appends {
+            try node.step(append)
+            responses.append(node.ready().messages.flatMap(\.responses).count { $0.type == .appendResponse })
+        }
+        #expect(responses == [1, 1, 0, 1, 1])
+    }
 }
 
 @Suite("Text")
