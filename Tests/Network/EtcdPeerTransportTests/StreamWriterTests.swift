@@ -11,7 +11,7 @@ import Testing
 
 /// Keeps writes until they are flushed, as TLS does. Only then do they fill the channel's buffer.
 private final class FakeTLS: ChannelOutboundHandler {
-    typealias OutboundIn = HTTPServerResponsePart
+    typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     /// The channel is writable while its buffer has fewer bytes than this.
@@ -26,7 +26,7 @@ private final class FakeTLS: ChannelOutboundHandler {
     func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        if case .body(.byteBuffer(let part)) = unwrapOutboundIn(data) { keptBytes += part.readableBytes }
+        keptBytes += unwrapOutboundIn(data).readableBytes
     }
 
     func flush(context: ChannelHandlerContext) {
@@ -55,7 +55,7 @@ struct StreamWriterTests {
         defer { transport.stop() }
         let tls = FakeTLS(capacity: capacity)
         let writer = StreamWriter(.append, Peer(2, [try #require(PeerURL("http://127.0.0.1:1"))], isRemote: false, transport))
-        writer.attach(EmbeddedChannel(handler: tls, loop: loop))
+        writer.attach(EmbeddedChannel(handlers: [tls, HTTPResponseEncoder()], loop: loop))
         defer { writer.close() }
         for index in 1...100 as ClosedRange<UInt64> {
             let entry = Entry(term: 3, index: index + 1, data: Bytes([UInt8](repeating: 7, count: Self.entryBytes)))

@@ -10,9 +10,15 @@ import NIOCore
 import NIOHTTP1
 
 final class StreamWriter {
+    /// Enough for most pieces, so that their buffer need not grow.
+    private static let usualBytes = 960
+
     let kind: StreamKind
     private let peer: Peer
     private var channel: (any Channel)?
+    /// The place of HTTP's encoder in the pipeline. Chunks are written from there, because the handlers of HTTP need more time for a
+    /// small one than Raft does.
+    private var chunks: ChannelHandlerContext?
     private var queue = CircularBuffer<Message>()
     private var messageEncoder = MessageStreamEncoder()
     private var appendEncoder = AppendStreamEncoder()
@@ -38,6 +44,7 @@ final class StreamWriter {
         let hadChannel = isWorking
         close()
         self.channel = channel
+        chunks = try? channel.pipeline.syncOperations.context(handlerType: HTTPResponseEncoder.self)
         appendEncoder = AppendStreamEncoder()
         fullSince = nil
         peer.log(.info, "set message encoder", ["stream-type": .text(kind.description)])
@@ -64,13 +71,10 @@ final class StreamWriter {
         var written = 0
         while !queue.isEmpty, channel.isWritable {
             if written >= PeerLimit.streamBurst { return pause() }
-            var writer = WireWriter()
+            var writer = WireWriter(capacity: Self.usualBytes)
             while writer.count < PeerLimit.encodeBytes, let message = queue.popFirst() { encode(message, into: &writer) }
             written += writer.count
             write(writer, to: channel)
-            // TLS keeps everything until it is flushed. Without a flush for each piece, the channel would stay writable, and the whole
-            // queue would be encoded at once.
-            channel.flush()
         }
         if !queue.isEmpty && fullSince == nil { becameFull(Self.unsentBytes(of: channel)) }
     }
@@ -103,8 +107,17 @@ final class StreamWriter {
 
     private func write(_ writer: WireWriter, to channel: any Channel) {
         peer.counters.sentBytes += UInt64(writer.count)
-        let part = HTTPServerResponsePart.body(.byteBuffer(channel.allocator.buffer(bytes: writer.array)))
-        channel.write(part, promise: nil)
+        var chunk = channel.allocator.buffer(capacity: writer.count + 20)
+        for shift in stride(from: (Int.bitWidth - 1 - writer.count.leadingZeroBitCount) / 4 * 4, through: 0, by: -4) {
+            let digit = UInt8(writer.count >> shift & 15)
+            chunk.writeInteger(digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
+        }
+        chunk.writeStaticString("\r\n")
+        chunk.writeBytes(writer.array)
+        chunk.writeStaticString("\r\n")
+        // TLS keeps everything until it is flushed. Without a flush for each piece, the channel would stay writable, and the whole
+        // queue would be encoded at once.
+        chunks?.writeAndFlush(NIOAny(chunk), promise: nil)
     }
 
     /// Called when the connection takes data again.
@@ -127,7 +140,6 @@ final class StreamWriter {
             var writer = WireWriter()
             encode(.linkHeartbeat, into: &writer)
             write(writer, to: channel)
-            channel.flush()
         } else {
             // A slow connection may need longer than the timeout for a large entry. If it were closed, the follower would never get
             // this entry.
@@ -160,7 +172,7 @@ final class StreamWriter {
         heartbeat?.cancel()
         heartbeat = nil
         guard let channel else { return false }
-        self.channel = nil
+        (self.channel, chunks) = (nil, nil)
         channel.close(promise: nil)
         if !queue.isEmpty { peer.reportUnreachable() }
         queue.removeAll()
