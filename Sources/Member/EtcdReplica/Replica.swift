@@ -12,7 +12,7 @@ package import EtcdRaft
 package import EtcdRaftMessages
 package import EtcdStateMachine
 
-/// The requests and results that the host has not taken yet. It has more than 15 properties because each kind has its own.
+/// The requests and results that the host has not taken yet.
 package struct ReplicaOutbox: ~Copyable, Sendable {
     package var log: [LogRequest] = []
     package var commit: [CommitRequest] = []
@@ -192,7 +192,7 @@ package struct Replica: ~Copyable {
             if let snapshot = append.snapshot { beginInstall(snapshot) }
             outbox.log.append(.append(append))
         }
-        waiting += from.committed
+        waiting.take(&from.committed)
         for message in from.peerMessages where mayExchange(with: message.to) {
             if message.type == .snapshot { beginSending(message) } else { outbox.peers.append(message) }
         }
@@ -209,9 +209,9 @@ package struct Replica: ~Copyable {
                 outbox.readIndexes.append((id, .confirmed(read)))
             }
         }
-        outbox.raftLines += from.logLines
+        outbox.raftLines.take(&from.logLines)
         outbox.status = from.status ?? outbox.status
-        outbox.refused += from.refused
+        outbox.refused.take(&from.refused)
     }
 
     private mutating func applyWaiting(_ budget: inout Int, now: Instant) throws(StateMachineFailure) {
@@ -233,6 +233,8 @@ package struct Replica: ~Copyable {
     /// - Returns: how many of the entries were applied before `budget` was used up.
     private mutating func applyEntries(_ entries: [Entry], _ budget: inout Int, now: Instant) throws(StateMachineFailure) -> Int {
         apply.beginsApplying()
+        // A reply is large, and a growing array would move each several times.
+        if entries.count > 1, apply.outbox.replies.isEmpty { apply.outbox.replies.reserveCapacity(min(entries.count, budget)) }
         for (position, entry) in entries.enumerated() {
             if budget <= 0 { return position }
             guard case .applied(let change, let keys) = try apply.apply(entry, now: now) else {
@@ -264,13 +266,13 @@ package struct Replica: ~Copyable {
         if apply.outbox.isEmpty { return }
         var from = ApplyOutbox()
         swap(&from, &apply.outbox)
-        outbox.replies += from.replies
-        if !from.compactionsBegun.isEmpty { outbox.compactionsBegun += from.compactionsBegun }
-        outbox.events += from.events
-        outbox.applied += from.applied
-        if !from.reported.isEmpty { outbox.reportedApplies += from.reported }
-        if outbox.changes.isEmpty { outbox.changes = from.changes } else { outbox.changes += from.changes }
-        outbox.flushed += from.flushed
+        outbox.replies.take(&from.replies)
+        outbox.compactionsBegun.take(&from.compactionsBegun)
+        outbox.events.take(&from.events)
+        outbox.applied.take(&from.applied)
+        outbox.reportedApplies.take(&from.reported)
+        outbox.changes.take(&from.changes)
+        outbox.flushed.take(&from.flushed)
         for batch in from.batches { outbox.commit.append(.commit(batch)) }
         outbox.removesLocalMember = outbox.removesLocalMember || from.removesLocalMember
         outbox.hasOtherWriters = outbox.hasOtherWriters || from.hasOtherWriters
@@ -342,5 +344,15 @@ package struct Replica: ~Copyable {
         guard case .waitingForFile(let snapshot) = snapshotProgress, committedIndex >= snapshot.metadata.index else { return }
         outbox.log.append(.saveSnapshot(snapshot))
         snapshotProgress = .saving
+    }
+}
+
+extension Array {
+    /// Moves the elements of `other` to the end. This array is mostly empty, and then nothing is allocated or copied.
+    fileprivate mutating func take(_ other: inout Self) {
+        if other.isEmpty { return }
+        if isEmpty { return swap(&self, &other) }
+        self += other
+        other = []
     }
 }

@@ -21,7 +21,8 @@ struct LogRequestQueueTests {
 
     @Test("a new commit index waits for the next entries and goes to the log before them")
     mutating func order() {
-        let first = queue.add([commitIndex], isAloneInCluster: false)
+        becomeQuiet()
+        let first = queue.add([commitIndex], isAloneInCluster: true)
         let second = queue.add([entry], isAloneInCluster: false)
         #expect(first == .wait && second == .post)
         let sizes = queue.take().map { if case .append(let append) = $0 { append.entries.count } else { -1 } }
@@ -32,6 +33,8 @@ struct LogRequestQueueTests {
 
     @Test("while entries take the commit index along, it is not written by itself")
     mutating func commitIndexWithEntries() {
+        becomeQuiet()
+        queue.inlineWrites.ended(after: 1)
         let first = queue.add([commitIndex], isAloneInCluster: true)
         _ = queue.add([entry], isAloneInCluster: true)
         _ = queue.take()
@@ -55,8 +58,10 @@ struct LogRequestQueueTests {
 
     @Test("votes and snapshots do not wait")
     mutating func urgency() {
-        let vote = queue.add([Self.append(entries: [], mustSync: true)], isAloneInCluster: false)
-        let snapshot = queue.add([.saveSnapshot(Snapshot())], isAloneInCluster: false)
+        becomeQuiet()
+        queue.inlineWrites.ended(after: 1)
+        let vote = queue.add([Self.append(entries: [], mustSync: true)], isAloneInCluster: true)
+        let snapshot = queue.add([.saveSnapshot(Snapshot())], isAloneInCluster: true)
         #expect(vote == .post && snapshot == .post)
     }
 
@@ -75,5 +80,23 @@ struct LogRequestQueueTests {
         _ = queue.add([Self.append(entries: [], snapshot: Snapshot())], isAloneInCluster: true)
         let next = queue.add([entry], isAloneInCluster: true)
         #expect(next == .post)
+    }
+
+    @Test("where no inline write can follow, a commit index goes to the log's thread")
+    mutating func commitIndexOnThread() {
+        let besideOthers = queue.add([commitIndex], isAloneInCluster: true)
+        becomeQuiet()
+        let inCluster = queue.add([commitIndex], isAloneInCluster: false)
+        #expect(besideOthers == .post && inCluster == .post)
+    }
+
+    @Test("of the responses to an append without entries, only a repeated one of the storage may wait")
+    func responses() {
+        let responses = [
+            Message(type: .storageAppendResponse), Message(type: .storageAppendResponse, snapshot: Snapshot()),
+            Message(type: .appendResponse),
+        ]
+        #expect(
+            responses.map { LogRequest.append(LogAppend(entries: [], mustSync: false, responses: [$0])).isUrgent } == [false, true, true])
     }
 }

@@ -76,8 +76,7 @@ extension AppliedReply {
     }
 }
 
-/// Applies entries in order. It has more than 15 properties because it also keeps what can be reported only when its batch is
-/// committed.
+/// Applies entries in order.
 package struct Applier: ~Copyable {
     /// As in etcd, a batch is written to the database every 100 ms or after this many changes.
     package var batchOperationsMax = 10_000
@@ -144,13 +143,13 @@ package struct Applier: ~Copyable {
     /// Until such an entry is finished, all reads return the state before it. No batch contains a part of it, and `appliedIndex` is
     /// that of the previous entry. So snapshots, flushes and a stop of the member need not wait for it.
     package mutating func apply(_ entry: Entry, now: Instant) throws(StateMachineFailure) -> ApplyOutcome {
-        guard let applied = try state.apply(entry, respondingTo: localPrefix, now: now) else {
+        guard var applied = try state.apply(entry, respondingTo: localPrefix, now: now) else {
             if !state.isWaitingForJob { seal() }
             if let clock { pauses.begun = clock() }
             return .unfinished
         }
         if !applied.events.isEmpty { outbox.events += applied.events }
-        if let changes = applied.changes { outbox.changes.append(changes) }
+        if let changes = applied.changes.take() { outbox.changes.append(changes) }
         if applied.removesLocalMember { outbox.removesLocalMember = true }
         var workNanoseconds: UInt64 = 0
         if let reply = applied.reply {
@@ -166,7 +165,7 @@ package struct Applier: ~Copyable {
                 outbox.reported.append(ReportedApply(data: entry.data, nanoseconds: took, outcome: reply.outcome))
             }
         }
-        if var reply = applied.reply, reply.requestID >> 48 == localPrefix {
+        if var reply = applied.reply.take(), reply.requestID >> 48 == localPrefix {
             reply.workNanoseconds = workNanoseconds
             if reply.awaitsCompaction != nil, case .success = reply.outcome {
                 reply.compactionAppliedAt = lastApplied

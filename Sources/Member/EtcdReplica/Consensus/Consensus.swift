@@ -415,7 +415,7 @@ package struct Consensus: ~Copyable {
                         snapshot: message.snapshot,
                         mustSync: ready.mustSync,
                         // A Ready with requests for votes also has the append with the new term, and the append comes last.
-                        responses: voteRequests + message.responses
+                        responses: voteRequests.isEmpty ? message.responses : voteRequests + message.responses
                     )
                 )
                 // The entries are in memory at once. Only their acknowledgement waits for the disk.

@@ -16,7 +16,9 @@ package enum LogRequest: Sendable {
     /// Whether the request contains more than a new commit index. Nobody waits for the commit index alone.
     package var isUrgent: Bool {
         guard case .append(let append) = self else { return true }
-        return !append.entries.isEmpty || !append.responses.isEmpty || append.mustSync
+        // Without new entries or a new term, the response of the storage repeats that of an earlier append.
+        return !append.entries.isEmpty || append.mustSync
+            || append.responses.contains { $0.type != .storageAppendResponse || $0.hasSnapshot }
     }
 }
 

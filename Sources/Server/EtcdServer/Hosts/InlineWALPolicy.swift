@@ -32,13 +32,15 @@ struct InlineWALPolicy {
         lonePuts = isAlone ? lonePuts + 1 : 0
     }
 
+    var hasSingleClient: Bool { lonePuts >= Self.lonePutsMin }
+
     /// Whether the last writes were inline, and the next one may be as well.
-    var isWritingInline: Bool { requestsOutstanding == 0 && lonePuts >= Self.lonePutsMin && pause == 0 }
+    var isWritingInline: Bool { requestsOutstanding == 0 && hasSingleClient && pause == 0 }
 
     /// Whether the event loop may write the pending requests inline. Must be called exactly once for each write, because it
     /// counts the writes.
     mutating func mayWriteInline() -> Bool {
-        guard requestsOutstanding == 0, lonePuts >= Self.lonePutsMin else { return false }
+        guard requestsOutstanding == 0, hasSingleClient else { return false }
         if pause > 0 {
             pause -= 1
             return false

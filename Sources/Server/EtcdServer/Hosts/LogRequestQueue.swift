@@ -27,7 +27,8 @@ struct LogRequestQueue {
     ///   followers before they are durable on its own disk, and an inline write would delay these messages.
     mutating func add(_ new: [LogRequest], isAloneInCluster: @autoclosure () -> Bool) -> Step {
         if requests.isEmpty { requests = new } else { requests += new }
-        guard new.contains(where: \.isUrgent) else { return .wait }
+        // The log's thread lets them wait, too, and needs no timer of the event loop. But no inline write could pass them there.
+        guard new.contains(where: \.isUrgent) else { return inlineWrites.hasSingleClient && isAloneInCluster() ? .wait : .post }
         return inlineWrites.mayWriteInline() && isAloneInCluster() && requests.allSatisfy(\.isPlainAppend) ? .writeInline : .post
     }
 

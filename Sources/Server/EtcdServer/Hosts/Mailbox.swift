@@ -2,12 +2,14 @@
 
 import Synchronization
 
-/// Messages for one thread. Appending wakes the reader only if the mailbox was empty. Under load, messages that arrive while
+/// Messages for one thread. Appending wakes the reader only once until it takes them. Under load, messages that arrive while
 /// the reader works are therefore taken together, so that they share one write to the disk or one flush to the sockets.
 final class Mailbox<Message: Sendable>: Sendable {
     private struct State {
         var messages: [Message] = []
         var isClosed = false
+        /// Whether the reader was woken since it last took the messages.
+        var isWoken = false
     }
 
     private let state = Mutex(State())
@@ -25,24 +27,19 @@ final class Mailbox<Message: Sendable>: Sendable {
 
     private func wake() { wakeReader(self) }
 
-    func post(_ message: Message) {
-        let wasEmpty = state.withLock { state in
-            if state.isClosed { return false }
-            state.messages.append(message)
-            return state.messages.count == 1
-        }
-        if wasEmpty { wake() }
-    }
+    /// - Parameter wakes: false if the message may wait until the reader comes for another reason.
+    func post(_ message: Message, wakes: Bool = true) { post(contentsOf: CollectionOfOne(message), wakes: wakes) }
 
-    func post(contentsOf messages: [Message]) {
+    func post(contentsOf messages: some Collection<Message> & Sendable, wakes: Bool = true) {
         if messages.isEmpty { return }
-        let wasEmpty = state.withLock { state in
+        let mustWake = state.withLock { state in
             if state.isClosed { return false }
-            let wasEmpty = state.messages.isEmpty
             state.messages.append(contentsOf: messages)
-            return wasEmpty
+            guard wakes, !state.isWoken else { return false }
+            state.isWoken = true
+            return true
         }
-        if wasEmpty { wake() }
+        if mustWake { wake() }
     }
 
     /// All messages so far, in order of arrival.
@@ -50,6 +47,7 @@ final class Mailbox<Message: Sendable>: Sendable {
         state.withLock { state in
             var taken: [Message] = []
             swap(&taken, &state.messages)
+            state.isWoken = false
             return taken
         }
     }

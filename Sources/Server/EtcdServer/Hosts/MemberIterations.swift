@@ -11,6 +11,8 @@ final class MemberIterations {
     let services: MemberServices
     /// The events for the next step, in order of arrival.
     private var events: [MemberEvent] = []
+    /// The events of the current step. The two arrays take turns, so that a step allocates none.
+    private var taken: [MemberEvent] = []
     private(set) var isRunning = false
     /// The closures that wait for responses to the host's requests, by token.
     private var requests: [UInt64: (HostResponse) -> Void] = [:]
@@ -49,8 +51,8 @@ final class MemberIterations {
         isRunning = true
         defer { isRunning = false }
         repeat {
-            var taken: [MemberEvent] = []
             swap(&taken, &events)
+            defer { taken.removeAll(keepingCapacity: true) }
             guard carryOut(member.handle(taken, now: now)) else { return }
         } while member.hasWork || !events.isEmpty
     }

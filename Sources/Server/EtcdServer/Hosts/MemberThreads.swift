@@ -41,7 +41,7 @@ final class MemberThreads: Sendable {
     private let backendWriter: Guarded<BackendWriter>
 
     /// Starts the threads.
-    /// - Parameter wake: called when `inbox` was empty and gets a message.
+    /// - Parameter wake: called when `inbox` has messages that must be taken.
     init(
         log walWriter: Guarded<WALWriter>, commit backendWriter: Guarded<BackendWriter>, authenticator: Authenticator,
         diskMeter: DiskMeter, wake: @escaping @Sendable () -> Void
@@ -52,10 +52,11 @@ final class MemberThreads: Sendable {
         self.walWriter = walWriter
         self.backendWriter = backendWriter
         keyIndexFile = backendWriter.use { (writer: inout BackendWriter) in writer.keyIndexFile }
-        logThread = WriterThread(name: "etcd-log") { batch in
+        let linger = DispatchTimeInterval.nanoseconds(Int(LogRequestQueue.delayMax.nanoseconds))
+        logThread = WriterThread(name: "etcd-log", linger: linger, isUrgent: \.isUrgent) { batch in
             do {
                 let result = try walWriter.use { (writer: inout WALWriter) in try writer.receive(batch, measuredBy: diskMeter) }
-                inbox.post(.log(result ?? ([], 0, 0), requests: batch.count))
+                inbox.post(.log(result ?? ([], 0, 0), requests: batch.count), wakes: batch.contains(where: \.isUrgent))
                 walWriter.use { (writer: inout WALWriter) in writer.prepareNextSegment() }
                 return true
             } catch {

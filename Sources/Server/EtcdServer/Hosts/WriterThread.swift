@@ -55,16 +55,32 @@ final class WriterThread<Message: Sendable>: Sendable {
     private let signal = DispatchSemaphore(value: 0)
     private let finished = DispatchSemaphore(value: 0)
     private let mailbox: Mailbox<Message>
+    /// Whether the thread will take the messages soon without being woken. It is cleared before they are taken.
+    private let isLingering = Atomic(false)
+    private let isUrgent: @Sendable (Message) -> Bool
 
-    /// - Parameter receive: handles a batch, on the thread, and may remove messages from it to free their memory. Returns false to end
-    ///   the thread, even if more messages are queued.
-    init(name: String, receive: @escaping @Sendable (inout [Message]) -> Bool) {
+    /// - Parameters:
+    ///   - linger: this long after a batch with urgent messages, the thread looks for further ones by itself. Until then, only urgent
+    ///     messages wake it, so that the others mostly go along with these.
+    ///   - receive: handles a batch, on the thread, and may remove messages from it to free their memory. Returns false to end
+    ///     the thread, even if more messages are queued.
+    init(
+        name: String, linger: DispatchTimeInterval? = nil, isUrgent: @escaping @Sendable (Message) -> Bool = { _ in true },
+        receive: @escaping @Sendable (inout [Message]) -> Bool
+    ) {
+        self.isUrgent = isUrgent
         mailbox = Mailbox { [signal] in signal.signal() }
         // Recursion only follows trees of limited depth, so a stack of one megabyte is enough.
-        startThread(named: name, stackBytes: 1 << 20) { [signal, finished, mailbox] in
+        startThread(named: name, stackBytes: 1 << 20) { [self] in
             while true {
-                signal.wait()
+                if let linger, isLingering.load(ordering: .sequentiallyConsistent) {
+                    _ = signal.wait(timeout: .now() + linger)
+                } else {
+                    signal.wait()
+                }
+                isLingering.store(false, ordering: .sequentiallyConsistent)
                 var batch = mailbox.take()
+                isLingering.store(linger != nil && batch.contains(where: isUrgent), ordering: .sequentiallyConsistent)
                 if !batch.isEmpty, !receive(&batch) { break }
                 if mailbox.isClosedAndEmpty { break }
             }
@@ -78,7 +94,10 @@ final class WriterThread<Message: Sendable>: Sendable {
     }
 
     func post(contentsOf messages: [Message]) {
-        mailbox.post(contentsOf: messages)
+        let wakes = messages.contains(where: isUrgent)
+        mailbox.post(contentsOf: messages, wakes: wakes)
+        // The flag is read after posting. If it is still set, the thread has yet to take the messages.
+        if !wakes, !isLingering.load(ordering: .sequentiallyConsistent) { signal.signal() }
     }
 
     /// Waits until the thread has handled all queued messages and has ended.
