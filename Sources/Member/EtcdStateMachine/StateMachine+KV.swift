@@ -52,15 +52,47 @@ extension StateMachine {
             if request.ignoreLease { lease = pair.lease }
         }
         store.put(request.key, value: value, lease: lease, to: &backend)
-        if lessor.lease(of: request.key) != (lease == 0 ? nil : lease) {
-            let key = request.key.detached()
-            lessor.detach(key)
-            if lease != 0 {
-                lessor.attach(key, to: lease)
-                recordAttachment(to: lease)
-            }
-        }
+        setLease(lease, of: request.key)
         return response
+    }
+
+    private mutating func setLease(_ lease: LeaseID, of key: Bytes) {
+        if lessor.lease(of: key) == (lease == 0 ? nil : lease) { return }
+        let key = key.detached()
+        lessor.detach(key)
+        if lease == 0 { return }
+        lessor.attach(key, to: lease)
+        recordAttachment(to: lease)
+    }
+
+    /// Applies a transaction that compares a key and then puts it, with one search of the index. Kubernetes writes everything so.
+    /// - Returns: nil if the transaction has another form or does not succeed. Nothing is changed then, and `TxnWrite` applies it.
+    mutating func applyConditionalPut(_ txn: TxnRequest) -> Reply? {
+        guard txn.compare.count == 1, txn.success.count == 1, case .put(let put) = txn.success[0] else { return nil }
+        let compare = txn.compare[0]
+        guard compare.needsOnlyIndex, compare.rangeEnd.isEmpty, compare.key == put.key, put.previousReads == 0,
+            put.lease == 0 || lessor.contains(put.lease)
+        else { return nil }
+        store.begin()
+        let holds = store.put(if: compare, value: put.value, lease: put.lease, to: &backend)
+        endTransaction()
+        guard holds else { return nil }
+        setLease(put.lease, of: put.key)
+        operations.add(ranges: 1)
+        progress.keys += 1
+        return Reply(revision: store.currentRevision, body: Self.responseToConditionalPut(at: store.currentRevision))
+    }
+
+    /// A `TxnResponse` that has succeeded, with a `ResponseOp` that has a `PutResponse` with a header.
+    private static func responseToConditionalPut(at revision: Int64) -> Bytes {
+        let headerBytes = 1 + varintSize(revision)
+        var writer = WireWriter(capacity: headerBytes + 8)
+        writer.field(2, true)
+        writer.header(3, length: headerBytes + 4)
+        writer.header(2, length: headerBytes + 2)
+        writer.header(1, length: headerBytes)
+        writer.field(3, revision)
+        return writer.bytes
     }
 
     // MARK: Quota

@@ -210,7 +210,9 @@ package struct StateMachine: ~Copyable {
         case .put(let put): return try applyPut(put, wantsReply: wantsReply)
         case .deleteRange(let delete): return try begin(DeleteRangeWrite(delete, wantsReply: wantsReply))
         case .txn(let txn):
-            return try begin(TxnWrite(txn, hadCapacity: hasCapacity(for: Quota.cost(txn)), wantsReply: wantsReply))
+            let hadCapacity = hasCapacity(for: Quota.cost(txn))
+            if hadCapacity, let reply = applyConditionalPut(txn) { return reply }
+            return try begin(TxnWrite(txn, hadCapacity: hadCapacity, wantsReply: wantsReply))
         case .range(let range):
             // No current member proposes a range, so no client of this member waits for the response.
             let response = try mapStoreError { () throws(MVCCError) in try view.range(range) }

@@ -107,7 +107,7 @@ struct TxnWrite: SlicedWrite {
         let keysMax = state.limits.keysPerSlice
         let view = state.view
         if cursor == nil {
-            guard try compare(&state) else { return nil }
+            guard try compare(&state, on: view) else { return nil }
             cursor = TxnCursor(request, path)
         }
         // The keys whose value or lease is kept, and is not in memory.
@@ -147,10 +147,10 @@ struct TxnWrite: SlicedWrite {
 
     /// Makes the next slice of comparisons.
     /// - Returns: whether all branches are chosen.
-    private mutating func compare(_ state: inout StateMachine) throws(RequestFailure) -> Bool {
+    private mutating func compare(_ state: inout StateMachine, on view: StoreView) throws(RequestFailure) -> Bool {
         let keysMax = state.limits.keysPerSlice * Self.comparedKeysPerWrite
         let loaded = ReadCost(keysMax: min(keysMax, Self.loadedRowsMax), bytesMax: Self.comparedBytesMax)
-        var (view, cost) = (state.view, state.hasFinishedJob ? loaded : ReadCost(keysMax: keysMax, bytesMax: Self.comparedBytesMax))
+        var (view, cost) = (view, state.hasFinishedJob ? loaded : ReadCost(keysMax: keysMax, bytesMax: Self.comparedBytesMax))
         view.waitsForDisk = !state.mayRequestJob
         defer { state.progress.keys += cost.keys / Self.comparedKeysPerWrite }
         do throws(RequestFailure) {

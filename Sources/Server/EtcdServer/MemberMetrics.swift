@@ -9,7 +9,7 @@ import EtcdReplica
 import EtcdStateMachine
 import FoundationEssentials
 
-/// What the member counts for the `/metrics` page. It has more than 15 properties because each metric has its own.
+/// What the member counts for the `/metrics` page.
 struct MemberMetrics: Sendable {
     // The histograms have etcd's buckets, so that etcd's dashboards and alerts can be used.
     var walBytes: UInt64 = 0
@@ -140,7 +140,7 @@ struct MemberMetrics: Sendable {
         for revision in changes {
             for change in revision.changes where !change.isDelete {
                 puts += 1
-                putBytes += UInt64(KeyValue.payloadSize(of: change.row))
+                putBytes += UInt64(change.key.count) + UInt64(change.valueBytes)
             }
         }
     }

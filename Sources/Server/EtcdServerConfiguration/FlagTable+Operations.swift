@@ -97,7 +97,7 @@ extension FlagTable {
             "compaction-batch-limit",
             .int(\.storage.compactionBatchLimitSetting),
             .features,
-            "Number of revisions that one step of a compaction deletes (0 means 1000)."
+            "Number of revisions that one step of a compaction deletes (0 means 1000, and up to 5000 beside many writes)."
         ),
         .init(
             "compaction-sleep-interval",

@@ -51,6 +51,23 @@ struct CompactionTests {
         #expect(after.sizeInUseBytes < before.sizeInUseBytes / 3)
     }
 
+    @Test("a slice removes as many more rows as were written since the last one, unless the operator has set a limit")
+    func pace() throws {
+        let committer = try Committer(path: "db", fileSystem: SimulatedDisk(seed: 1), options: Self.options())
+        var backend = try Backend(reader: committer.beginRead())
+        var store = Store()
+        var removed: [UInt64] = []
+        for (written, limit) in [(3500, nil), (300, nil), (0, nil), (300, 10)] as [(Int, Int?)] {
+            store.begin()
+            for _ in 0..<written { store.put("key", value: "v", lease: 0, to: &backend) }
+            _ = store.end()
+            if removed.isEmpty { try store.compact(2, in: &backend) }
+            _ = store.compactionSlice(in: &backend, rowsMax: limit)
+            removed.append(store.compactedRows)
+        }
+        #expect(removed == [1000, 2300, 3300, 3310])
+    }
+
     @Test("dropped rows are returned in the order of their revisions, even if more are added meanwhile")
     func order() {
         var random = SeededRandom(seed: 2)

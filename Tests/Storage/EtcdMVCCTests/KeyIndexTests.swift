@@ -202,4 +202,24 @@ struct KeyIndexTests {
         history.delete(Revision(main: 9))
         #expect(history.details(at: Revision(main: 7, sub: 3)) == nil)
     }
+
+    @Test("packed keys are found while their common prefix grows and shrinks", arguments: UInt64(0)..<4)
+    func prefixes(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        var (packed, sorted) = (PackedKeys(), [Bytes]())
+        for _ in 0..<2000 {
+            // Mostly zeroes, which a head cannot tell from the end of a key.
+            let key = Bytes((0..<Int.random(in: 0...12, using: &random)).map { _ -> UInt8 in random.next() % 6 == 0 ? 255 : 0 })
+            let (index, isEqual) = key.withUnsafeBytes { packed.search($0) }
+            try #require(index == sorted.count { $0 < key } && isEqual == sorted.contains(key), "seed \(seed)")
+            if sorted.count > Int.random(in: 0...8, using: &random) {
+                let removed = Int.random(in: sorted.indices, using: &random)
+                packed.remove(at: removed)
+                sorted.remove(at: removed)
+            } else if !isEqual {
+                packed.insert(key, at: index)
+                sorted.insert(key, at: index)
+            }
+        }
+    }
 }

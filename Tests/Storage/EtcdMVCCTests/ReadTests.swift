@@ -118,6 +118,28 @@ struct ReadTests {
         }
     }
 
+    @Test("the store knows the size of one current pair as a view does, unless the row is very large")
+    func knownSizes() throws {
+        var options = DatabaseOptions()
+        options.reservedMapBytes = 1 << 20
+        let committer = try Committer(path: "db", fileSystem: SimulatedDisk(seed: 1), options: options)
+        var backend = try Backend(reader: committer.beginRead())
+        var store = Store()
+        store.begin()
+        for key in ["small", "deleted", "large"] as [Bytes] { store.put(key, value: "v", lease: 0, to: &backend) }
+        store.put("large", value: Bytes([UInt8](repeating: 1, count: 70_000)), lease: 0, to: &backend)
+        _ = store.deleteRange(KeyRange(key: "deleted"), in: &backend)
+        _ = store.end()
+        var cost = ReadCost()
+        let small = try store.currentView(backend).size(of: RangeRequest(key: "small"), cost: &cost)
+        let requests = [
+            RangeRequest(key: "small"), RangeRequest(key: "deleted"), RangeRequest(key: "missing"), RangeRequest(key: "large"),
+            RangeRequest(key: "small", rangeEnd: "z"), RangeRequest(key: "small", revision: 1),
+        ]
+        let sizes = requests.map { store.knownSize(of: $0, cost: &cost) }
+        #expect(sizes == [small, 0, 0, nil, nil, nil])
+    }
+
     @Test("a read ends when it examines more than its cost limit allows, even if it returns little")
     func costs() throws {
         let (view, _) = try Self.view(keys: 200)

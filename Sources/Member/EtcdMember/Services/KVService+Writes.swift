@@ -6,6 +6,8 @@ import EtcdAdmission
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
+import EtcdReplica
+import EtcdStateMachine
 
 extension KVService {
     /// The most keys that are looked up to determine the size of a response.
@@ -93,6 +95,7 @@ extension KVService {
     private func responseSize(of range: RangeRequest, _ cost: inout ReadCost) -> ResponseSize {
         if range.countOnly { return ResponseSize() }
         if !cost.isExceeded {
+            if let bytes = member.replica.apply.state.store.knownSize(of: range, cost: &cost) { return ResponseSize(bytes: bytes) }
             do throws(MVCCError) {
                 return ResponseSize(bytes: try member.viewInMemory.size(of: range, cost: &cost))
             } catch {

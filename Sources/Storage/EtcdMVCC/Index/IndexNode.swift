@@ -76,7 +76,9 @@ final class IndexNode: @unchecked Sendable {
     }
 
     /// The history of `key` in the tree below `root`; nil if the key is not in the index.
-    static func find(_ root: IndexNode, _ key: UnsafeRawBufferPointer) -> KeyHistory? {
+    /// - Parameter part: selects what is needed. A copy of the whole history fetches its older revisions into the processor's cache.
+    @inline(__always)
+    static func find<Part>(_ root: IndexNode, _ key: UnsafeRawBufferPointer, _ part: (KeyHistory) -> Part) -> Part? {
         // Unmanaged references avoid reference counting at each level. `root` keeps every node of its tree alive.
         withExtendedLifetime(root) {
             var node = Unmanaged.passUnretained(root)
@@ -91,7 +93,7 @@ final class IndexNode: @unchecked Sendable {
             }
             return node._withUnsafeGuaranteedRef { leaf in
                 let (index, isEqual) = leaf.keys.search(key)
-                return isEqual ? leaf.histories[index] : nil
+                return isEqual ? part(leaf.histories[index]) : nil
             }
         }
     }

@@ -74,11 +74,7 @@ struct KeyHistory: Sendable, Equatable {
     var isLive: Bool { !latest.isTombstone }
 
     mutating func put(_ revision: Revision, hasLease: Bool = false) {
-        self.hasLease = hasLease
-        createRevision = isLive ? createRevision : revision.main
-        version = isLive ? version + 1 : 1
-        older.append(latest)
-        latest = RevisionMark(revision, isTombstone: false)
+        restorePut(revision, createRevision: isLive ? createRevision : revision.main, version: isLive ? version + 1 : 1, hasLease: hasLease)
     }
 
     /// To be called after each put.
@@ -86,6 +82,7 @@ struct KeyHistory: Sendable, Equatable {
 
     mutating func restorePut(_ revision: Revision, createRevision: Int64, version: Int64, hasLease: Bool) {
         self.hasLease = hasLease
+        rowBytes = 0
         older.append(latest)
         latest = RevisionMark(revision, isTombstone: false)
         self.createRevision = createRevision

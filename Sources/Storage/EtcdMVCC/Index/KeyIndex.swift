@@ -13,7 +13,11 @@ package struct KeyIndex: Sendable {
     /// The number of keys that exist now.
     package var liveCount: Int { root.liveCount }
 
-    func history(of key: Bytes) -> KeyHistory? { key.withUnsafeBytes { IndexNode.find(root, $0) } }
+    func history(of key: Bytes) -> KeyHistory? { key.withUnsafeBytes { IndexNode.find(root, $0) { $0 } } }
+
+    func latestRow(of key: Bytes) -> (isLive: Bool, bytes: UInt16)? {
+        key.withUnsafeBytes { IndexNode.find(root, $0) { ($0.isLive, $0.rowBytes) } }
+    }
 
     // MARK: Changes
 
@@ -83,7 +87,7 @@ package struct KeyIndex: Sendable {
     func forEach(_ range: KeyRange, skipsDead: Bool = false, _ body: (UnsafeRawBufferPointer, KeyHistory) -> Bool) {
         range.key.withUnsafeBytes { start in
             if range.isSingleKey {
-                if let history = IndexNode.find(root, start) { _ = body(start, history) }
+                if let history = history(of: range.key) { _ = body(start, history) }
             } else if range.isUnbounded {
                 _ = Self.forEach(root, from: start, below: nil, skipsDead, body)
             } else {

@@ -4,9 +4,18 @@
 import EtcdBase
 
 struct PackedKeys: Sendable {
+    private struct Slot {
+        /// The end of the key in `bytes`. A key starts where the previous one ends.
+        var end: UInt32
+        /// The key's four bytes after the common prefix. A search compares these, and so reads hardly any of `bytes`, which are
+        /// seldom in the processor's caches.
+        var head: UInt32
+    }
+
     private var bytes: [UInt8] = []
-    /// The end of each key in `bytes`. A key starts where the previous one ends.
-    private var ends: [UInt32] = []
+    private var slots: [Slot] = []
+    /// The number of bytes with which all keys begin.
+    private var prefixCount = 0
 
     init() {}
 
@@ -16,39 +25,79 @@ struct PackedKeys: Sendable {
         let start = other.start(range.lowerBound), end = other.start(range.upperBound)
         bytes.reserveCapacity((end - start) + (end - start) / 8)
         bytes.append(contentsOf: other.bytes[start..<end])
-        ends.reserveCapacity(Swift.max(count, range.count))
-        for index in range { ends.append(other.ends[index] - UInt32(start)) }
+        slots.reserveCapacity(Swift.max(count, range.count))
+        for slot in other.slots[range] { slots.append(Slot(end: slot.end - UInt32(start), head: slot.head)) }
+        prefixCount = other.prefixCount
+        updatePrefix()
     }
 
-    var count: Int { ends.count }
+    var count: Int { slots.count }
     var byteCount: Int { bytes.count }
 
-    private func start(_ index: Int) -> Int { index == 0 ? 0 : Int(ends[index - 1]) }
+    private func start(_ index: Int) -> Int { index == 0 ? 0 : Int(slots[index - 1].end) }
+    private func place(_ index: Int) -> Range<Int> { start(index)..<Int(slots[index].end) }
 
     /// Returns a copy of the key.
-    subscript(index: Int) -> Bytes {
-        Bytes(Array(bytes[start(index)..<Int(ends[index])]))
-    }
+    subscript(index: Int) -> Bytes { Bytes(Array(bytes[place(index)])) }
 
     func withKey<R>(_ index: Int, _ body: (UnsafeRawBufferPointer) -> R) -> R {
-        bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[start(index)..<Int(ends[index])])) }
+        bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[place(index)])) }
     }
 
     /// The number of keys below `wanted`, and whether the next key is equal to it.
+    ///
+    /// It calls no function, so that Swift need not retain the arrays. The processor would wait for each of them in turn.
+    @inline(__always)
     func search(_ wanted: UnsafeRawBufferPointer) -> (index: Int, isEqual: Bool) {
-        bytes.withUnsafeBytes { bytes in
-            ends.withUnsafeBufferPointer { ends in
-                var (low, high) = (0, ends.count)
-                while low < high {
-                    let middle = (low + high) >> 1
-                    let start = middle == 0 ? 0 : Int(ends[middle - 1])
-                    let order = compareBytes(UnsafeRawBufferPointer(rebasing: bytes[start..<Int(ends[middle])]), wanted)
-                    if order == 0 { return (middle, true) }
-                    if order < 0 { low = middle + 1 } else { high = middle }
-                }
-                return (low, false)
-            }
+        let head = head(of: wanted)
+        // Unlike in a binary search, no load depends on another, so the processor fetches all slots at once.
+        var (below, notAbove): (UInt32, UInt32) = (0, 0)
+        for index in 0..<count {
+            below &+= slots[index].head < head ? 1 : 0
+            notAbove &+= slots[index].head <= head ? 1 : 0
         }
+        let side = compare(0..<prefixCount, with: UnsafeRawBufferPointer(rebasing: wanted.prefix(prefixCount)), from: 0)
+        if side != 0 { return (side > 0 ? 0 : count, false) }
+        var (low, high) = (Int(below), Int(notAbove))
+        while low < high {
+            let middle = (low + high) >> 1
+            let order = compare(place(middle), with: wanted, from: prefixCount + 4)
+            if order == 0 { return (middle, true) }
+            if order < 0 { low = middle + 1 } else { high = middle }
+        }
+        return (low, false)
+    }
+
+    /// Like `compareBytes`, for a part of `bytes` that does not differ from `wanted` before `offset`.
+    @inline(__always)
+    private func compare(_ place: Range<Int>, with wanted: UnsafeRawBufferPointer, from offset: Int) -> Int {
+        bytes.withUnsafeBytes { bytes in
+            // SAFETY: `place` lies within `bytes`, and all loads end at or before `common`, which neither key is shorter than.
+            let (key, common) = (UnsafeRawBufferPointer(rebasing: bytes[place]), min(place.count, wanted.count))
+            var at = offset
+            while at + 8 <= common,
+                key.loadUnaligned(fromByteOffset: at, as: UInt64.self) == wanted.loadUnaligned(fromByteOffset: at, as: UInt64.self)
+            { at += 8 }
+            while at < common, key[at] == wanted[at] { at += 1 }
+            return at < common ? Int(key[at]) - Int(wanted[at]) : key.count - wanted.count
+        }
+    }
+
+    /// Missing bytes count as zeroes. So of two keys with the prefix, the lower one never has the higher head.
+    private func head(of key: UnsafeRawBufferPointer) -> UInt32 {
+        (prefixCount..<prefixCount + 4).reduce(0) { $0 << 8 | ($1 < key.count ? UInt32(key[$1]) : 0) }
+    }
+
+    /// To be called when the first or the last key has changed. The keys ascend, so all have the prefix of these two.
+    private mutating func updatePrefix() {
+        var common = 0
+        if count > 0 {
+            let (first, last) = (place(0), place(count - 1))
+            while common < min(first.count, last.count), bytes[common] == bytes[last.lowerBound + common] { common += 1 }
+        }
+        if common == prefixCount { return }
+        prefixCount = common
+        for index in slots.indices { slots[index].head = withKey(index, head) }
     }
 
     mutating func insert(_ key: UnsafeRawBufferPointer, at index: Int) {
@@ -57,8 +106,9 @@ struct PackedKeys: Sendable {
         // Grows by a quarter, not to the double size as Swift does, because a node stops growing when it splits.
         if bytes.capacity < needed { bytes.reserveCapacity(needed + needed / 4) }
         bytes.insert(contentsOf: key, at: at)
-        ends.insert(UInt32(at), at: index)
-        for later in index..<ends.count { ends[later] += UInt32(key.count) }
+        slots.insert(Slot(end: UInt32(at), head: head(of: key)), at: index)
+        for later in index..<count { slots[later].end += UInt32(key.count) }
+        if index == 0 || index == count - 1 { updatePrefix() }
     }
 
     mutating func insert(_ key: Bytes, at index: Int) {
@@ -66,9 +116,10 @@ struct PackedKeys: Sendable {
     }
 
     mutating func remove(at index: Int) {
-        let range = start(index)..<Int(ends[index])
+        let range = place(index)
         bytes.removeSubrange(range)
-        ends.remove(at: index)
-        for later in index..<ends.count { ends[later] -= UInt32(range.count) }
+        slots.remove(at: index)
+        for later in index..<count { slots[later].end -= UInt32(range.count) }
+        if index == 0 || index == count { updatePrefix() }
     }
 }

@@ -45,10 +45,10 @@ struct RevisionList: Sendable, Equatable, RandomAccessCollection {
 
     mutating func append(_ mark: RevisionMark) {
         switch takeStorage() {
-        case .short(var marks) where marks.count < Self.chunkCount:
+        case .short(var marks):
+            if marks.count == Self.chunkCount { return storage = .long([marks, [mark]]) }
             marks.append(mark)
             storage = .short(marks)
-        case .short(let marks): storage = .long([marks, [mark]])
         case .long(var chunks):
             if chunks[chunks.count - 1].count == Self.chunkCount { chunks.append([]) }
             chunks[chunks.count - 1].append(mark)

@@ -10,7 +10,7 @@ extension Store {
     /// The number of rows that one slice removes from the index. This takes about another millisecond. A key with more
     /// revisions takes several slices.
     package static let rowsPerSlice = 4000
-    /// The number of rows that one slice removes from the file. Go etcd commits equally many together.
+    /// The number of rows that one slice removes from the file if nothing is written. Go etcd commits equally many together.
     package static let rowsPerCommit = 1000
 
     /// Makes revisions below `revision` unreadable. The owner must then call `compactionSlice` until the compaction is done.
@@ -38,12 +38,15 @@ extension Store {
     /// - Returns: the revision of the compaction if this slice has finished it, or else nil.
     package mutating func compactionSlice(in backend: inout Backend, rowsMax: Int? = nil) -> Int64? {
         let slice = KeyIndex.Slice(keys: Self.keysPerSlice, rows: max(1, rowsMax ?? Self.rowsPerSlice))
-        return compactionSlice(slice, removing: max(1, rowsMax ?? Self.rowsPerCommit), in: &backend)
+        // The more is written, the longer each slice waits for its commit. With a fixed number, the writes would outrun the compaction.
+        let rows = Self.rowsPerCommit + min(removal?.addedRows ?? 0, Self.rowsPerSlice)
+        return compactionSlice(slice, removing: max(1, rowsMax ?? rows), in: &backend)
     }
 
     mutating func compactionSlice(_ slice: KeyIndex.Slice, removing rowsMax: Int, in backend: inout Backend) -> Int64? {
         guard var work = removal else { return nil }
         removal = nil
+        work.addedRows = 0
         if !work.isIndexDone {
             let (start, revision) = (work.next, work.revision)
             let progress = index.compact(from: start, at: revision, slice) { work.rows.append($0) }

@@ -5,7 +5,7 @@
 
 package import EtcdBackend
 package import EtcdBase
-import EtcdMessages
+package import EtcdMessages
 import EtcdWireFormat
 
 /// One change of a transaction, in the form that watchers need.
@@ -13,6 +13,8 @@ package struct StoreChange: Sendable {
     package var key: Bytes
     package var revision: Revision
     package var isDelete: Bool
+    /// The size of the value, for metrics. It fills a gap.
+    package var valueBytes: UInt32 = 0
     /// The encoded `KeyValue`. For a delete it contains only the key; the event for watchers adds the mod revision.
     package var row: Bytes
 }
@@ -41,6 +43,8 @@ package struct Store: ~Copyable {
         var isIndexDone = false
         /// Rows that have left the index, but not the file.
         var rows = DroppedRows()
+        /// The number of rows that were written since the last slice.
+        var addedRows = 0
     }
 
     package init() {}
@@ -74,6 +78,7 @@ package struct Store: ~Copyable {
         isInTransaction = false
         if changes.isEmpty { return [] }
         currentRevision += 1
+        removal?.addedRows += changes.count
         var taken: [StoreChange] = []
         swap(&taken, &changes)
         return taken
@@ -83,10 +88,24 @@ package struct Store: ~Copyable {
     package var readRevision: Int64 { changes.isEmpty ? currentRevision : nextRevision }
 
     package mutating func put(_ key: Bytes, value: Bytes, lease: LeaseID, to backend: inout Backend) {
+        _ = put(key, value, lease, &backend) { _ in true }
+    }
+
+    /// Puts the key of a comparison that `needsOnlyIndex` and has no range.
+    /// - Returns: false if the comparison does not hold. Nothing is changed then.
+    package mutating func put(if compare: Compare, value: Bytes, lease: LeaseID, to backend: inout Backend) -> Bool {
+        put(compare.key, value, lease, &backend) { compare.accepts(latest: $0) }
+    }
+
+    @inline(__always)
+    private mutating func put(_ key: Bytes, _ value: Bytes, _ lease: LeaseID, _ backend: inout Backend, if accepts: (KeyHistory?) -> Bool)
+        -> Bool
+    {
         precondition(isInTransaction)
         let revision = Revision(main: nextRevision, sub: Int64(changes.count))
         var row = Bytes()
         index.update(key) { history in
+            guard accepts(history) else { return }
             if history == nil {
                 history = KeyHistory(put: revision, hasLease: lease != 0)
             } else {
@@ -97,9 +116,11 @@ package struct Store: ~Copyable {
                 version: history?.version ?? 0, lease: lease)
             history?.setRowBytes(row.count)
         }
+        if row.isEmpty { return false }
         backend.putRevision(RevisionKey(revision), value: row)
-        changes.append(StoreChange(key: key, revision: revision, isDelete: false, row: row))
+        changes.append(StoreChange(key: key, revision: revision, isDelete: false, valueBytes: UInt32(value.count), row: row))
         if hasManyChanges { recordChange(of: key...key) }
+        return true
     }
 
     /// Deletes the first keys of `range`. Another call deletes the next ones.

@@ -34,7 +34,7 @@ extension StoreView {
     /// call compares at least one key if `cost` allows any.
     package func holds(_ scan: inout CompareScan, cost: inout ReadCost) throws(MVCCError) -> Bool {
         let compare = scan.compare
-        let needsRows = compare.target == .value || compare.target == .lease
+        let needsRows = !compare.needsOnlyIndex
         var reader: RowReader?
         if needsRows { reader = try onBackend { () throws(BBoltError) in try rows.rowReader() } }
         var (isEmpty, holds) = (scan.isEmpty, true)
@@ -82,6 +82,15 @@ extension StoreView {
 }
 
 extension Compare {
+    /// Whether the comparison reads no rows.
+    package var needsOnlyIndex: Bool { target != .value && target != .lease }
+
+    /// Compares the current state of a key.
+    func accepts(latest history: KeyHistory?) -> Bool {
+        guard let history, history.isLive else { return accepts(createRevision: 0, modRevision: 0, version: 0) }
+        return accepts(createRevision: history.createRevision, modRevision: history.latest.main, version: history.version)
+    }
+
     /// Compares a revision or a version, which the index knows. For a key that does not exist, all numbers are 0, also the lease.
     fileprivate func accepts(createRevision: Int64, modRevision: Int64, version: Int64) -> Bool {
         switch (target, targetUnion) {

@@ -37,6 +37,17 @@ extension RangeRequest {
     }
 }
 
+extension Store {
+    /// What `StoreView.size` returns for the current pair of one key, without the cost of a view.
+    /// - Returns: nil for other requests, and if the index does not know the size.
+    package func knownSize(of request: RangeRequest, cost: inout ReadCost) -> Int? {
+        guard request.rangeEnd.isEmpty, request.revision == 0 else { return nil }
+        guard let row = index.latestRow(of: request.key) else { return 0 }
+        guard !row.isLive || row.bytes > 0, cost.countKey() else { return nil }
+        return row.isLive ? Int(row.bytes) + StoreView.rowOverhead : 0
+    }
+}
+
 extension StoreView {
     /// - Parameter head: writes the header of the response; nil omits it.
     /// - Throws: `compacted`, `futureRevision`, or an error of the backend.
@@ -162,7 +173,7 @@ extension StoreView {
     /// much.
     private static let reservedBytesMax = 4 << 20
     /// Bytes for the tag and length of each row, and for the fields `more` and `count` at the end.
-    private static let rowOverhead = 6, responseOverhead = 16
+    fileprivate static let rowOverhead = 6, responseOverhead = 16
 
     private static func capacity(for count: Int, rowsOf size: Int) -> Int {
         min(reservedBytesMax, max(size, count * (size + rowOverhead)) + responseOverhead)

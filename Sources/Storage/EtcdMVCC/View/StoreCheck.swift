@@ -140,7 +140,7 @@ private struct State: Sendable {
         if ignores(mark) { return .ignored }
         // The mark of a damaged revision can be that of another one, because it has only a part of the sub revision.
         guard let pair = StoredPair(value), mark.revision == row.revision else { return .different }
-        guard let history = IndexNode.find(index.root, pair.key), history.contains(mark), expects(mark, of: history) else {
+        guard let history = IndexNode.find(index.root, pair.key, { $0 }), history.contains(mark), expects(mark, of: history) else {
             return hasCompactedRows && mark.main <= compactRevision ? .ignored : .different
         }
         guard let details = history.details(at: row.revision) else { return .same }
