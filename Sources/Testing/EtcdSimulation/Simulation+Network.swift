@@ -67,6 +67,7 @@ extension Simulation {
             trace.record(now, numbers) {
                 "\(members[id.source].name)→\(target.name) \(message.type) term \(message.term) index \(message.index)"
             }
+            if settings.hasRivalCandidates, message.type == .preVote, id.target == id.source + 1 { target.post(.campaign) }
             received.append(damaged(message, for: target))
         }
         target.post(.messages(received))

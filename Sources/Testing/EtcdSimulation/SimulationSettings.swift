@@ -96,6 +96,8 @@ package struct SimulationSettings: Sendable {
     /// The resource for which callers compete once. Needs a run without faults and tokens.
     var overloaded: Resource?
     var scenario: Scenario?
+    /// Whether a candidate's neighbour campaigns at the same time. By chance, that happens in less than one run of a hundred.
+    var hasRivalCandidates = false
     /// The maximal time between faults, in milliseconds.
     package var faultPauseMax: UInt64 = 1200
     /// The percentage of faults that are membership changes, in addition to the few that every run has.

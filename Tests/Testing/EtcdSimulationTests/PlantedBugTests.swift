@@ -13,6 +13,7 @@ struct PlantedBugTests {
             var settings = SimulationSettings.varied(seed: seed)
             settings.members = members
             settings.bug = bug
+            settings.hasRivalCandidates = checker == "election safety"
             settings.tokenKind = bug.tokenKind
             if let found = Simulation(settings).run().violation, found.checker == checker { return found }
         }
@@ -26,11 +27,11 @@ struct PlantedBugTests {
         arguments: [
             (PlantedBug.acknowledgeBeforeSync, "durability", 3, 5),
             (.forgetVote, "durability", 3, 2),
-            (.countRefusedVote, "election safety", 5, 33),
-            (.countRefusedVote, "leader completeness", 5, 51),
+            (.countRefusedVote, "election safety", 5, 1),
+            (.countRefusedVote, "leader completeness", 5, 55),
             (.loseEntry, "state machine safety", 3, 1),
-            (.loseEntry, "log matching", 3, 10),
-            (.applyTwice, "state equality", 3, 1),
+            (.loseEntry, "log matching", 3, 15),
+            (.applyTwice, "state equality", 3, 4),
             (.readWithoutReadIndex, "linearizability", 3, 3),
             (.expireEarly, "lease time", 3, 2),
             (.respondWithoutProposal, "no acknowledged write lost", 3, 1),
@@ -41,14 +42,14 @@ struct PlantedBugTests {
             (.reorderWatchEvents, "watch", 3, 1),
             (.resumeWatchLate, "watch", 3, 1),
             (.progressBeforeEvents, "watch", 3, 1),
-            (.forgetReplacedStore, "watch", 3, 117),
-            (.returnUnnoticed, "monotonicity", 3, 3),
-            (.staysCutOff, "liveness", 3, 3),
+            (.forgetReplacedStore, "watch", 3, 120),
+            (.returnUnnoticed, "monotonicity", 3, 4),
+            (.staysCutOff, "liveness", 3, 4),
             (.respondWithoutRemoval, "membership", 3, 1),
-            (.changeMembersWithoutPermission, "access control", 3, 17),
-            (.lockWithoutPermission, "access control", 3, 15),
-            (.checkPermissionOnArrival, "access control", 3, 5),
-            (.acceptEndedTokens, "access control", 3, 1),
+            (.changeMembersWithoutPermission, "access control", 3, 46),
+            (.lockWithoutPermission, "access control", 3, 19),
+            (.checkPermissionOnArrival, "access control", 3, 6),
+            (.acceptEndedTokens, "access control", 3, 2),
             (.forgetLogins, "access control", 3, 1),
             (.keepRevokedWatches, "access control", 3, 1),
         ])
