@@ -101,7 +101,7 @@ let modules: [Target] = [
         "EtcdReplica", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend",
-            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission", deque,
+            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission",
         ]),
     module(
         "EtcdMember", in: "Member",
@@ -143,7 +143,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdGoCompatibility", "EtcdMessages", "EtcdMVCC", "EtcdRaft",
             "EtcdMembership", "EtcdStateMachine", "EtcdMember", "EtcdHTTP2", "EtcdProfiling", nioCore, nioHTTP1, nioWebSocket,
-            "EtcdAdmission", deque,
+            "EtcdAdmission",
         ]),
     module("EtcdCredentials", in: "Server", ["CEtcdCrypt", "EtcdBase", "EtcdAuth", "EtcdCertificates", crypto, cryptoExtras]),
     module("EtcdTraceExport", in: "Server", ["EtcdBase", "EtcdTracing", "EtcdGRPCClient", nioCore, nioPosix]),
@@ -175,7 +175,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdHostLookup", "EtcdServiceLookup",
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
-            "EtcdAdmission", deque, "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog",
+            "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility"]),

@@ -1,7 +1,7 @@
 // Limits what a thread does in one iteration, before it looks at its sockets and mailboxes again.
 
-/// The work of one iteration, in units of which a small request costs `Limits.requestCost`. The member estimates costs, so that the
-/// simulator can repeat a run. Event loops may charge measured time.
+/// The work of one iteration. The member estimates it in units of which a small request costs `Limits.requestCost`, so that the
+/// simulator can repeat a run. Event loops count nanoseconds, which they may measure.
 ///
 /// A kind of work may use what the others have left, up to its largest share. It always gets its least share, so none can stop another.
 package final class Budget {

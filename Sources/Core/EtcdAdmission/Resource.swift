@@ -45,7 +45,7 @@ package enum Resource: Int, Sendable, CaseIterable {
     case hashes
     /// Renewals of leases and other questions to the leader wait for a connection to it.
     case forwarding
-    /// Watched ranges wait until their watchers are notified. Watches with long keys are refused when all keys use too much memory.
+    /// Watches wait to be notified, or for a scan of the history. Those with long keys are refused when all keys use too much memory.
     case watches
     /// A defragmentation is refused because running snapshots hold too many old database files.
     case oldDatabases

@@ -95,7 +95,7 @@ final class LeaseService {
         jobs.run(.leases(leases, revision: revision, head), for: writer.caller, then: .leases(writer))
     }
 
-    /// Checks a permission for all keys of a lease. The compared keys count for `RequestTurns`: a lease may have a million, and a
+    /// Checks a permission for all keys of a lease. The compared keys count for the budget: a lease may have a million, and a
     /// client may send any number of requests that need a new comparison.
     private func authorize(_ kind: PermissionKind, keysOf id: LeaseID, _ metadata: CallMetadata) throws(EtcdError) {
         var comparedKeys = 0
