@@ -331,7 +331,7 @@ extension Simulation {
         } while member.running?.hasWork == true
         if member.state?.replica.apply.state.isWriting == true { counts.pausedWrites += 1 }
         if member.running?.hasMore == true { scheduleIteration(member) }
-        if member.running?.hasWaitingWrites == true { counts.floodPauses += 1 }
+        if member.running?.hasWaitingWrites == true { counts.waitsForLog += 1 }
     }
 
     private func applyAgain(_ member: SimulatedMember) throws(Violation) {

@@ -221,7 +221,7 @@ package struct SimulationCounts: Sendable, Hashable {
     /// The number of iterations that ended in the middle of an entry, with only some of its changes made.
     package var pausedWrites = 0
     /// The number of iterations after which writes had to wait for their turn at the log.
-    package var floodPauses = 0
+    package var waitsForLog = 0
     /// Calls for locks and elections that were repeated with the same lease.
     package var repeatedCalls = 0
     /// The number of NOSPACE alarms that members have raised. `alarmsEnded` counts those that have ended by themselves.

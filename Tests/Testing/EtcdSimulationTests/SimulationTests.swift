@@ -77,7 +77,7 @@ struct SimulationTests {
             (settings.hasFlood, settings.clients) = (true, 8)
             let result = Simulation(settings).run()
             #expect(result.violation == nil, "seed \(seed): \(String(describing: result.violation))")
-            pauses += result.counts.floodPauses
+            pauses += result.counts.waitsForLog
             repeated += result.counts.repeatedCalls
         }
         #expect(pauses >= 10 && repeated >= 10, "\(pauses) pauses, and \(repeated) repeated calls")
