@@ -35,12 +35,12 @@ def test_a_refusal_can_be_seen(tmp_path):
         token = expect(member, "/v3/auth/authenticate", {"name": "u", "password": "up"})["token"]
         wait_for(lambda: send(member, "/v3/kv/range", {"key": "YQ=="}, token)[0] == 429)
 
-        assert metric(member, "refusals_total", "client_limits") == 1
-        assert "<bdi>client_limits</bdi></th><td>0</td><td>0 ms</td><td>1</td>" in page(member)[2]
-        shown = row(member, "client_limits", "--user=root:rp")
+        assert metric(member, "refusals_total", "client_rates") == 1
+        assert "<bdi>client_rates</bdi></th><td>0</td><td>0 ms</td><td>1</td>" in page(member)[2]
+        shown = row(member, "client_rates", "--user=root:rp")
         assert (shown["refusals"], shown["refused_user"], shown["refused_address"]) == (1, "u", "127.0.0.1")
-        assert re.search(r"client_limits +0 +0 +0 +0 +1  u 127\.0\.0\.1\n", ctl(member, *TOP, "--user=root:rp"))
-        wait_for(lambda: '"queue":"client_limits","calls":1,"last-user":"u","last-address":"127.0.0.1"' in member.log())
+        assert re.search(r"client_rates +0 +0 +0 +0 +1 +u 127\.0\.0\.1\n", ctl(member, *TOP, "--user=root:rp"))
+        wait_for(lambda: '"queue":"client_rates","calls":1,"last-user":"u","last-address":"127.0.0.1"' in member.log())
 
 
 def test_a_wait_can_be_seen_but_only_by_root_in_top(tmp_path):

@@ -5,10 +5,16 @@ package enum Resource: Int, Sendable, CaseIterable {
     case eventLoop
     /// Large JSON of the gateway waits to be converted.
     case json
-    /// Requests that the member has not got yet are refused: they are incomplete, or their client does not read its responses.
+    /// Calls are refused because their client has sent many requests only in part, or sends on without reading its responses.
     case incompleteRequests
-    /// Calls are refused by a rule of `--client-limits`.
-    case clientLimits
+    /// Calls exceed `requests-per-second` or `megabytes-per-second` of their client's rule in `--client-limits`.
+    case clientRates
+    /// Calls exceed `connections` of that rule.
+    case clientConnections
+    /// Watches exceed `watches` of that rule.
+    case clientWatches
+    /// Leases exceed `leases` of that rule.
+    case clientLeases
     /// Requests wait for the thread that runs Raft. The member needs a faster processor, or less load.
     case processor
     /// Calls are refused because unfinished ones use too much memory. Another queue shows what these wait for.
@@ -23,7 +29,7 @@ package enum Resource: Int, Sendable, CaseIterable {
     case unverifiedCalls
     /// Writes without a permission are refused because too many of them wait for the newest changes of users and roles.
     case refusedWrites
-    /// Passwords wait to be checked. Too many for one user are refused.
+    /// Passwords wait to be checked. Too many for one user are refused. Clients should keep their tokens.
     case passwords
     /// Very large requests wait to be decoded.
     case requestChecks
@@ -33,7 +39,7 @@ package enum Resource: Int, Sendable, CaseIterable {
     case unappliedEntries
     /// Small reads wait for the disk. More memory would keep the database in the page cache.
     case smallReads
-    /// Large ranges wait for a thread, or for their client's share of `--read-memory-budget`.
+    /// Large ranges wait for a thread, or for their client's share of `--read-memory-budget`. Read in pages, with a limit.
     case largeReads
     /// Large read-only transactions wait for the same, or for their client's previous one.
     case largeTransactions

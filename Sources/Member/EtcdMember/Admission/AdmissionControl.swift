@@ -123,7 +123,7 @@ final class AdmissionControl {
     /// Counts a refusal, and returns its error.
     func refusal(of caller: CallerName, by resource: Resource) -> EtcdError {
         meter.refuse(caller, for: resource)
-        return resource == .clientLimits ? .limitExceeded : .requestTooManyRequests
+        return [.clientRates, .clientWatches, .clientLeases].contains(resource) ? .limitExceeded : .requestTooManyRequests
     }
 
     func append(_ writer: any ResponseWriter, to queue: WorkQueue<CallerName, any ResponseWriter>, connection: ObjectIdentifier? = nil) {

@@ -72,8 +72,8 @@ package final class ClientCalls {
     private func begin(_ id: CallID, _ call: ClientCall, hasWaited: Bool = false) {
         admission.budget.handled(call.rpc, requestBytes: call.request.message.count)
         let connection = connections[call.connection] ?? connect(call.connection)
-        if limiter.isOn, let pause = pause(call, connection) {
-            admission.meter.refuse(caller(call.metadata, connection), for: .clientLimits)
+        if limiter.isOn, let (limit, pause) = pause(call, connection) {
+            admission.meter.refuse(caller(call.metadata, connection), for: limit)
             return respond(.refused(id, retryAfter: pause))
         }
         guard let memory = connection.accounts.requests.reserve(call.request.memoryBytes, mayRefuse: !hasWaited) else {
@@ -181,14 +181,14 @@ package final class ClientCalls {
     }
 
     /// Checks the caller's limits.
-    /// - Returns: nil if the call may begin, and otherwise the time after which the client may try again. Calls are never refused here
+    /// - Returns: nil if the call may begin, and otherwise the limit and the time until the next try. Calls are never refused here
     ///   if clients would give up more than one request, such as all their watches.
-    private func pause(_ call: ClientCall, _ connection: ClientConnection) -> Duration? {
+    private func pause(_ call: ClientCall, _ connection: ClientConnection) -> (Resource, Duration)? {
         if !call.rpc.isLimited { return nil }
         let caller = caller(call.metadata, connection)
         let connectionsMax = limiter.connectionsMax(of: caller)
-        if connectionsMax < .max, connection.position(among: caller) > connectionsMax { return .seconds(1) }
-        return limiter.pause(caller, requestBytes: call.request.message.count, services.now)
+        if connectionsMax < .max, connection.position(among: caller) > connectionsMax { return (.clientConnections, .seconds(1)) }
+        return limiter.pause(caller, requestBytes: call.request.message.count, services.now).map { (.clientRates, $0) }
     }
 
     private func countResponse(of call: RemoteCall) {

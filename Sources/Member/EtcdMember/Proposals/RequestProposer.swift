@@ -110,7 +110,7 @@ final class RequestProposer {
         if kind == .leaseGrant, limiter.isOn, let lease = newLease(in: request) {
             let caller = recipient.caller
             guard limiter.addLease(lease, of: caller, member.now, exists: member.lessor.contains) else {
-                return refuse(recipient, admission.refusal(of: caller, by: .clientLimits))
+                return refuse(recipient, admission.refusal(of: caller, by: .clientLeases))
             }
             reservation = .lease(lease, caller)
         }

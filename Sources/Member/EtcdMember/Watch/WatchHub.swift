@@ -149,10 +149,11 @@ package final class WatchHub {
         // A client's watch that begins in the past reads the store, so the limit for bytes applies as it does to a range.
         let queueWatch = stream.writer as? KeyQueueWatch
         let isReplaying = queueWatch == nil && request.startRevision != 0 && request.startRevision <= current
-        if admission.limiter.isOn, queueWatch?.isLimited ?? true,
-            (isReplaying && admission.limiter.hasTooManyBytes(stream.caller, member.now)) || hasTooMany(stream.caller)
-        {
-            return refuse(admission.refusal(of: stream.caller, by: .clientLimits).message)
+        if admission.limiter.isOn, queueWatch?.isLimited ?? true {
+            if isReplaying, admission.limiter.hasTooManyBytes(stream.caller, member.now) {
+                return refuse(admission.refusal(of: stream.caller, by: .clientRates).message)
+            }
+            if hasTooMany(stream.caller) { return refuse(admission.refusal(of: stream.caller, by: .clientWatches).message) }
         }
         keyBytes += range.bytes
         let id = request.watchID == 0 ? stream.newID() : request.watchID

@@ -43,7 +43,7 @@ enum TopCommand {
     ]
 
     private static let queueOrders: [Order<QueueRates>] = [
-        ("waited", { $0.waitedSeconds }), ("waiting", { Double($0.waiting) }), ("refusals", { $0.refusals }),
+        ("refused", { $0.refusals }), ("waited", { $0.waitedSeconds }), ("waiting", { Double($0.waiting) }),
     ]
 
     private static func sortFlag<Row>(_ orders: [Order<Row>]) -> Flag {
@@ -88,9 +88,9 @@ enum TopCommand {
         "Shows where calls wait, and which limits refuse them",
         long: """
             Shows for each queue: how many calls wait now, the seconds waited and the refusals per second, both also since the members
-            started, and a client that was refused.
+            started, and the client that was refused last. --sort goes by the values per second.
             """,
-        example: "  etcdctl top queues --sort refusals",
+        example: "  etcdctl top queues --sort waited",
         flags: [sortFlag(queueOrders)]
     ) { call in
         try await run(call, queueOrders, .queueUsage, .init(), QueueRates.all, UsageTable.queues, name: "queues", json: \.json)
@@ -226,7 +226,7 @@ extension UsageResponse {
 }
 
 extension Swiftetcd_QueueUsageResponse: UsageResponse {
-    fileprivate static var unsupported: String { "it does not report its queues, like older versions and other implementations of etcd" }
+    fileprivate static var unsupported: String { "this member does not report its queues: it is older, or another implementation" }
 }
 
 extension Swiftetcd_ClientUsageResponse: UsageResponse {}

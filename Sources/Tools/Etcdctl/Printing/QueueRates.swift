@@ -54,7 +54,7 @@ extension UsageTable {
     static func queues(_ rates: [QueueRates]) -> UsageTable {
         func time(_ seconds: Double) -> String { seconds > 0 ? duration(seconds) : "0" }
         return UsageTable(
-            header: ["QUEUE", "WAITING", "WAITED/S", "REFUSED/S", "WAITED", "REFUSED", "CLIENT"],
+            header: ["QUEUE", "WAITING", "WAITED/S", "REFUSED/S", "WAITED", "REFUSED", "LAST REFUSED"],
             rows: rates.map { queue in
                 let client = queue.refusedClient.map { ($0.user.isEmpty ? "" : printable($0.user) + " ") + printable($0.address) }
                 return [
