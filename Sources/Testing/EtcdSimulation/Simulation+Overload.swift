@@ -12,6 +12,9 @@ extension Simulation {
 
     /// - Parameter resource: the log or the member's thread.
     func overload(_ resource: Resource) throws(Violation) {
+        // A stall of 40 ms on each hop would look like a wait in a queue.
+        network.hasStalls = false
+        defer { network.hasStalls = true }
         try run(until: faultsEnd) { lastAcknowledged > 0 && members.allSatisfy { $0.state?.raftStatus.lead != 0 } }
         let member = members[Int.random(in: members.indices, using: &rng)]
         let (count, bytes) = resource == .log ? (40, 20_000) : (100, 40)

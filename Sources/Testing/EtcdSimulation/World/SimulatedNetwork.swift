@@ -102,10 +102,13 @@ struct SimulatedNetwork {
         chance > 0 && Double.random(in: 0..<1, using: &rng) < chance
     }
 
-    /// A random delay: 0.2 to 2 ms, but at least 20 times as long in 2 % of all cases.
+    /// Whether 2 % of all delays are at least 20 times as long.
+    var hasStalls = true
+
+    /// A random delay, usually 0.2 to 2 ms.
     mutating func delay() -> VirtualTime {
         let base = UInt64.random(in: 200_000...2_000_000, using: &rng)
-        return roll(0.02) ? base * 20 * slowness : base
+        return hasStalls && roll(0.02) ? base * 20 * slowness : base
     }
 
     func isCut(_ source: Int, _ target: Int) -> Bool { cut.contains(Direction(source: source, target: target)) }
