@@ -1,12 +1,12 @@
 // Distributed tracing: sends the spans of calls to an OTLP collector if the flags enable it.
 
-import EtcdThreads
 import EtcdBase
 import EtcdClientListener
 import EtcdGoCompatibility
 import EtcdMember
 import EtcdServerConfiguration
 import EtcdServerLog
+import EtcdThreads
 import EtcdTraceExport
 import EtcdTracing
 import FoundationEssentials
