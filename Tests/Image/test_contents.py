@@ -82,7 +82,7 @@ def test_programs_are_hardened(distroless, tmp_path):
 
 
 def test_programs_do_not_contain_the_build_directory(distroless):
-    place = str(recipe.WORK).encode()
+    place = str(recipe.BUILD).encode()
     with layer(distroless) as archive:
         for name in recipe.PROGRAMS:
             assert place not in archive.extractfile(f"usr/local/bin/{name}").read()

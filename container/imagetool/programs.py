@@ -8,12 +8,12 @@ import subprocess
 import sys
 
 from . import packages, recipe, swift_pins
-from .recipe import ROOT, WORK
+from .recipe import BUILD, ROOT, WORK
 
-SOURCES = WORK / "source"
-SCRATCH = WORK / "swift"
+SOURCES = BUILD / "source"
+SCRATCH = BUILD / "swift"
 PROGRAMS = WORK / "programs"
-ARCHIVES = WORK / "archives"
+ARCHIVES = BUILD / "archives"
 
 LOCK = recipe.CONTAINER / "swift-packages.lock.json"
 RESOLVED = SOURCES / "Package.resolved"
@@ -59,7 +59,7 @@ def swift():
 
 
 def flags():
-    mapping = f"{WORK}=/src"
+    mapping = f"{BUILD}=/src"
     return [
         "-c", "release", "--static-swift-stdlib", "--disable-local-rpath", "--scratch-path", str(SCRATCH),
         # No paths of the build directory and no debugging information.

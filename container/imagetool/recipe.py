@@ -8,6 +8,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 CONTAINER = ROOT / "container"
 WORK = ROOT / ".build-image"  # everything that is built; git ignores it
+# Where the programs are compiled. Clones that name the same folder, one after the other, compile only what differs between them.
+BUILD = Path(os.environ.get("IMAGE_BUILD") or WORK).absolute()
 # The published files: layouts, docker archives, SBOMs, the Debian package.
 RELEASE = Path(os.environ.get("IMAGE_RELEASE", WORK / "release"))
 

@@ -143,7 +143,7 @@ def verify_by_rebuilding():
     with tempfile.TemporaryDirectory(prefix="image-verify-") as directory:
         clone = Path(directory) / "somewhere" / "else"
         subprocess.run(["git", "clone", "--quiet", str(recipe.ROOT), str(clone)], check=True)
-        environment = {**os.environ, "PYTHONPATH": str(clone / "container")}
+        environment = {**os.environ, "PYTHONPATH": str(clone / "container"), "IMAGE_BUILD": ""}
         command = ["python3", "-B", "-m", "imagetool"]
         subprocess.run([*command, "build", *variants], check=True, cwd=clone, env=environment)
         if any(name.endswith(".deb") for name in ours):
