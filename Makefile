@@ -19,7 +19,7 @@ IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
 .PHONY: record-release help tools build run install test test-release test-long test-quick test-page unit extra-builds \
 	interfaces interop interop-tools interop-debug interop-release \
-	crash power faults simulate planted-bugs bench microbench load \
+	crash power faults simulate simulation-suite planted-bugs bench microbench load \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
 
 help: ## Show this list
@@ -83,8 +83,8 @@ test-quick: lint tools interop-tools ## Run what a change most likely breaks, be
 test: ## Check the format, and run the tests of the libraries and programs, with one debug build
 	@MAKE="$(MAKE)" dev/steps.sh lint unit interfaces interop-debug
 
-test-release: ## Test the optimised programs, images, package and status page, compile the fuzz targets and benchmarks, and report the audit
-	@MAKE="$(MAKE)" dev/steps.sh programs interop-release image-test test-page extra-builds
+test-release: ## Test the optimised programs, simulator, images, package and status page, compile the fuzz targets and benchmarks, and report the audit
+	@MAKE="$(MAKE)" dev/steps.sh programs simulation-suite interop-release image-test test-page extra-builds
 	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
 
 test-long: ## Use the project outside its checkout, plant bugs, simulate 5,000 clusters and fuzz; takes hours
@@ -104,6 +104,10 @@ power: build interop-tools ## Simulate 50 power failures on a loop-mounted file 
 simulate: ## Simulate clusters under faults: SEEDS=number of runs (default 100)
 	$(SWIFT) build $(OPTIMISED) --product simulate
 	$(RELEASE)/simulate --seed 1 --seeds $(or $(SEEDS),100)
+
+simulation-suite: tools ## Run the simulator's tests that need many seeds, optimised
+	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) programs simulate
+	$(PROGRAMS)/simulate --suite
 
 planted-bugs: ## Plant bugs in a copy of the services, and check that the simulator finds each
 	SWIFT="$(SWIFT)" dev/planted-bugs.py

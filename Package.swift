@@ -216,7 +216,7 @@ let modules: [Target] = [
             "EtcdRaft", "EtcdWAL", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember",
             "EtcdSimulatedDisk", "EtcdAdmission", heap,
         ]),
-    program("EtcdSimulateMain", in: "Testing", ["EtcdSimulation"]),
+    program("EtcdSimulateMain", in: "Testing", ["EtcdMember", "EtcdSimulation"]),
     module("EtcdDataDriven", in: "Testing", []),
     module("EtcdRaftScenarios", in: "Testing", ["EtcdBase", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdRaft", "EtcdDataDriven"]),
     program("EtcdRaftScenariosMain", in: "Testing", ["EtcdRaftScenarios"]),

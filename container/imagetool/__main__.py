@@ -12,7 +12,8 @@ def main():
     commands = parser.add_subparsers(dest="command", required=True)
     build = commands.add_parser("build", help="programs, layouts, docker archives, SBOMs")
     build.add_argument("variants", nargs="*", metavar="distroless|dev")
-    commands.add_parser("programs", help="the programs alone, as `build` puts them into the images")
+    alone = commands.add_parser("programs", help="the programs alone, as `build` puts them into the images")
+    alone.add_argument("others", nargs="*", metavar="PRODUCT", help="further products, for tests")
     commands.add_parser("deb", help="the Debian package and the tar archive, from the programs built")
     sign = commands.add_parser("sign", help="signatures and attestations")
     sign.add_argument("key", type=Path)
@@ -36,6 +37,8 @@ def main():
     elif arguments.command == "programs":
         # Tests can use the installed libraries if the locked packages are not available.
         programs.build(packages.fetch(recipe.LINKED_ARCHIVES, must=False))
+        for name in arguments.others:
+            programs.add(name)
     elif arguments.command == "deb":
         print(deb.build())
         print(tarball.build())

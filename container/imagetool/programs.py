@@ -44,7 +44,7 @@ def build(debian):
     product = SCRATCH / "release" / recipe.PRODUCT
     if relink:
         product.unlink(missing_ok=True)
-    subprocess.run([*swift(), "build", *flags(), "--product", recipe.PRODUCT], check=True, cwd=SOURCES, env=environment())
+    compile_product(recipe.PRODUCT)
     check_pins()
     shutil.rmtree(PROGRAMS, ignore_errors=True)
     PROGRAMS.mkdir(parents=True)
@@ -52,6 +52,16 @@ def build(debian):
     strip(product, PROGRAMS / first)
     for name in others:
         (PROGRAMS / name).hardlink_to(PROGRAMS / first)
+
+
+def compile_product(name: str) -> None:
+    subprocess.run([*swift(), "build", *flags(), "--product", name], check=True, cwd=SOURCES, env=environment())
+
+
+def add(name: str) -> None:
+    """Adds another product of Package.swift to the built PROGRAMS. It shares their compiled modules."""
+    compile_product(name)
+    shutil.copy(SCRATCH / "release" / name, PROGRAMS / name)
 
 
 def swift():

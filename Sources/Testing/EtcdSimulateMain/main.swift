@@ -23,6 +23,7 @@ var arguments = CommandLine.arguments.dropFirst()
 
 while let flag = arguments.popFirst() {
     switch flag {
+    case "--suite": exit(Series.runSuite() ? 0 : 1)
     case "--seed": first = value(flag)
     case "--seeds": seeds = value(flag)
     case "--members": members = Int(value(flag))

@@ -97,7 +97,7 @@ package struct SimulationSettings: Sendable {
     var overloaded: Resource?
     var scenario: Scenario?
     /// Whether a candidate's neighbour campaigns at the same time. By chance, that happens in less than one run of a hundred.
-    var hasRivalCandidates = false
+    package var hasRivalCandidates = false
     /// The maximal time between faults, in milliseconds.
     package var faultPauseMax: UInt64 = 1200
     /// The percentage of faults that are membership changes, in addition to the few that every run has.
@@ -116,6 +116,15 @@ package struct SimulationSettings: Sendable {
 
     package init(seed: UInt64) {
         self.seed = seed
+    }
+
+    /// The settings of a short run with frequent faults, which tests then adjust.
+    package static func short(seed: UInt64, seconds: Int = 4, members: Int = 3) -> SimulationSettings {
+        var settings = SimulationSettings(seed: seed)
+        (settings.seconds, settings.members, settings.clients) = (seconds, members, 3)
+        (settings.servingSeconds, settings.catchUpSeconds) = (4, 2)
+        (settings.faultPauseMax, settings.membershipShare) = (800, 10)
+        return settings
     }
 
     /// The settings for searches over many seeds: the seed determines the cluster's size, the length of the run, and the

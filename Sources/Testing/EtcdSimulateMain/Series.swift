@@ -1,0 +1,52 @@
+// Tests that need many runs. They are part of this program, and not unit tests, because an optimised run is twenty times faster.
+
+import EtcdSimulation
+
+/// One test of `simulate --suite`.
+struct Series {
+    let name: String
+    let body: (inout Findings) -> Void
+
+    init(_ name: String, _ body: @escaping (inout Findings) -> Void) {
+        self.name = name
+        self.body = body
+    }
+
+    /// Runs all series, and prints what each has found. Returns whether all have passed.
+    static func runSuite() -> Bool {
+        let all = faults + plantedBugs
+        var failed = 0
+        for series in all {
+            var findings = Findings()
+            series.body(&findings)
+            print("\(findings.problems.isEmpty ? "ok    " : "FAILED") \(series.name)")
+            for problem in findings.problems { print("       \(problem)") }
+            if !findings.problems.isEmpty { failed += 1 }
+        }
+        print("\(all.count - failed) passed, \(failed) failed")
+        return failed == 0
+    }
+}
+
+/// What has gone wrong in a series.
+struct Findings {
+    private(set) var problems: [String] = []
+
+    mutating func expect(_ holds: Bool, _ problem: @autoclosure () -> String) {
+        if !holds { problems.append(problem()) }
+    }
+
+    /// Runs a cluster, which must keep every promise.
+    @discardableResult
+    mutating func run(_ settings: SimulationSettings) -> SimulationCounts {
+        let result = Simulation(settings).run()
+        if let violation = result.violation { problems.append("seed \(settings.seed): \(violation)") }
+        return result.counts
+    }
+
+    /// Expects that something has happened so often in all runs together, because runs in which nothing happened prove nothing.
+    mutating func expect(_ what: String, _ count: KeyPath<SimulationCounts, Int>, in runs: [SimulationCounts], atLeast least: Int) {
+        let sum = runs.reduce(0) { $0 + $1[keyPath: count] }
+        expect(sum >= least, "\(sum) \(what), and not at least \(least)")
+    }
+}
