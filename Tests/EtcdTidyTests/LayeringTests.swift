@@ -51,7 +51,7 @@ struct LayeringTests {
     static let systemModules = [
         "Dispatch": """
         EtcdCertificates EtcdGRPCProxy EtcdHostLookup EtcdProgram EtcdProgramsMain EtcdServer EtcdServerLog EtcdTraceExport Etcdctl
-        EtcdListener EtcdThreads EtcdBackupThread EtcdAccessLog
+        EtcdListener EtcdThreads EtcdAccessLog
         """,
         "Foundation": """
         EtcdCertificates EtcdClient EtcdClientTLS EtcdMessages

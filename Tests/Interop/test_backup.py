@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import time
 from datetime import datetime, timezone
+from pathlib import Path
 
 import pytest
 
@@ -214,4 +215,56 @@ def test_a_failing_disk_or_command_stops_no_request(tmp_path):
         wait_for(lambda: "the backup command failed" in member.log(), 30)
         assert metric(member, 'etcd_backup_failures_total{type="command"}') >= 1
         assert metric(member, "etcd_backup_command_waiting_files") >= 1
+        assert metric(member, "etcd_backup_failing") == 1
         member.put("a", "2")
+
+
+def refusal(*words):
+    result = subprocess.run([str(word) for word in words], capture_output=True, text=True, timeout=60)
+    assert result.returncode != 0, result.stdout + result.stderr
+    return result.stdout + result.stderr
+
+
+@needs_etcdutl
+def test_an_empty_start_keeps_the_backups_of_the_lost_cluster(tmp_path):
+    backup, copies, data, restored = (tmp_path / name for name in ("backup", "copies", "data", "restored"))
+    copies.mkdir()
+    member = harness.Member(data, extra=["--backup-to", str(backup), "--backup-keep=1", "--backup-command", f"cp %p '{copies}/%f'"])
+    try:
+        for key in ("precious", "accident"):
+            shutil.rmtree(data, ignore_errors=True)
+            member.start()
+            wait_for(lambda: metric(member, "etcd_backup_has_full_snapshot") == 1)
+            member.put(key, "1")
+            assert metric(member, "etcd_backup_failing") == 0
+            assert member.stop() == -15
+            assert all(is_copied(name, backup, copies) for name in finished(backup))
+    finally:
+        member.kill()
+
+    lost, empty = (history["id"] for history in json.loads(run(UTL, "backup", "list", backup, "-w", "json"))["histories"])
+    words = [UTL, "snapshot", "restore", "--from", backup, "--data-dir", restored]
+    asked = refusal(*words)
+    assert lost in asked and empty in asked and "--history" in refusal(UTL, "backup", "verify", backup)
+    assert "would restore" in run(*words, "--history", lost, "--dry-run") and not restored.exists()
+    assert "removed log-" in run(UTL, "backup", "prune", backup, "--history", empty)
+    assert "the only one" in refusal(UTL, "backup", "prune", backup, "--history", lost)
+    run(UTL, "backup", "verify", backup, "--max-age=1h")
+    run(*words)
+    assert stored_keys(restored) == {b"precious": b"1"}
+    snapshot = next(backup.glob("snapshot-*.db"))
+    for flag in ("--at=10m ago", "--revision=2", "--dry-run"):
+        assert "requires --from" in refusal(UTL, "snapshot", "restore", snapshot, flag, "--data-dir", tmp_path / "other")
+
+
+@needs_etcdutl
+def test_recorded_backups_of_version_2_keep_their_histories(tmp_path):
+    """The recording has a cluster with the key `first`, and one that was restored from it and got the key `second`."""
+    shutil.unpack_archive(Path(__file__).parents[1] / "Released/backups-version-2.tar.gz", tmp_path)
+    old, new = json.loads(run(UTL, "backup", "list", tmp_path / "backup", "-w", "json"))["histories"]
+    assert (old["continues"], new["continues"]) == ([], [old["id"]])
+    words = [UTL, "snapshot", "restore", "--from", tmp_path / "backup", "--data-dir"]
+    run(*words, tmp_path / "new")
+    assert stored_keys(tmp_path / "new") == {b"first": b"1", b"second": b"2"}
+    assert "raised by 2000000000" in run(*words, tmp_path / "old", "--history", old["id"])
+    assert stored_keys(tmp_path / "old") == {b"first": b"1"}

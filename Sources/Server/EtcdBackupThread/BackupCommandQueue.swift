@@ -35,6 +35,9 @@ struct BackupCommandQueue {
         pause.succeeded()
     }
 
+    /// Ends the pause after a failure.
+    mutating func retryNow() { due = Instant(nanoseconds: 0) }
+
     /// Records that the command has failed for the first file. Returns the time until it runs again for this file.
     mutating func failed(now: Instant) -> Duration {
         let wait = pause.failed()

@@ -80,7 +80,10 @@ struct BackupCommandRunner {
         let next = queue.next(now: now) { (try? fileSystem.exists("\(directory)/\($0)")) ?? true }
         if let next { start(next, now) }
         let waiting = queue.names.count
-        meter.record { $0.waitingFiles = waiting }
+        meter.record { measurements in
+            measurements.waitingFiles = waiting
+            if waiting == 0 { measurements.failing.remove(.command) }
+        }
     }
 
     private mutating func start(_ name: String, _ now: Instant) {
@@ -95,6 +98,7 @@ struct BackupCommandRunner {
 
     private mutating func succeeded(_ name: String) {
         queue.succeeded(name)
+        meter.record { $0.failing.remove(.command) }
         do throws(FileError) {
             try fileSystem.createDirectory(copiedDirectory, mode: 0o700)
             try fileSystem.open("\(copiedDirectory)/\(name)", .createOrOpen).close()
@@ -104,15 +108,27 @@ struct BackupCommandRunner {
     }
 
     private mutating func failed(_ name: String, _ reason: String, _ now: Instant) {
-        meter.record { $0.failures[.command, default: 0] += 1 }
+        meter.record { measurements in
+            measurements.failures[.command, default: 0] += 1
+            measurements.failing.insert(.command)
+        }
         let pause = queue.failed(now: now)
         logger.warn("the backup command failed", [.string("file", name), .error(reason), .duration("retry-after", pause)])
     }
 
-    /// Ends the running command. After the next start of the member, it runs again for the same file.
-    func stop() {
+    /// Runs the command for the waiting files until it fails or the time is up, and then ends it. After the next start of the member,
+    /// it runs for the files that are left.
+    mutating func finish(by deadline: Instant) {
+        queue.retryNow()
+        poll(now: HostClock.now())
+        while isRunning, HostClock.now() < deadline {
+            sleepThread(.milliseconds(10))
+            poll(now: HostClock.now())
+        }
         process.end()
         process.wait()
+        if queue.names.isEmpty { return }
+        logger.warn("the backup command has not copied all files before the stop", [.strings("files", queue.names)])
     }
 }
 

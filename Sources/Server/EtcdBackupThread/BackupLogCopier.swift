@@ -22,6 +22,8 @@ struct BackupLogCopier {
     private let directory: BackupDirectory
     private var follower: WALFollower
     private var incompleteCalls = 0
+    /// The last time at which nothing had changed since the last mark; nil if that time has a mark.
+    private var unwritten: BackupMark?
 
     /// - Parameters:
     ///   - position: where the log of the backup continues.
@@ -33,11 +35,15 @@ struct BackupLogCopier {
     }
 
     /// Copies the entries that the member had applied before the call, and then its mark. All of them are durable afterwards.
-    /// - Parameter finished: gets the files that are complete.
+    /// - Parameters:
+    ///   - isLast: whether the member stops. The time is then marked even if nothing has changed.
+    ///   - finished: gets the files that are complete.
     /// - Returns: whether the backup has everything that was committed.
     /// - Throws: `BackupGap` if the WAL lacks the next entry.
-    mutating func copy(upTo position: MemberPosition, finished: inout [BackupFile]) throws -> Bool {
+    mutating func copy(upTo position: MemberPosition, isLast: Bool, finished: inout [BackupFile]) throws -> Bool {
         let mark = position.mark
+        // A restore has to know at once, so that it prefers the files of other members.
+        if position.isCorrupt, !log.position.isCorrupt { finished.append(try finishFile(isCorrupt: true)) }
         var hasNewEntries = false
         while true {
             let entries = try nextEntries(upTo: mark.index)
@@ -48,8 +54,14 @@ struct BackupLogCopier {
         }
         // Without the newest changes, the mark of the current time would be wrong: a restore to this time would lack them. After a
         // restart, the backup can have entries that the member has not applied again yet.
-        let isMarked = position.isCurrent && log.position.index == mark.index && wants(mark)
-        if isMarked { try log.mark(mark) }
+        let isComplete = position.isCurrent && log.position.index == mark.index
+        let isMarked = isComplete && (isLast || wants(mark))
+        if isMarked {
+            // The end of an idle time is marked, so that a restore can tell it from a pause of the backup.
+            if let unwritten, unwritten.index != mark.index { try log.mark(unwritten) }
+            try log.mark(mark)
+        }
+        if isComplete { unwritten = isMarked ? nil : mark }
         if isMarked || hasNewEntries { try log.sync() }
         if log.position.index < mark.index {
             incompleteCalls += 1
@@ -76,9 +88,11 @@ struct BackupLogCopier {
     }
 
     /// Completes the current file and begins the next one.
-    mutating func finishFile() throws -> BackupFile {
+    mutating func finishFile(isCorrupt: Bool = false) throws -> BackupFile {
         let file = try log.finish()
-        log = try directory.beginLog(after: log.position)
+        var position = log.position
+        if isCorrupt { position.isCorrupt = true }
+        log = try directory.beginLog(after: position)
         return file
     }
 }

@@ -1,7 +1,6 @@
 // The thread that writes a member's backups. It reads the files of the WAL itself, so the member's threads for the log and the
 // database have no additional work. A slow or full disk delays only this thread.
 
-import Dispatch
 package import EtcdBackup
 import EtcdBase
 package import EtcdFileIO
@@ -26,12 +25,17 @@ package struct BackupDisk: Sendable {
 
 package final class BackupThread: Sendable {
     /// The longest time that a stopping member waits for the last part of its backup.
-    private static let stopTimeout = DispatchTimeInterval.seconds(5)
+    private static let stopTimeout = Duration.seconds(5)
+    /// The part of `stopTimeout` that `--backup-command` leaves, so that the files which it has not copied can be logged.
+    private static let commandMargin = Duration.milliseconds(250)
+    /// The threads sleep at most this long before they look at each other's state. A semaphore would wait for a time of the wall clock,
+    /// and so for as long as the clock is set back.
+    private static let sleepMax = (backup: Duration.milliseconds(100), stop: Duration.milliseconds(10))
 
     package let meter = BackupMeter(now: Date().timeIntervalSince1970)
-    private let wake = DispatchSemaphore(value: 0)
-    private let ended = DispatchSemaphore(value: 0)
-    private let isStopping = Atomic(false)
+    /// When `--backup-command` is ended; nil until the member stops.
+    private let commandDeadline = Mutex<Instant?>(nil)
+    private let hasEnded = Atomic(false)
     private let command = BackupCommandProcess()
     private let requests: MemberRequests
 
@@ -44,20 +48,22 @@ package final class BackupThread: Sendable {
         startThread(named: "etcd-backup", stackBytes: 1 << 20) { [self] in
             lowerThreadPriority()
             let work = BackupWork(member, configuration, key, disk, command, logger, meter)
-            while !isStopping.load(ordering: .relaxed) {
+            while true {
+                if let deadline = commandDeadline.withLock({ $0 }) {
+                    work.finish(by: deadline)
+                    return hasEnded.store(true, ordering: .releasing)
+                }
                 let pause = work.step()
-                if pause > .zero { _ = wake.wait(timeout: .now() + .nanoseconds(Int(pause.wholeNanoseconds))) }
+                if pause > .zero { sleepThread(min(pause, Self.sleepMax.backup)) }
             }
-            work.finish()
-            ended.signal()
         }
     }
 
     /// Copies what the member has applied by now, and ends the thread. Blocks for some seconds if the disk is slow.
     package func stop() {
-        isStopping.store(true, ordering: .relaxed)
-        wake.signal()
-        _ = ended.wait(timeout: .now() + Self.stopTimeout)
+        let now = HostClock.now()
+        commandDeadline.withLock { $0 = now + (Self.stopTimeout - Self.commandMargin) }
+        while !hasEnded.load(ordering: .acquiring), HostClock.now() < now + Self.stopTimeout { sleepThread(Self.sleepMax.stop) }
         requests.end()
         endCommand()
     }
@@ -68,10 +74,6 @@ package final class BackupThread: Sendable {
 
 /// Carries out the steps that `BackupPlanner` chooses. Confined to the thread for backups.
 private final class BackupWork {
-    /// The longest pauses between two steps. The shorter one applies while `--backup-command` runs, so that its end is noticed
-    /// soon.
-    private static let pauseMax = (idle: Duration.seconds(1), command: Duration.milliseconds(100))
-
     private var planner: BackupPlanner
     private let directory: BackupDirectory
     private let writer: BackupWriter
@@ -80,7 +82,9 @@ private final class BackupWork {
     private let logger: ServerLogger
     private let meter: BackupMeter
     /// The kinds of work that failed and have not succeeded since. Only the first failure is logged.
-    private var failing: Set<BackupMeter.Work> = []
+    private var failing: Set<BackupMeter.Work> = [] {
+        didSet { meter.record { $0.failing = $0.failing.intersection([.command]).union(failing) } }
+    }
     private var snapshotBegun = Instant(nanoseconds: 0)
 
     init(
@@ -106,7 +110,7 @@ private final class BackupWork {
         let step = planner.next(now: begun)
         if case .wait(let pause) = step {
             commands?.poll(now: begun)
-            return min(pause, commands?.isRunning == true ? Self.pauseMax.command : Self.pauseMax.idle)
+            return pause
         }
         do {
             try carryOut(step, begun)
@@ -173,6 +177,9 @@ private final class BackupWork {
         for error in unreadable {
             logger.warn("an unfinished file of the backup cannot be read, and stays as it is", [.error(error)])
         }
+        for name in removed {
+            logger.info("removed an old file of the backup", [.string("backup-dir", directory.path), .string("file", name)])
+        }
         for file in finished {
             let work: BackupMeter.Work = if case .snapshot = file.name { .snapshot } else { .log }
             meter.record { $0.bytes[work, default: 0] += file.sizeBytes }
@@ -183,13 +190,15 @@ private final class BackupWork {
     }
 
     /// Copies the last changes, so that the backup of a member that was stopped is complete.
-    func finish() {
-        commands?.stop()
+    /// - Parameter deadline: until when `--backup-command` may run.
+    func finish(by deadline: Instant) {
         do {
-            _ = try writer.copyLog()
+            _ = try writer.copyLog(isLast: true)
             try writer.close()
         } catch {
             failed(.copyLog, error)
         }
+        reportFiles()
+        commands?.finish(by: deadline)
     }
 }

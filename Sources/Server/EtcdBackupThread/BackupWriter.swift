@@ -57,6 +57,9 @@ package struct BackupInterruption: Error, CustomStringConvertible {
 
 /// Confined to the thread for backups. After an error, call `open` again.
 final class BackupWriter {
+    /// How many entries a new chain searches for the last request. Only elections and changes of the members lie between requests.
+    private static let recentEntriesMax: LogIndex = 64
+
     private let member: BackedUpMember
     private let directory: BackupDirectory
     private let fileSystem: any FileSystem
@@ -70,6 +73,8 @@ final class BackupWriter {
     private var lastTime: Int64 = 0
     /// Whether the WAL lacks the entry that follows the newest log in the directory.
     private var hasGap = false
+    /// The history of the log that this process has written. A new chain after a gap belongs to it, too.
+    private var lineage: BackupLineage?
     private var finished: [BackupFile] = []
     private var removed: [String] = []
     private var unreadable: [BackupError] = []
@@ -93,7 +98,12 @@ final class BackupWriter {
         unreadable += interrupted.unreadable
         guard let current = member.position() else { throw BackupInterruption.memberStopped }
         let known = try hasGap ? nil : directory.continuation(of: member.source, entry: entryInWAL)
-        let position = known ?? BackupPosition.newChain(member.source, term: current.term, mark: current.mark)
+        var position = known ?? BackupPosition.newChain(member.source, term: current.term, mark: current.mark)
+        if known == nil {
+            position.lineage = try directory.lineage(
+                at: position, known: lineage, recent: recentEntries(upTo: position.index), entry: entryInWAL)
+        }
+        lineage = position.lineage
         log = try BackupLogCopier(directory, after: position, wal: member.walDirectory, in: fileSystem)
         hasGap = false
         lastTime = max(lastTime, position.mark.time)
@@ -107,14 +117,24 @@ final class BackupWriter {
         return try? Entry(decoding: entry.bytes)
     }
 
+    /// The last entries up to an applied one, as far as the WAL has them.
+    private func recentEntries(upTo index: LogIndex) -> [Entry] {
+        var follower = WALFollower(fileSystem, member.walDirectory, from: index - min(index, Self.recentEntriesMax) + 1)
+        var entries: [Entry] = []
+        while let next = try? follower.next(upTo: index), !next.isEmpty { entries += next.compactMap { try? Entry(decoding: $0.bytes) } }
+        if entries.isEmpty, index > 0, let last = entryInWAL(at: index) { return [last] }
+        return entries
+    }
+
     /// Copies everything that the member has applied.
+    /// - Parameter isLast: whether the member stops.
     /// - Returns: the time up to which the backup is complete; nil if it may lack changes, which a later call will find.
     /// - Throws: `BackupGap` if the WAL lacks the next entry. `open` then begins a new log.
-    func copyLog() throws -> Int64? {
+    func copyLog(isLast: Bool = false) throws -> Int64? {
         guard var copier = log.take() else { return nil }
         guard let position = member.position() else { throw BackupInterruption.memberStopped }
         do {
-            let isComplete = try copier.copy(upTo: position, finished: &finished)
+            let isComplete = try copier.copy(upTo: position, isLast: isLast, finished: &finished)
             log = copier
             lastTime = max(lastTime, position.mark.time)
             return isComplete ? position.mark.time : nil
@@ -172,7 +192,11 @@ final class BackupWriter {
         let result = (copier.mark, copier.sizeBytes)
         finished += try copier.publish(in: &copied.log)
         log = copied
-        if snapshotsKept > 0 { removed += try directory.prune(keeping: snapshotsKept, of: member.source) }
+        if snapshotsKept > 0 {
+            _ = try directory.prune(keeping: snapshotsKept, of: member.source, chain: copied.log.position.chain) {
+                removed.append($0.name.description)
+            }
+        }
         return result
     }
 

@@ -25,6 +25,13 @@ package struct BackupConfiguration: Sendable, Equatable {
     func check() throws(ConfigurationError) {
         if interval <= .zero { throw ConfigurationError("--backup-every must be >0 (set to \(interval))") }
         if !commandText.isEmpty { _ = try BackupCommand(parsing: commandText) }
+        // A URL would become a local directory with a name such as `s3:`. The error leaves out the rest, which can have a password.
+        let scheme = directory.prefix { $0 != ":" && $0 != "/" }
+        if !scheme.isEmpty, directory.dropFirst(scheme.count).hasPrefix("://") {
+            throw ConfigurationError(
+                "--backup-to must be a directory, not a URL (\(scheme)://). To reach a bucket, name a local directory and add "
+                    + "--backup-command='rclone copyto %p remote:etcd/%f'")
+        }
         if isEnabled { return }
         for (flag, text) in [("--backup-command", commandText), ("--backup-key-file", keyFile)] where !text.isEmpty {
             throw ConfigurationError("\(flag) requires --backup-to")

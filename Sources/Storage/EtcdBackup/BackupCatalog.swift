@@ -31,8 +31,15 @@ package struct BackupChain: Sendable {
     package var end: BackupPosition {
         var end = files[files.count - 1].end
         end.snapshot = snapshots.last
+        end.lineage = lineage
+        end.isCorrupt = files.contains(where: \.start.isCorrupt)
         return end
     }
+
+    private var lineage: BackupLineage? { files.last { $0.start.lineage != nil }?.start.lineage }
+    /// A chain that began in version 1 is named after itself.
+    var historyID: UInt64 { lineage?.id ?? files[0].start.chain.number }
+    var beginsInVersion1: Bool { files[0].start.lineage == nil }
 
     /// The last file that has entries. A restarted member compares the last entry with its own log.
     var lastWithEntries: BackupLogFile? { files.last { $0.end.index > $0.start.index } }
@@ -44,7 +51,7 @@ package struct BackupChain: Sendable {
     /// The indexes from the first entry to the last one.
     var indexes: Range<LogIndex> { files[0].start.index + 1..<max(files[0].start.index, end.index) + 1 }
 
-    private var marks: [BackupMark] { files.flatMap { [$0.start.mark, $0.end.mark] } + snapshots.map(\.mark) }
+    var marks: [BackupMark] { files.flatMap { [$0.start.mark, $0.end.mark] } + snapshots.map(\.mark) }
 
     /// Whether this chain belongs to a newer cluster: it began after the other one had ended, but with lower indexes.
     private func replaces(_ other: BackupChain) -> Bool {
@@ -66,7 +73,7 @@ package struct BackupChain: Sendable {
 
 extension BackupMark {
     /// Whether there are more revisions than entries. Only restored clusters have more, usually as long as they exist.
-    fileprivate var isOfRestoredLog: Bool { revision > Int64(index) + 1 }
+    var isOfRestoredLog: Bool { revision > Int64(index) + 1 }
 }
 
 package struct BackupCatalog: Sendable {
@@ -80,6 +87,8 @@ package struct BackupCatalog: Sendable {
     package private(set) var snapshotFiles: [BackupFileName: BackupFile] = [:]
     /// The files that cannot be read, and why.
     package private(set) var damaged: [(file: BackupFile, error: BackupError)] = []
+    /// Whether all chains are known to be copies of one Raft log.
+    private(set) var isOneHistory = false
 
     init(_ directory: BackupDirectory) throws(BackupError) {
         var logs: [BackupDigest: [BackupLogFile]] = [:]
@@ -142,7 +151,19 @@ package struct BackupCatalog: Sendable {
         return chain
     }
 
-    func newestChain(of source: BackupSource) -> BackupChain? { chains.last { $0.source == source } }
+    /// The catalog with only these chains, which belong to one history.
+    func restricted(to kept: [BackupChain]) -> BackupCatalog {
+        var part = self
+        let ids = Set(kept.map { $0.files[0].start.chain })
+        part.chains.removeAll { !ids.contains($0.files[0].start.chain) }
+        part.isOneHistory = true
+        // A snapshot without a log could belong to the chains that are left out.
+        if part.chains.count < chains.count {
+            let named = Set(part.chains.flatMap(\.snapshots).map(\.name))
+            part.snapshotFiles = snapshotFiles.filter { named.contains($0.key) }
+        }
+        return part
+    }
 
     /// The snapshots that no log file names. Each can be restored, but without later changes.
     package var separateSnapshots: [BackupFile] {
@@ -151,15 +172,21 @@ package struct BackupCatalog: Sendable {
     }
 
     /// The files that `BackupDirectory.prune` removes.
-    func unneeded(keeping count: Int, of source: BackupSource) -> [BackupFile] {
+    /// - Parameter current: the chain that is being written, in `history`.
+    func unneeded(keeping count: Int, of current: BackupChain, in history: BackupHistory) -> [BackupFile] {
+        let (source, ids) = (current.source, history.ids)
+        let foreign = self.chains.filter { !ids.contains($0.historyID) }
+        let chains = history.chains
         let taken = chains.filter { $0.source == source }.flatMap(\.snapshots).sorted { $0.mark.time < $1.mark.time }
         guard taken.count >= count else { return [] }
         let oldest = taken[taken.count - count].mark
         // Successive snapshots of an idle member are one file, because their contents and thus their names are the same.
         let needed = Set(chains.flatMap(\.snapshots).filter { $0.mark.time >= oldest.time }.map(\.name))
-        let old: [BackupFile] = chains.filter { $0.source.clusterID == source.clusterID }.flatMap { chain in
+            .union((foreign.flatMap(\.snapshots) + current.snapshots.suffix(1)).map(\.name))
+        let old: [BackupFile] = chains.flatMap { chain in
             let margin = chain.source == source ? 0 : Self.stoppedAfter.wholeNanoseconds
-            if chain.lastTime < oldest.time - margin {
+            // After the clock was set back, the current chain can seem to be the oldest.
+            if chain.lastTime < oldest.time - margin, chain.end.chain != current.end.chain {
                 return chain.snapshots.compactMap { snapshotFiles[$0.name] } + chain.files.map(\.file)
             }
             guard chain.source == source, let first = chain.snapshots.first(where: { $0.mark.time >= oldest.time })?.mark else {
@@ -170,7 +197,8 @@ package struct BackupCatalog: Sendable {
             let logs = chain.files.filter { $0.isFinished && $0.end.index <= first.index && $0.end.mark.time < first.time }.map(\.file)
             return snapshots + logs.filter { $0 != chain.lastWithEntries?.file }
         }
-        return old.filter { !needed.contains($0.name) }
+        var seen = needed
+        return old.filter { seen.insert($0.name).inserted }
     }
 }
 
@@ -185,7 +213,7 @@ extension BackupDirectory {
         }
         var input = try input(file.path, isSealed: file.name.isSealed)
         guard let start = try BackupLogContents.header(input.head()) else {
-            throw .damaged(path: file.path, reason: "it does not begin like a backup's log of version \(LogFormat.version)")
+            throw .damaged(path: file.path, reason: "it does not begin like a backup's log of version 1 to \(LogFormat.version)")
         }
         guard let summary = LogEnd(record: try input.tail(LogFormat.endRecordBytes)) else {
             throw .damaged(path: file.path, reason: "its end is missing")

@@ -1,12 +1,11 @@
 // The directory that a member writes backups into. Several members can use the same directory: each writes its own files.
 //
 // After a start, a writer calls `completeInterruptedFiles` and then `continuation`. If `continuation` returns a position, the
-// writer begins a log file at this position. Otherwise it begins a new chain (`BackupPosition.newChain`) and a full snapshot. After
+// writer begins a log file at this position. Otherwise it begins a new chain (`BackupPosition.newChain`, `lineage`) and a full snapshot. After
 // each finished log file, the writer begins the next one. It publishes each snapshot in the log that continues the snapshot.
 
-package import EtcdBase
+import EtcdBase
 package import EtcdFileIO
-package import EtcdRaftMessages
 
 package struct BackupDirectory: Sendable {
     package let path: String
@@ -126,28 +125,32 @@ package struct BackupDirectory: Sendable {
     /// Removes files that are no longer needed. The newest full snapshots of this member stay, and so does its log since the oldest
     /// of these snapshots.
     ///
-    /// The files of another member of the same cluster are removed if that member has stopped: its last file must be more than an
-    /// hour older than the oldest snapshot that stays.
-    /// - Parameter count: how many full snapshots are kept, at least 1.
+    /// The files of another member of the same history are removed if that member has stopped: its last file must be more than an
+    /// hour older than the oldest snapshot that stays. Files of other histories always stay.
+    /// - Parameters:
+    ///   - count: how many full snapshots are kept, at least 1.
+    ///   - chain: the chain that the member is writing; nil for the one with its latest time.
+    ///   - removed: is called after each removal, so that the caller learns of it even if a later one fails.
     /// - Returns: the names of the removed files.
-    package func prune(keeping count: Int, of source: BackupSource) throws(BackupError) -> [String] {
-        let unneeded = try catalog().unneeded(keeping: max(1, count), of: source)
-        for file in unneeded { try remove(file) }
-        if !unneeded.isEmpty { try mapped { (disk) throws(FileError) in try disk.syncDirectory(path) } }
+    package func prune(
+        keeping count: Int, of source: BackupSource, chain: BackupDigest? = nil, removed: (BackupFile) -> Void = { _ in }
+    ) throws(BackupError) -> [String] {
+        let catalog = try catalog()
+        guard let current = catalog.chains.last(where: { $0.source == source && (chain == nil || $0.end.chain == chain) }),
+            let history = histories(in: catalog).first(where: { $0.ids.contains(current.historyID) })
+        else { return [] }
+        let unneeded = catalog.unneeded(keeping: max(1, count), of: current, in: history)
+        try remove(unneeded, removed: removed)
         return unneeded.map { $0.name.description }
     }
 
-    /// Where this member has to continue its log.
-    /// - Parameter entry: returns an entry of the member's log; nil if the log lacks it.
-    /// - Returns: nil if the member has to begin a new chain, because its log does not have the last entry of the backup.
-    package func continuation(of source: BackupSource, entry: (LogIndex) -> Entry?) throws(BackupError) -> BackupPosition? {
-        guard let chain = try catalog().newestChain(of: source), let file = chain.lastWithEntries,
-            let entries = try? contents(of: file.file).entries, let last = entries.last
-        else { return nil }
-        // A new cluster can have the identifiers and the terms of an old one. New leaders write empty entries, which are the same in
-        // both, but each request has an identifier of its own.
-        let request = entries.last { !$0.data.isEmpty } ?? last
-        return entry(last.index) == last && entry(request.index) == request ? chain.end : nil
+    /// - Parameter removed: is called after each removal.
+    package func remove(_ files: [BackupFile], removed: (BackupFile) -> Void) throws(BackupError) {
+        for file in files {
+            try remove(file)
+            removed(file)
+        }
+        if !files.isEmpty { try mapped { (disk) throws(FileError) in try disk.syncDirectory(path) } }
     }
 
     // MARK: Reading

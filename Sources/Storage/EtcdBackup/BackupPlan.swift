@@ -2,7 +2,6 @@
 // anything is written.
 
 package import EtcdBase
-import EtcdRaftMessages
 
 package enum RestoreTarget: Sendable, Hashable {
     /// Everything that was backed up.
@@ -206,7 +205,7 @@ extension BackupDirectory {
     private func newestPlan(_ catalog: BackupCatalog) throws(RestoreObstacle) -> RestorePlan? {
         let all = try states(notAfter: .max, catalog)
         guard let latest = all.max(by: { $0.mark.time < $1.mark.time }) else { return nil }
-        let states = all.filter { haveSameLog($0.chain, latest.chain) }
+        let states = all.filter { haveSameLog($0.chain, latest.chain, catalog) }
         let newest = states.filter { $0.plan != nil }.max {
             ($0.chain.end.term, $0.lastIndex) < ($1.chain.end.term, $1.lastIndex)
         }
@@ -220,23 +219,9 @@ extension BackupDirectory {
         return newest?.plan
     }
 
-    /// Whether both chains are copies of one Raft log, like those of the members of a cluster. A new cluster can have the identifiers,
-    /// terms and indexes of an old one, but each request has an identifier of its own. So the entries decide if both chains have some
-    /// with the same indexes.
-    private func haveSameLog(_ one: BackupChain, _ other: BackupChain) -> Bool {
-        if one.end.chain == other.end.chain { return true }
-        guard one.source.clusterID == other.source.clusterID else { return false }
-        for file in one.files.reversed() where file.indexes.overlaps(other.indexes) {
-            guard let match = other.files.last(where: { $0.indexes.overlaps(file.indexes) }),
-                let entries = try? contents(of: file.file).entries, let others = try? contents(of: match.file).entries
-            else { continue }
-            let common = file.indexes.clamped(to: match.indexes)
-            let shared = entries.filter { common.contains($0.index) }
-            if shared != others.filter({ common.contains($0.index) }) { return false }
-            // New leaders write empty entries, which are the same in all clusters.
-            if shared.contains(where: { !$0.data.isEmpty }) { return true }
-        }
-        return one.canShareLog(with: other)
+    private func haveSameLog(_ one: BackupChain, _ other: BackupChain, _ catalog: BackupCatalog) -> Bool {
+        var comparison = ChainComparison(self)
+        return catalog.isOneHistory || comparison.haveSameLog(one, other)
     }
 
     /// - Returns: nil if all marks are later than `time`.
@@ -303,7 +288,7 @@ extension BackupDirectory {
         var possible: (plan: RestorePlan, chain: BackupChain)?
         for chain in catalog.chains.reversed() {
             // Another member can have marked the revision. A log from before a restore has another state at the same revision.
-            if let possible, !haveSameLog(chain, possible.chain) { continue }
+            if let possible, !haveSameLog(chain, possible.chain, catalog) { continue }
             guard let snapshot = chain.snapshots.last(where: { $0.mark.revision <= revision }) else { continue }
             let continued = ContinuedSnapshot(snapshot, chain)
             let newest = try newestMark(continued)

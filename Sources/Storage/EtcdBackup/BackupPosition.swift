@@ -26,9 +26,10 @@ package struct BackupDigest: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// The first sixteen hexadecimal digits, as in the names of files.
-    package var description: String {
-        paddedHexadecimal(bytes.withUnsafeBytes { $0.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } })
-    }
+    package var description: String { paddedHexadecimal(number) }
+
+    /// The first eight bytes.
+    var number: UInt64 { bytes.prefix(8).array.reduce(0) { $0 << 8 | UInt64($1) } }
 }
 
 /// A time, and what the member had applied by then.
@@ -71,6 +72,10 @@ package struct BackupPosition: Sendable, Hashable {
     package var mark: BackupMark
     /// The newest full snapshot of the chain; nil if none is finished yet.
     package var snapshot: BackupSnapshot?
+    /// The history of the chain; nil in files of version 1.
+    package var lineage: BackupLineage?
+    /// Whether the member has found its own data corrupt, now or earlier in the chain.
+    package var isCorrupt = false
 
     /// The beginning of a new chain, whose first entry follows the one at `mark.index`.
     /// - Parameter mark: the current time, and what the member has applied.

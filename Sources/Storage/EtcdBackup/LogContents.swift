@@ -21,7 +21,7 @@ package struct BackupLogContents: Sendable {
         func damaged(_ reason: String) -> BackupError { .damaged(path: path, reason: reason) }
         if LogRecordReader.endsInFirstRecord(bytes) { throw .incompleteBeginning(path: path) }
         guard let position = Self.header(bytes), var reader = LogRecordReader(bytes), reader.next() != nil else {
-            throw damaged("it does not begin like a backup's log of version \(LogFormat.version)")
+            throw damaged("it does not begin like a backup's log of version 1 to \(LogFormat.version)")
         }
         start = position
         end = position

@@ -21,7 +21,7 @@ enum LogRecordKind: UInt8 {
 enum LogFormat {
     static let name = Bytes("etcd-log")
     /// A program refuses files of a newer version.
-    static let version: UInt64 = 1
+    static let version: UInt64 = 2
     /// The number of bytes before the payload of a record: its length and kind.
     static let headBytes = 5
     static let checksumBytes = 4
@@ -205,10 +205,57 @@ extension BackupSnapshot {
     }
 }
 
+extension BackupLineage {
+    fileprivate var encoded: Bytes {
+        func pair(_ first: UInt64, _ second: UInt64) -> Bytes {
+            var writer = WireWriter()
+            writer.field(1, first)
+            writer.field(2, second)
+            return writer.bytes
+        }
+        var writer = WireWriter()
+        writer.field(1, id)
+        if let anchor { writer.explicit(2, pair(anchor.index, anchor.value)) }
+        for predecessor in predecessors { writer.explicit(3, pair(predecessor.index, predecessor.id)) }
+        return writer.bytes
+    }
+
+    fileprivate init(decoding bytes: Bytes) throws(WireError) {
+        self.init(id: 0)
+        var reader = WireReader(bytes)
+        while let field = try reader.next() {
+            switch field.number {
+            case 1: id = try reader.uint64(field)
+            case 2:
+                let (index, value) = try Self.pair(try reader.bytes(field))
+                if (1...LogFormat.indexMax).contains(index) { anchor = RequestIdentity(index: index, value: value) }
+            case 3:
+                let (index, id) = try Self.pair(try reader.bytes(field))
+                predecessors.append(Predecessor(id: id, index: index))
+            default: try reader.skip(field)
+            }
+        }
+    }
+
+    private static func pair(_ bytes: Bytes) throws(WireError) -> (UInt64, UInt64) {
+        var pair: (UInt64, UInt64) = (0, 0)
+        var reader = WireReader(bytes)
+        while let field = try reader.next() {
+            switch field.number {
+            case 1: pair.0 = try reader.uint64(field)
+            case 2: pair.1 = try reader.uint64(field)
+            default: try reader.skip(field)
+            }
+        }
+        return pair
+    }
+}
+
 /// The header of a file is the position at which it continues the log.
 extension BackupPosition {
     func encodeHeader(into writer: inout WireWriter) {
-        writer.field(1, LogFormat.version)
+        // An unfinished file of version 1 keeps its version when it is completed.
+        writer.field(1, lineage == nil ? 1 : LogFormat.version)
         writer.field(2, source.clusterID)
         writer.field(3, source.memberID)
         writer.field(4, chain.bytes)
@@ -217,6 +264,8 @@ extension BackupPosition {
         writer.field(7, term)
         mark.encode(8, into: &writer)
         if let snapshot { writer.field(9, snapshot.encoded) }
+        if let lineage { writer.explicit(10, lineage.encoded) }
+        writer.field(11, isCorrupt)
     }
 
     /// - Returns: nil if the header is of another version, or has numbers that no member writes.
@@ -238,11 +287,13 @@ extension BackupPosition {
             case 7: term = try reader.uint64(field)
             case 8: mark = try BackupMark(decoding: try reader.bytes(field))
             case 9: snapshot = try BackupSnapshot(decoding: try reader.bytes(field))
+            case 10: lineage = try BackupLineage(decoding: try reader.bytes(field))
+            case 11: isCorrupt = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
         let isPossible = index <= LogFormat.indexMax && mark.isPossible && snapshot?.mark.isPossible ?? true
-        guard version == LogFormat.version, isPossible else { return nil }
+        guard (1...LogFormat.version).contains(version), isPossible else { return nil }
     }
 }
 

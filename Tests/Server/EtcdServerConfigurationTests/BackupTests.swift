@@ -30,6 +30,11 @@ import Testing
     @Test(arguments: [
         (["--backup-to=b", "--backup-every=0s"], "--backup-every must be >0 (set to 0s)"),
         (["--backup-command=cp %p /c"], "--backup-command requires --backup-to"),
+        (
+            ["--backup-to=s3://bucket/etcd"],
+            "--backup-to must be a directory, not a URL (s3://). To reach a bucket, name a local directory and add "
+                + "--backup-command='rclone copyto %p remote:etcd/%f'"
+        ),
         (["--backup-key-file=k"], "--backup-key-file requires --backup-to"),
         (["--backup-to=b", "--backup-command=cp '%p"], "--backup-command lacks a closing quote"),
         (["--backup-to=b", "--backup-command= "], "--backup-command names no program"),

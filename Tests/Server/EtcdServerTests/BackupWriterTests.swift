@@ -126,6 +126,7 @@ struct BackupWriterTests {
         member.applied(52)
         #expect(try writer.copyLog() != nil)
         #expect(try backedUpEntries() == [51, 52])
+        #expect(try directory.histories(in: directory.catalog()).count == 1)
         #expect(try directory.catalog().chains.count == 2)
     }
 
@@ -144,11 +145,28 @@ struct BackupWriterTests {
         member.applied(length)
         let second = makeWriter(wal: "new")
         _ = try second.open()
-        try append(length + 1...length + 2, to: &new)
+        try append(length + 1...length + 2, to: &new, "another text")
         member.applied(length + 2)
         #expect(try second.copyLog() != nil)
         #expect(try directory.catalog().chains.count == 2)
         #expect(try backedUpEntries() == [length + 1, length + 2])
+        #expect(try directory.histories(in: directory.catalog()).count == 2)
+    }
+
+    @Test("the end of an idle time is marked, and so are a stop and corruption")
+    func marks() throws {
+        var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
+        try append(1...1, to: &log)
+        let writer = makeWriter()
+        _ = try writer.open()
+        for _ in 1...10 { _ = try writer.copyLog() }
+        member.applied(1)
+        _ = try writer.copyLog()
+        member.becomesCorrupt()
+        _ = try writer.copyLog(isLast: true)
+        let chain = try #require(try directory.catalog().chains.last)
+        #expect(try chain.files.flatMap { try directory.contents(of: $0.file).marks }.map { $0.time / 1_000_000_000 } == [12, 13, 14])
+        #expect(chain.end.isCorrupt)
     }
 
     @Test("without the newest changes, a member marks no time, and gets no full snapshot")

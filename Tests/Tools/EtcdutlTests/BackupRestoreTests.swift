@@ -70,6 +70,58 @@ struct BackupRestoreTests {
         #expect(try BackupVerification(directory).findings.filter { $0.outcome != .passed }.map(\.check) == ["newest"])
     }
 
+    @Test("a backup is not in order if it is too old, or if its files are complete but its snapshot is not a database")
+    func verification() throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        try writeBackup()
+        let directory = BackupDirectory(folder + "/backup", fileSystem: POSIXFileSystem())
+        func failures(atSecond second: Int64) throws -> [String] {
+            try BackupVerification(directory, ageLimit: (.seconds(5), second * 1_000_000_000), scratch: folder).findings
+                .filter { $0.outcome != .passed }.map(\.check)
+        }
+        // The backup ends at the tenth second.
+        #expect(try [15, 16, 4].map(failures) == [[], ["age"], ["age"]])
+        let end = try #require(try directory.catalog().chains.last).end
+        var log = try directory.beginLog(after: end)
+        var snapshot = try directory.beginSnapshot(of: end.source, at: end.mark)
+        try snapshot.append("not a database")
+        try snapshot.endDatabase()
+        while try !snapshot.checkNext() {}
+        _ = try snapshot.publish(in: &log)
+        #expect(try failures(atSecond: 10) == ["newest", "age"])
+        #expect(try FileManager.default.contentsOfDirectory(atPath: folder).sorted() == ["backup", "db"])
+    }
+
+    @Test(
+        "times are taken as people type them",
+        arguments: [
+            "2026-12-17T14:05:00Z", "2026-12-17 14:05Z", "2026-12-17t14:05z", "2026-12-17 14:05 UTC", "2026-12-17 06:05 -0800",
+            "2026-12-17T06:05:00.000-08", "2026-12-17 19:35+05:30", "2026-12-17 15:05:00 +0100 CET", "10m ago", "10 minutes ago",
+            "9m60s ago",
+        ])
+    func typedTimes(text: String) throws {
+        #expect(try TypedTime.parse(text, now: 1_797_516_900_000_000_000) { _ in 3600 } == 1_797_516_300_000_000_000)
+    }
+
+    @Test(
+        "other times are refused, and one without a zone with both readings",
+        arguments: [
+            ("2026-12-17 14:05", "2026-12-17T14:05:00Z is this time in UTC, and 2026-12-17T14:05:00-08:00"), ("", "such as"),
+            ("2026-12-17 14:05 PST", "such as"), ("2026-12-17 02:05 -0800 PM", "such as"), ("-5m ago", "such as"), ("ago", "such as"),
+            ("999999999 days ago", "such as"), ("2026-02-30 14:05Z", "such as"),
+        ])
+    func refusedTimes(text: String, part: String) {
+        let error = #expect(throws: CommandExit.self) { try TypedTime.parse(text, now: 0) { _ in -8 * 3600 } }
+        #expect(String(describing: error).contains(part))
+    }
+
+    @Test("revisions rise above those of earlier restores")
+    func raising() {
+        let bumps = [60, 1_000_000_020, 2_000_000_900].map { BackupRestore.bump(from: 50, above: $0) }
+        #expect(bumps == [1_000_000_000, 2_000_000_000, 3_000_000_000])
+    }
+
     @Test("a restore warns if the backup ended minutes before the wanted time")
     func olderPlan() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -1,15 +1,16 @@
-// backup list, backup verify: show and check the directory that members write with --backup-to.
+// backup list, backup prune, backup verify: show, tidy and check the directory that members write with --backup-to.
 
 import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdServerLog
 
 enum BackupCommands {
     static let command: Command = {
         var command = Command("backup", "<subcommand>", "Shows and checks the backups that members write with --backup-to")
-        command.commands = [list, verify]
+        command.commands = [list, prune, verify]
         return command
     }()
 
@@ -33,13 +34,53 @@ enum BackupCommands {
     }
 
     private static let verify = Command(
-        "verify", "<directory>", "Reads all files of a backup, and checks that none is damaged or missing", flags: [keyFlag]
+        "verify", "<directory>", "Reads all files of a backup, and checks that none is damaged or missing",
+        flags: [
+            keyFlag, Flag("history", nil, .string, "", "The history whose newest state must be restorable"),
+            Flag("max-age", nil, .duration, "0s", "Fail if the newest state that can be restored is older (0: no limit)"),
+        ]
     ) { call in
         try exactly(1, call)
         _ = try OutputFormat(call)
-        let findings = try exitOnError { try BackupVerification(directory(call.arguments[0], call)).findings }
+        let ageMax = call.duration("max-age")
+        guard ageMax >= .zero else { throw badArguments("--max-age must not be negative") }
+        let findings = try exitOnError {
+            try BackupVerification(
+                directory(call.arguments[0], call), history: call.changed.contains("history") ? call.string("history") : nil,
+                ageLimit: ageMax > .zero ? (ageMax, LogClock.system.now()) : nil, scratch: temporaryDirectory
+            ).findings
+        }
         Terminal.out(try findings.text(format: call.string("write-out")))
         try findings.requireSuccess()
+    }
+
+    private static let prune = Command(
+        "prune", "<directory> --history <history>", "Removes the files of a history, which members never do by themselves",
+        flags: [
+            keyFlag, Flag("history", nil, .string, "", "The history to remove, as 'backup list' names it"),
+            Flag("dry-run", nil, .bool, "", "Name the files, but remove nothing"),
+        ]
+    ) { call in
+        try exactly(1, call)
+        try exitOnError {
+            let directory = try directory(call.arguments[0], call)
+            let catalog = try directory.catalog()
+            let histories = directory.histories(in: catalog)
+            let history = try HistoryChoice.named(call.string("history"), among: histories)
+            if !history.snapshots.isEmpty, !histories.contains(where: { $0.name != history.name && !$0.snapshots.isEmpty }) {
+                throw failure("history \(history.name) is the only one that can be restored")
+            }
+            let files: [BackupFile]
+            do throws(BackupError) {
+                files = try directory.removableFiles(of: history, catalog)
+            } catch {
+                guard case .inUse = error else { throw error }
+                throw failure("a member is writing history \(history.name)")
+            }
+            Terminal.out(HistoryChoice.line(history, among: histories) + "\n")
+            if call.bool("dry-run") { return Terminal.out(files.map { "would remove \($0.name)\n" }.joined()) }
+            try directory.remove(files) { Terminal.out("removed \($0.name)\n") }
+        }
     }
 
     static func directory(_ path: String, _ call: Invocation) throws -> BackupDirectory {
@@ -52,29 +93,34 @@ enum BackupCommands {
     }
 }
 
-private func restorableRanges(of chain: BackupChain, _ directory: BackupDirectory) throws(CommandExit) -> [RestorableRange] {
+func restorableRanges(of chain: BackupChain, _ directory: BackupDirectory) throws(CommandExit) -> [RestorableRange] {
     do throws(RestoreObstacle) { return try directory.restorableRanges(of: chain) } catch { throw failure(error.text) }
 }
 
 /// What `backup list` shows.
 struct BackupOverview {
     struct Chain {
+        var history: String
         var source: BackupSource
+        var isCorrupt: Bool
         var snapshots: [BackupSnapshot]
         var ranges: [RestorableRange]
         var logCount: Int
         var sizeBytes: UInt64
     }
 
+    let histories: [BackupHistory]
     let chains: [Chain]
     let separate: [String]
     let damaged: [String]
 
     init(_ directory: BackupDirectory, _ catalog: BackupCatalog) throws {
-        chains = try catalog.chains.map { chain in
+        histories = directory.histories(in: catalog)
+        chains = try histories.flatMap { history in history.chains.map { (history.name, $0) } }.map { history, chain in
             let snapshotBytes = chain.snapshots.compactMap { catalog.snapshotFiles[$0.name]?.sizeBytes }.reduce(0, +)
             return Chain(
-                source: chain.source, snapshots: chain.snapshots, ranges: try restorableRanges(of: chain, directory),
+                history: history, source: chain.source, isCorrupt: chain.end.isCorrupt, snapshots: chain.snapshots,
+                ranges: try restorableRanges(of: chain, directory),
                 logCount: chain.files.count, sizeBytes: chain.files.reduce(snapshotBytes) { $0 + $1.file.sizeBytes })
         }
         separate = catalog.separateSnapshots.map(\.name.description)
@@ -83,10 +129,15 @@ struct BackupOverview {
 
     var text: String {
         var lines: [String] = []
+        var unnamed = histories[...]
         for chain in chains {
+            if let history = unnamed.first, history.name == chain.history {
+                lines.append(HistoryChoice.line(unnamed.removeFirst(), among: histories))
+            }
             lines.append(
                 "member \(hexadecimal(chain.source.memberID)) of cluster \(hexadecimal(chain.source.clusterID)): "
                     + "\(humanizedBytes(chain.sizeBytes)), files of the log: \(chain.logCount)")
+            if chain.isCorrupt { lines.append("  the member has found its data corrupt") }
             for range in chain.ranges {
                 lines.append(
                     "  can be restored: \(timeText(range.first.time)) to \(timeText(range.last.time)), "
@@ -110,10 +161,17 @@ struct BackupOverview {
             .object(["time": .string(timeText(mark.time)), "index": .unsigned(mark.index), "revision": .signed(mark.revision)])
         }
         return .object([
+            "histories": .array(
+                histories.map { history in
+                    .object([
+                        "id": .string(history.name), "continues": .array(histories.filter(history.continues).map { .string($0.name) }),
+                    ])
+                }),
             "chains": .array(
                 chains.map { chain in
                     .object([
                         "clusterID": .unsigned(chain.source.clusterID), "memberID": .unsigned(chain.source.memberID),
+                        "history": .string(chain.history), "corrupt": .bool(chain.isCorrupt),
                         "snapshots": .array(
                             chain.snapshots.map { .object(["file": .string($0.name.description), "taken": mark($0.mark)]) }),
                         "restorable": .array(chain.ranges.map { .object(["from": mark($0.first), "to": mark($0.last)]) }),
@@ -122,68 +180,5 @@ struct BackupOverview {
                 }),
             "separateSnapshots": .array(separate.map { .string($0) }), "damaged": .array(damaged.map { .string($0) }),
         ])
-    }
-}
-
-/// What `backup verify` finds.
-struct BackupVerification {
-    let findings: [CheckFinding]
-
-    init(_ directory: BackupDirectory) throws {
-        let catalog = try directory.catalog()
-        findings = [
-            Self.snapshots(directory, catalog), Self.logs(directory, catalog), try Self.gaps(directory, catalog),
-            Self.newest(directory, catalog),
-        ]
-    }
-
-    private static func finding(_ check: String, _ problems: [String], _ success: String, repair: String) -> CheckFinding {
-        guard let first = problems.first else { return .passed(check, success) }
-        return .failed(check, problems.count == 1 ? first : "\(first), and \(problems.count - 1) more problems", repair: repair)
-    }
-
-    private static func problems(_ files: [BackupFile], _ directory: BackupDirectory) -> [String] {
-        files.compactMap { file in
-            do throws(BackupError) {
-                try directory.check(file)
-                return nil
-            } catch {
-                return "\(error)"
-            }
-        }
-    }
-
-    private static func snapshots(_ directory: BackupDirectory, _ catalog: BackupCatalog) -> CheckFinding {
-        let files = catalog.snapshotFiles.values.sorted { $0.path < $1.path }
-        if files.isEmpty { return .failed("snapshots", "there is no full snapshot", repair: "start a member with --backup-to") }
-        return finding(
-            "snapshots", problems(files, directory), "all have the right SHA-256, number: \(files.count)",
-            repair: "use another full snapshot, or a copy")
-    }
-
-    private static func logs(_ directory: BackupDirectory, _ catalog: BackupCatalog) -> CheckFinding {
-        let files = catalog.chains.flatMap(\.files).filter { !$0.isDamaged }.map(\.file)
-        return finding(
-            "log", catalog.damaged.map(\.error.description) + problems(files, directory), "all files are complete, number: \(files.count)",
-            repair: "use a copy of the file")
-    }
-
-    private static func gaps(_ directory: BackupDirectory, _ catalog: BackupCatalog) throws -> CheckFinding {
-        let missing = try catalog.chains.flatMap { try restorableRanges(of: $0, directory) }.compactMap { range in
-            range.missing.map { "entries \($0.lowerBound) to \($0.upperBound) are missing after \(timeText(range.last.time))" }
-        }
-        return finding(
-            "order", missing, "no entries are missing", repair: "copy the missing files back; later snapshots can be restored")
-    }
-
-    /// A log can be complete and yet useless, because there is no full snapshot before it.
-    private static func newest(_ directory: BackupDirectory, _ catalog: BackupCatalog) -> CheckFinding {
-        do throws(RestoreObstacle) {
-            _ = try directory.plan(for: .newest, catalog)
-            return .passed("newest", "the newest state can be restored")
-        } catch {
-            return .failed(
-                "newest", error.text, repair: "wait for the next full snapshot; if there is none, the member's log says why")
-        }
     }
 }

@@ -5,6 +5,7 @@ import EtcdBase
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdReplica
+import EtcdServerLog
 
 enum BackupRestore {
     /// By how much the revision is raised by default. This must be more than the old cluster has written since the restored moment.
@@ -14,32 +15,65 @@ enum BackupRestore {
         Flag("from", nil, .string, "", "The directory of a member's --backup-to, in place of a snapshot file"),
         Flag(
             "at", nil, .string, "",
-            "With --from: restore the state at this time, such as 2026-12-17T14:05:00Z (default: everything in the backup)"),
+            "With --from: restore the state at this time, such as '2026-12-17 14:05Z' or '10m ago' (default: everything in the backup)"),
         Flag("revision", nil, .int, "0", "With --from: restore the state at this revision"),
+        Flag("history", nil, .string, "", "With --from: the history to restore, as 'backup list' names it"),
+        Flag("dry-run", nil, .bool, "", "With --from: check the files and say what would be restored, but write nothing"),
         BackupCommands.keyFlag,
     ]
+
+    /// Refuses the flags that a restore of a snapshot file cannot obey.
+    static func refuseFlags(_ call: Invocation) throws(CommandExit) {
+        guard let flag = ["at", "revision", "history", "dry-run"].first(where: call.changed.contains) else { return }
+        throw badArguments("--\(flag) requires --from with the directory of a backup: a snapshot file has only one state")
+    }
 
     static func run(_ call: Invocation) throws(CommandExit) {
         try exactly(0, call)
         let target = try target(call)
-        let bump = try bump(call)
         try exitOnError {
             let directory = try BackupCommands.directory(call.string("from"), call)
             var catalog = try directory.catalog()
+            let histories = directory.histories(in: catalog)
+            let history = try HistoryChoice.one(of: histories, for: target, call)
             let plan: RestorePlan
+            var warnings: [String] = []
             do throws(RestoreObstacle) {
-                plan = try directory.checkedPlan(for: target, &catalog)
+                if let history {
+                    let found = try directory.checkedPlan(for: target, in: history, &catalog)
+                    (plan, warnings) = (found.plan, found.warnings)
+                } else {
+                    plan = try directory.checkedPlan(for: target, &catalog)
+                }
             } catch {
-                throw failure(error.text)
+                throw failure(error.text + (histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""))
             }
             for (_, error) in catalog.damaged {
                 ConsoleLog.warn("ignoring a damaged file of the backup", ["error": .text("\(error)")])
             }
+            if let history { Terminal.out(HistoryChoice.line(history, among: histories) + "\n") }
             Terminal.out(plan.text)
             if plan.isOlder(than: target) {
                 ConsoleLog.warn("nothing was backed up between the restored moment and --at", ["at": .text(call.string("at"))])
             }
-            let restore = try SnapshotRestore(call, source: plan.snapshot.path, skipsHashCheck: false, bump: bump, state: plan.state)
+            if case .time(let time) = target, TypedTime.isRelative(call.string("at")) {
+                warnings.append("all members need the same moment: restore the others with --at=\(WallTime(unixNanoseconds: time))")
+            }
+            let (revision, known) = (plan.revision ?? plan.mark?.revision ?? 0, histories.map(\.lastRevision).max() ?? 0)
+            let bump = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : bump(from: revision, above: known)
+            if bump < distance(from: revision, to: known) {
+                warnings.append("with this --bump-revision, revisions up to \(known) are used again, and clients can miss changes")
+            }
+            for warning in warnings { ConsoleLog.warn(warning) }
+            // Members that differ in their history or their revision must refuse each other, too.
+            var state = plan.state
+            if let history, histories.count > 1 { state += " history \(history.name)" }
+            if bump != bumpDefault { state += " raised by \(bump)" }
+            let restore = try SnapshotRestore(call, source: plan.snapshot.path, skipsHashCheck: false, bump: bump, state: state)
+            if call.bool("dry-run") {
+                let reached = plan.revision.map { "revision \($0)" } ?? "this state"
+                return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
+            }
             try restore.run(from: try directory.snapshot(plan.snapshot)) { database in
                 let replay = try BackupReplay(plan, from: directory, onto: database, fileSystem: disk)
                 if let revision = plan.revision, replay.revision != revision {
@@ -55,8 +89,7 @@ enum BackupRestore {
         switch (call.changed.contains("at"), call.changed.contains("revision")) {
         case (true, true): throw badArguments("--at and --revision exclude each other")
         case (true, false):
-            guard let parsed = WallTime(time) else { throw badArguments("--at must be a time such as 2026-12-17T14:05:00Z") }
-            return .time(parsed.unixNanoseconds)
+            return .time(try TypedTime.parse(time, now: LogClock.system.now(), localOffset: LogClock.system.offsetSeconds))
         case (false, true):
             guard call.int("revision") > 0 else { throw badArguments("--revision must be greater than 0") }
             return .revision(call.int("revision"))
@@ -64,11 +97,34 @@ enum BackupRestore {
         }
     }
 
-    /// The number by which to raise the revision. A restore of a snapshot file raises it only with `--bump-revision`. A restore
-    /// from a backup always does, unless the flag is 0, and always marks the old revisions as compacted.
-    static func bump(_ call: Invocation) throws(CommandExit) -> UInt64 {
-        guard call.changed.contains("bump-revision") else { return bumpDefault }
-        return call.unsigned("bump-revision")
+    /// The number by which to raise `revision` without `--bump-revision`, so that it ends at least half of `bumpDefault` above `known`.
+    /// It is a multiple of `bumpDefault`, so that all members get the same one even if the backup grows meanwhile.
+    static func bump(from revision: Int64, above known: Int64) -> UInt64 {
+        ((distance(from: revision, to: known) + bumpDefault / 2) / bumpDefault + 1) * bumpDefault
+    }
+
+    private static func distance(from revision: Int64, to known: Int64) -> UInt64 { UInt64(clamping: max(0, known) - max(0, revision)) }
+}
+
+extension HistoryPlan {
+    var warnings: [String] {
+        var warnings: [String] = []
+        switch corruptPart {
+        case .snapshot(let member):
+            warnings.append(
+                "member \(hexadecimal(member)) has found its data corrupt, and no other member's files reach this state: "
+                    + "values can be wrong")
+        case .log(let member):
+            warnings.append("the last entries are from the log of the corrupt member \(hexadecimal(member)); its database is not used")
+        case nil: break
+        }
+        if let before = plan.mark, let after = endOfPause {
+            warnings.append(
+                "--at lies in a pause of the backup, from \(timeText(before.time)) (revision \(before.revision)) to "
+                    + "\(timeText(after.time)) (revision \(after.revision)): the state before the pause is restored, "
+                    + "and --revision chooses a later one")
+        }
+        return warnings
     }
 }
 
@@ -89,7 +145,8 @@ extension RestorePlan {
     }
 
     var text: String {
-        var text = "snapshot: \(snapshot.name)\n"
+        var text = source.map { "files of member: \(hexadecimal($0.memberID))\n" } ?? ""
+        text += "snapshot: \(snapshot.name)\n"
         if !logs.isEmpty { text += "log: up to entry \(lastIndex), number of files: \(logs.count)\n" }
         if let mark { text += "time: \(timeText(mark.time)), revision \(mark.revision)\n" }
         return text

@@ -97,6 +97,7 @@ enum SnapshotCommands {
         ]
     ) { call in
         if call.changed.contains("from") { return try BackupRestore.run(call) }
+        try BackupRestore.refuseFlags(call)
         guard call.arguments.count == 1 else { throw badArguments("snapshot restore requires exactly one argument") }
         let bump = try bump(call)
         let skipsHashCheck = call.bool("skip-hash-check")

@@ -1,0 +1,144 @@
+// The histories in a backup directory. A history is the life of one Raft log: it begins with a start on empty directories or with a
+// restore, and has the chains of all members that have backed it up.
+
+package import EtcdBase
+import EtcdFileIO
+import EtcdRaftMessages
+
+package struct BackupHistory: Sendable {
+    /// In the order of the catalog; never empty.
+    package let chains: [BackupChain]
+
+    /// Members that begin at the same time cannot see each other's files, so they give one history several identifiers.
+    var ids: Set<UInt64> { Set(chains.map(\.historyID)) }
+    var id: UInt64 { chains.reduce(.max) { min($0, $1.historyID) } }
+    /// The identifier as `--history` takes it.
+    package var name: String { paddedHexadecimal(id) }
+    package var clusterID: ClusterID { chains[0].source.clusterID }
+    package var snapshots: [BackupSnapshot] { chains.flatMap(\.snapshots) }
+
+    package var firstTime: Int64 { chains.reduce(.max) { min($0, $1.files[0].start.mark.time) } }
+    package var lastTime: Int64 { chains.reduce(.min) { max($0, $1.lastTime) } }
+    package var firstRevision: Int64 { chains.reduce(.max) { min($0, $1.files[0].start.mark.revision) } }
+    package var lastRevision: Int64 { chains.flatMap(\.marks).reduce(0) { max($0, $1.revision) } }
+    var lastIndex: LogIndex { chains.reduce(0) { max($0, $1.end.index) } }
+
+    /// The members that have found their own data corrupt. Their earlier snapshots can have the damage, too.
+    package var corruptMembers: Set<MemberID> { Set(chains.filter(\.end.isCorrupt).map(\.source.memberID)) }
+
+    var predecessors: [BackupLineage.Predecessor] {
+        var seen: Set<BackupLineage.Predecessor> = []
+        return chains.flatMap { $0.end.lineage?.predecessors ?? [] }.filter { seen.insert($0).inserted }
+    }
+
+    /// Whether `text` is the beginning of one of the identifiers.
+    package func isNamed(_ text: String) -> Bool { !text.isEmpty && ids.contains { paddedHexadecimal($0).hasPrefix(text.lowercased()) } }
+
+    /// Whether this history has taken the place of the other one. False if the other one went on afterwards, as beside a trial restore.
+    package func continues(_ other: BackupHistory) -> Bool {
+        if id == other.id { return false }
+        // Files of version 1 name no predecessors, so both revisions and times have to show a restore.
+        if chains.allSatisfy(\.beginsInVersion1), chains[0].files[0].start.mark.isOfRestoredLog {
+            return firstRevision > other.lastRevision && firstTime > other.lastTime
+        }
+        let named = predecessors
+        if named.isEmpty { return false }
+        let (ids, last) = (other.ids, other.lastIndex)
+        return named.contains { ids.contains($0.id) && $0.index >= last }
+    }
+
+    /// Whether a member has only begun a log, so that there is nothing to restore or to lose.
+    fileprivate var isBlank: Bool { snapshots.isEmpty && firstRevision == lastRevision }
+
+    fileprivate func mayHave(revision: Int64) -> Bool {
+        // Each entry after the last mark adds at most one revision.
+        let unmarked = chains.reduce(0) { max($0, $1.end.index - min($1.end.index, $1.end.mark.index)) }
+        return revision >= firstRevision && revision <= lastRevision &+ Int64(unmarked)
+    }
+}
+
+extension [BackupHistory] {
+    /// The histories that no other one continues.
+    private var tips: [BackupHistory] {
+        let tips = filter { history in !contains { $0.continues(history) } }
+        return tips.isEmpty ? self : tips
+    }
+
+    /// The histories that a restore to `target` can mean. If there are several, the user has to choose. Empty only without histories.
+    package func candidates(for target: RestoreTarget) -> [BackupHistory] {
+        let all = allSatisfy(\.isBlank) ? self : filter { !$0.isBlank }
+        switch target {
+        case .newest: return all.tips
+        case .revision(let revision):
+            let having = all.filter { $0.mayHave(revision: revision) }
+            return having.isEmpty ? all.tips : having
+        case .time(let time):
+            let begun = all.filter { $0.firstTime <= time }
+            // The plan for the oldest history says from when on a restore is possible.
+            if begun.isEmpty { return all.min { $0.firstTime < $1.firstTime }.map { [$0] } ?? [] }
+            let covering = begun.filter { $0.lastTime >= time }
+            return covering.isEmpty ? begun.tips : covering
+        }
+    }
+}
+
+extension BackupDirectory {
+    /// Groups the chains. Reads log files where chains with different identifiers have the same indexes.
+    /// - Returns: the histories, in the order of the times at which they begin.
+    package func histories(in catalog: BackupCatalog) -> [BackupHistory] {
+        let chains = catalog.chains
+        var comparison = ChainComparison(self)
+        // For each chain, the number of its group.
+        var groups = Array(chains.indices)
+        for one in chains.indices {
+            for other in 0..<one where groups[one] != groups[other] && comparison.haveSameLog(chains[one], chains[other]) {
+                let (old, new) = (groups[one], groups[other])
+                groups = groups.map { $0 == old ? new : $0 }
+            }
+        }
+        return Dictionary(grouping: chains.indices) { groups[$0] }.values.map { BackupHistory(chains: $0.map { chains[$0] }) }
+            .sorted { ($0.firstTime, $0.id) < ($1.firstTime, $1.id) }
+    }
+
+    /// The files that only this history needs. Snapshots come first, so that an interrupted removal leaves a history that can be named.
+    /// - Throws: `inUse` if a member is writing this history.
+    package func removableFiles(of history: BackupHistory, _ catalog: BackupCatalog) throws(BackupError) -> [BackupFile] {
+        for chain in history.chains where chain.files.contains(where: { !$0.isFinished }) { try lock(chain.source).close() }
+        let ids = history.ids
+        // Equal databases, such as empty ones, are one file.
+        let shared = catalog.chains.filter { !ids.contains($0.historyID) }.flatMap(\.snapshots).map(\.name)
+        let snapshots = Set(history.snapshots.map(\.name)).subtracting(shared).compactMap { catalog.snapshotFiles[$0] }
+        return snapshots.sorted { $0.path < $1.path } + history.chains.flatMap(\.files).map(\.file)
+    }
+}
+
+/// Compares chains, and reads each file at most once.
+struct ChainComparison {
+    private let directory: BackupDirectory
+    /// The value of each entry's fingerprint, or 0; nil for files that cannot be read.
+    private var fingerprints: [String: [UInt64]?] = [:]
+
+    init(_ directory: BackupDirectory) { self.directory = directory }
+
+    /// Whether both chains are copies of one Raft log, like those of the members of a cluster.
+    mutating func haveSameLog(_ one: BackupChain, _ other: BackupChain) -> Bool {
+        if one.historyID == other.historyID { return true }
+        guard one.source.clusterID == other.source.clusterID else { return false }
+        let indexes = other.indexes
+        for file in one.files.reversed() where file.indexes.overlaps(indexes) {
+            for match in other.files.reversed() where match.indexes.overlaps(file.indexes) {
+                let common = file.indexes.clamped(to: match.indexes)
+                guard let own = requests(common, in: file), let others = requests(common, in: match) else { continue }
+                if own != others { return false }
+                if own.contains(where: { $0 != 0 }) { return true }
+            }
+        }
+        return one.beginsInVersion1 && other.beginsInVersion1 && one.canShareLog(with: other)
+    }
+
+    private mutating func requests(_ indexes: Range<LogIndex>, in file: BackupLogFile) -> ArraySlice<UInt64>? {
+        let values = fingerprints[file.file.path] ?? (try? directory.contents(of: file.file).entries.map { $0.fingerprint?.value ?? 0 })
+        fingerprints.updateValue(values, forKey: file.file.path)
+        return values?.dropFirst(Int(indexes.lowerBound - file.indexes.lowerBound)).prefix(indexes.count)
+    }
+}

@@ -1,0 +1,90 @@
+// Chooses among the members' files of one history, and finds out what the user of a restore has to be warned of.
+
+package import EtcdBase
+
+package struct HistoryPlan: Sendable {
+    /// What a restore takes from a member that has found its own data corrupt.
+    package enum CorruptPart: Sendable, Hashable {
+        /// The end of the log. Entries are copied from the WAL, so damage of the database is not in them.
+        case log(MemberID)
+        case snapshot(MemberID)
+    }
+
+    package var plan: RestorePlan
+    package var corruptPart: CorruptPart?
+    /// If the wanted time lies in a pause of the backup in which the revision has changed: the first mark after the pause.
+    package var endOfPause: BackupMark?
+}
+
+extension BackupDirectory {
+    /// A running backup marks the second before and after each change. Marks that are further apart enclose a pause.
+    private static let pauseMin: Int64 = 3_000_000_000
+
+    /// Finds the files of a history for a restore to `target`, and checks them by reading them.
+    /// - Parameter catalog: records each damaged file that is found.
+    package func checkedPlan(
+        for target: RestoreTarget, in history: BackupHistory, _ catalog: inout BackupCatalog
+    ) throws(RestoreObstacle) -> HistoryPlan {
+        var found = HistoryPlan(plan: try checkedPlan(for: target, among: history.chains, &catalog))
+        if let member = found.plan.source?.memberID, history.corruptMembers.contains(member) {
+            found = soundPlan(for: target, like: found.plan, history, &catalog) ?? .init(plan: found.plan, corruptPart: .snapshot(member))
+        }
+        if case .time(let time) = target, let mark = found.plan.mark, let next = firstMark(after: time, notBelow: mark.index, history),
+            next.revision > mark.revision, next.time - Self.pauseMin > mark.time
+        {
+            found.endOfPause = next
+        }
+        return found
+    }
+
+    private func checkedPlan(
+        for target: RestoreTarget, among chains: [BackupChain], _ catalog: inout BackupCatalog
+    ) throws(RestoreObstacle) -> RestorePlan {
+        var part = catalog.restricted(to: chains)
+        let known = part.damaged.count
+        defer {
+            for (file, error) in part.damaged.dropFirst(known) { catalog.noteDamage(of: file, error) }
+        }
+        return try checkedPlan(for: target, &part)
+    }
+
+    /// Reaches the state of a corrupt member's plan from the snapshot of a sound member; nil if that is impossible.
+    private func soundPlan(
+        for target: RestoreTarget, like wanted: RestorePlan, _ history: BackupHistory, _ catalog: inout BackupCatalog
+    ) -> HistoryPlan? {
+        let corrupt = history.corruptMembers
+        let sound = history.chains.filter { !corrupt.contains($0.source.memberID) }
+        guard sound.contains(where: { !$0.snapshots.isEmpty }) else { return nil }
+        var plan: RestorePlan
+        if let direct = try? checkedPlan(for: target, among: sound, &catalog) {
+            let marks = sound.filter { $0.source == direct.source }.flatMap(\.marks)
+            let isReached = marks.contains { $0.index <= direct.lastIndex && $0.revision >= wanted.revision ?? .max }
+            if isReached || direct.lastIndex >= wanted.lastIndex { return HistoryPlan(plan: direct) }
+            plan = direct
+        } else if let newest = try? checkedPlan(for: .newest, among: sound, &catalog), let mark = newest.mark,
+            mark.revision <= wanted.revision ?? .max, newest.lastIndex <= wanted.lastIndex
+        {
+            plan = newest
+        } else {
+            return nil
+        }
+        var part: HistoryPlan.CorruptPart?
+        for file in history.chains.filter({ $0.source == wanted.source }).flatMap(\.files).sorted(by: { $0.start.index < $1.start.index })
+        where plan.lastIndex < wanted.lastIndex && file.indexes.contains(plan.lastIndex + 1) {
+            guard (try? check(file.file)) != nil else { continue }
+            plan.logs.append(file.file)
+            plan.lastIndex = min(file.end.index, wanted.lastIndex)
+            part = .log(file.start.source.memberID)
+        }
+        guard plan.lastIndex == wanted.lastIndex else { return nil }
+        (plan.revision, plan.mark) = (wanted.revision, wanted.mark)
+        return HistoryPlan(plan: plan, corruptPart: part)
+    }
+
+    private func firstMark(after time: Int64, notBelow index: LogIndex, _ history: BackupHistory) -> BackupMark? {
+        history.chains.flatMap { chain -> [BackupMark] in
+            guard let file = chain.files.first(where: { $0.firstTime != nil && $0.end.mark.time > time }) else { return chain.marks }
+            return chain.marks + ((try? contents(of: file.file).marks) ?? [])
+        }.filter { $0.time > time && $0.index >= index }.min { $0.time < $1.time }
+    }
+}

@@ -1,0 +1,152 @@
+// Tests how the chains of clusters with equal identifiers are told apart, and which one a restore takes.
+
+import EtcdBackup
+import EtcdBase
+import EtcdRaftMessages
+import EtcdSimulatedDisk
+import Testing
+
+/// A member whose requests contain `text`. It applies an entry each second, and each entry is a revision.
+private struct Writer {
+    let text: String
+    var member: MemberID = 1
+    /// The time in seconds, and the revision, at index 0.
+    var clock: Int64 = 0
+    var revision: Int64 = 0
+    /// The first entry in its WAL.
+    var walStart: LogIndex = 1
+    var isCorrupt = false
+
+    var source: BackupSource { BackupSource(clusterID: 9, memberID: member) }
+
+    func mark(_ index: LogIndex) -> BackupMark {
+        BackupMark(time: (clock + Int64(index)) * second, index: index, revision: revision + Int64(index))
+    }
+
+    /// The start of a member that has applied `index`.
+    func open(_ directory: BackupDirectory, at index: LogIndex) throws -> BackupPosition {
+        let wal = entries(walStart...index, text)
+        func entry(_ index: LogIndex) -> Entry? { wal.first { $0.index == index } }
+        if let known = try directory.continuation(of: source, entry: entry) { return known }
+        var position = BackupPosition.newChain(source, term: 2, mark: mark(index))
+        position.lineage = try directory.lineage(at: position, known: nil, recent: wal, entry: entry)
+        position.isCorrupt = isCorrupt
+        return position
+    }
+
+    /// Writes a snapshot and the log up to `last`, and keeps one snapshot.
+    func write(_ directory: BackupDirectory, after start: BackupPosition, to last: LogIndex, pause: Range<LogIndex> = 0..<0) throws {
+        var log = try directory.beginLog(after: start)
+        var snapshot = try directory.beginSnapshot(of: source, at: mark(start.index))
+        try snapshot.append(Bytes("\(text) of \(member) at \(start.index)"))
+        try snapshot.endDatabase()
+        while try !snapshot.checkNext() {}
+        _ = try snapshot.publish(in: &log)
+        for index in start.index + 1..<last + 1 {
+            try log.append(entries(index...index, text))
+            if !pause.contains(index) { try log.mark(mark(index)) }
+        }
+        _ = try log.finish()
+        _ = try directory.prune(keeping: 1, of: source, chain: start.chain)
+    }
+
+    func run(_ directory: BackupDirectory, _ first: LogIndex, _ last: LogIndex) throws {
+        try write(directory, after: open(directory, at: first), to: last)
+    }
+}
+
+@Suite("Histories of backups")
+struct BackupHistoryTests {
+    private let directory: BackupDirectory
+
+    init() throws { directory = try BackupDirectory(SimulatedDisk(seed: 1)) }
+
+    private var histories: [BackupHistory] { get throws { directory.histories(in: try directory.catalog()) } }
+
+    /// The last revisions of the histories that a restore can mean.
+    private func candidates(_ target: RestoreTarget) throws -> [Int64] {
+        try histories.candidates(for: target).map(\.lastRevision).sorted()
+    }
+
+    private func plan(_ target: RestoreTarget) throws -> HistoryPlan {
+        var catalog = try directory.catalog()
+        return try directory.checkedPlan(for: target, in: try #require(try histories.first), &catalog)
+    }
+
+    @Test("empty starts remove nothing of the lost cluster, whatever their clocks say", arguments: [-100_000, 0, 100_000] as [Int64])
+    func emptyStarts(clock: Int64) throws {
+        try Writer(text: "lost").run(directory, 5, 40)
+        let files = try directory.names
+        for start in 1...3 as ClosedRange<Int64> { try Writer(text: "empty \(start)", clock: clock + start * 100).run(directory, 2, 8) }
+        #expect(try Set(directory.names).isSuperset(of: files))
+        #expect(try candidates(.newest) == [8, 8, 8, 40] && candidates(.revision(6)) == [8, 8, 8, 40])
+        #expect(try candidates(.time(30 * second)) == [40] && candidates(.revision(30)) == [40])
+
+        let lost = try #require(try histories.first { $0.lastRevision == 40 })
+        try directory.remove(directory.removableFiles(of: lost, directory.catalog())) { #expect(files.contains($0.name.description)) }
+        #expect(try Set(directory.names).isDisjoint(with: files) && histories.count == 3)
+    }
+
+    @Test("a restored cluster is newer than the one that it continues, although its clock is behind, unless that one goes on")
+    func ancestry() throws {
+        let old = Writer(text: "old", clock: 5000)
+        try old.run(directory, 5, 40)
+        try Writer(text: "restored", revision: 1000).run(directory, 2, 8)
+        #expect(try candidates(.newest) == [1008])
+        try old.run(directory, 40, 50)
+        #expect(try candidates(.newest) == [50, 1008])
+    }
+
+    @Test("members have one history, whether they begin together, later, or without any entry")
+    func members() throws {
+        let (one, two) = (Writer(text: "same"), Writer(text: "same", member: 2, clock: 9000))
+        let starts = try [one.open(directory, at: 2), two.open(directory, at: 2)]
+        try one.write(directory, after: starts[0], to: 10)
+        try two.write(directory, after: starts[1], to: 12)
+        try Writer(text: "same", member: 3).run(directory, 20, 20)
+        try Writer(text: "same", member: 4, walStart: 20).run(directory, 25, 30)
+        #expect(try histories.count == 1 && plan(.newest).plan.lastIndex == 30)
+    }
+
+    @Test("a member whose WAL begins after the backup's end continues it, and one that has lost entries does not")
+    func unprovenLogs() throws {
+        try Writer(text: "same").run(directory, 5, 40)
+        try Writer(text: "same", member: 2, clock: -5000, walStart: 60).run(directory, 60, 70)
+        #expect(try histories.count == 2 && candidates(.newest) == [70])
+        try Writer(text: "same", member: 2, walStart: 60).run(directory, 65, 65)
+        #expect(try candidates(.newest) == [65, 70])
+    }
+
+    @Test("a chain of version 1 goes on in version 2, and its old files are removed")
+    func upgrade() throws {
+        try directory.writeChain(5, 25)
+        _ = try directory.completeInterruptedFiles(of: source)
+        try Writer(text: "entry").run(directory, 25, 30)
+        let chains = try directory.catalog().chains
+        #expect(chains.count == 1 && chains.first?.end.lineage != nil && chains.first?.snapshots.map(\.mark.index) == [25])
+    }
+
+    @Test("the snapshot of a corrupt member is used only if no other member's leads to the state")
+    func corruptMember() throws {
+        try Writer(text: "same", isCorrupt: true).run(directory, 5, 40)
+        try Writer(text: "same", member: 2).run(directory, 10, 30)
+        for (index, part) in [(7, .snapshot(1)), (20, nil), (30, nil), (35, .log(1))] as [(Int64, HistoryPlan.CorruptPart?)] {
+            for target in [RestoreTarget.revision(index), .time(index * second)] {
+                let found = try plan(target)
+                #expect(found.corruptPart == part && found.plan.source?.memberID == (index == 7 ? 1 : 2), "\(target)")
+                #expect(found.plan.revision ?? Int64(found.plan.lastIndex) == index)
+            }
+        }
+        let newest = try plan(.newest)
+        #expect(newest.corruptPart == .log(1) && newest.plan.source?.memberID == 2 && newest.plan.lastIndex == 40)
+    }
+
+    @Test("a time in a pause is reported with the marks on both sides")
+    func pause() throws {
+        let writer = Writer(text: "same")
+        try writer.write(directory, after: writer.open(directory, at: 5), to: 30, pause: 11..<20)
+        let found = try plan(.time(15 * second))
+        #expect(found.plan.mark == mark(10) && found.endOfPause == mark(20))
+        #expect(try plan(.time(9 * second + 1)).endOfPause == nil && plan(.time(31 * second)).endOfPause == nil)
+    }
+}
