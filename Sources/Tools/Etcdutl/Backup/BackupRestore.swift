@@ -15,7 +15,7 @@ enum BackupRestore {
         Flag("from", nil, .string, "", "The directory of a member's --backup-to, in place of a snapshot file"),
         Flag(
             "at", nil, .string, "",
-            "With --from: restore the state at this time, such as '2026-12-17 14:05Z' or '10m ago' (default: everything in the backup)"),
+            "With --from: restore the state at this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: everything in the backup)"),
         Flag("revision", nil, .int, "0", "With --from: restore the state at this revision"),
         Flag("history", nil, .string, "", "With --from: the history to restore, as 'backup list' names it"),
         Flag("dry-run", nil, .bool, "", "With --from: check the files and say what would be restored, but write nothing"),
