@@ -51,7 +51,7 @@ struct LayeringTests {
     static let systemModules = [
         "Dispatch": """
         EtcdCertificates EtcdGRPCProxy EtcdHostLookup EtcdProgram EtcdProgramsMain EtcdServer EtcdServerLog EtcdTraceExport Etcdctl
-        EtcdListener EtcdThreads EtcdAccessLog
+        EtcdListener EtcdThreads EtcdAccessLog Etcdutl
         """,
         "Foundation": """
         EtcdCertificates EtcdClient EtcdClientTLS EtcdMessages
@@ -69,7 +69,6 @@ struct LayeringTests {
         "Synchronization": """
         EtcdCertificates EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup
         EtcdProfiling EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
-        EtcdCommandLineKit EtcdBackupThread EtcdAccessLog
         """,
     ].mapValues { Set($0.split { $0.isWhitespace }.map(String.init)) }
 

@@ -108,3 +108,13 @@ func openBackend<R: ~Copyable>(
         throw CommandExit(ExitCode.panic)
     }
 }
+
+/// Runs `body` while no other restore can use the directory. On a file system without such locks, `body` runs all the same.
+func withLockedDirectory(_ path: String, _ body: () throws -> Void) throws {
+    let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    defer { if descriptor >= 0 { close(descriptor) } }
+    if descriptor >= 0, flock(descriptor, LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK {
+        throw failure("another restore is writing to data-dir \"\(path)\"")
+    }
+    try body()
+}

@@ -48,6 +48,31 @@ struct RecoveryPlanTests {
         #expect(!plan.hasMajority && !plan.mayLoseWrites && plan.text.contains("lost: nothing that was acknowledged"))
     }
 
+    @Test("the newest log is tried with its own database first, and never with a damaged one")
+    func candidates() throws {
+        var survivors = [survivor(1, term: 3, index: 40), survivor(2, term: 3, index: 50), survivor(3, term: 3, index: 45)]
+        (survivors[0].applied, survivors[1].applied, survivors[2].applied) = (40, 30, 45)
+        #expect(try RecoveryPlan(survivors).candidates.map { [$0.log, $0.database] } == [[1, 1], [1, 2], [1, 0]])
+        survivors[1].databaseDamage = "page 7"
+        #expect(try RecoveryPlan(survivors).candidates.map { [$0.log, $0.database] } == [[1, 2], [1, 0]])
+        let plan = try plan(Array(survivors[..<2]), voters: 1...3)
+        #expect(!plan.hasMajority && plan.text.contains("m2: the database cannot be used: page 7\n"))
+        #expect(plan.refusal { _ in 33 }.contains("--survivors=m1: keeps revision 33 and entry 40, loses the entries of m2 up to 50\n"))
+    }
+
+    @Test("only a majority of equal databases shows which one is damaged")
+    func differences() throws {
+        func candidates(of count: MemberID, differing pairs: [Set<Int>]) throws -> Set<Int> {
+            var plan = try RecoveryPlan((1...count).map { survivor($0, term: 3, index: 50) })
+            plan.compare(pairs.map { DatabaseDifference(survivors: $0, row: "a row") })
+            return Set(plan.candidates.map(\.database))
+        }
+        #expect(try candidates(of: 2, differing: [[0, 1]]) == [])
+        #expect(try candidates(of: 3, differing: [[0, 1], [0, 2]]) == [1, 2])
+        #expect(try candidates(of: 3, differing: [[0, 1], [0, 2], [1, 2]]) == [])
+        #expect(try candidates(of: 4, differing: [[0, 2], [0, 3], [1, 2], [1, 3]]) == [])
+    }
+
     @Test("directories of other clusters and copies of one member are refused")
     func mismatches() {
         #expect(throws: CommandExit.self) { try RecoveryPlan([]) }

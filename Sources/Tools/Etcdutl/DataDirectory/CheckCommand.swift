@@ -8,6 +8,7 @@ import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
+import EtcdRaftMessages
 import EtcdReplica
 import EtcdServerLog
 import EtcdStateMachine
@@ -32,6 +33,9 @@ enum CheckCommand {
         try exactly(1, call)
         _ = try OutputFormat(call)
         let directory = DataDirectory(call.arguments[0], wal: call.string("wal-dir"))
+        if let names = try? disk.list(directory.path), names.contains(NewDataDirectory.stagingName), !names.contains("member") {
+            throw failure("a restore into \(directory.path) has not finished. Repeat it")
+        }
         try requireFile(directory.database)
         let findings = try contents(directory, call) + surroundings(directory, call)
         Terminal.out(try findings.text(format: call.string("write-out")))
@@ -41,7 +45,7 @@ enum CheckCommand {
     // MARK: The log and the database
 
     private static func contents(_ directory: DataDirectory, _ call: Invocation) throws(CommandExit) -> [CheckFinding] {
-        let checks = DataDirectoryChecks(path: directory.path)
+        var checks = DataDirectoryChecks(path: directory.path)
         let file: SharedDatabase
         do throws(BBoltError) {
             file = try directory.openStartingDatabase(call).file
@@ -49,12 +53,34 @@ enum CheckCommand {
             if case .locked = error {
                 throw failure("a member uses \(directory.path). Stop it, or use etcdctl check upgrade")
             }
+            checks.memberName = memberName(directory, nil) ?? checks.memberName
             return [checks.database([bboltText(error)], sizeBytes: 0)]
         }
         let reader = file.database.beginRead()
-        let database = checks.database(reader.check(), sizeBytes: reader.sizeBytes)
-        guard database.outcome == .passed else { return [database] }
-        return try exitOnError { try [database] + contents(directory, reader) }
+        var problems = [directory.corruptionNote].compactMap(\.self) + reader.damage()
+        if problems.isEmpty {
+            do {
+                let findings = try Progress.show("checking the log and the history") { _ in try contents(directory, reader) }
+                return [checks.database([], sizeBytes: reader.sizeBytes)] + findings
+            } catch {
+                problems = [(error as? CommandExit)?.message ?? "\(error)"]
+            }
+        }
+        checks.memberName = memberName(directory, reader) ?? checks.memberName
+        return [checks.database(problems, sizeBytes: reader.sizeBytes)]
+    }
+
+    /// The name of a member whose database is damaged, from the first place that still has it: the database's rows, the log's
+    /// snapshot, or the entry that added the member.
+    private static func memberName(_ directory: DataDirectory, _ reader: ReadTransaction?) -> String? {
+        guard let log = try? StoppedLog(directory, applied: .max), let identity = try? LogMetadata(decoding: log.contents.metadata)
+        else { return nil }
+        let (clusterID, id) = (identity.clusterID, identity.memberID)
+        let stored = reader.flatMap { try? Membership(clusterID: clusterID, localID: id, rows: MembershipRows($0)) }
+        let changes = log.contents.entries.filter { $0.type == .confChange }.compactMap { try? ConfChange(decoding: $0.data) }
+        let added = changes.first { $0.nodeID == id }.flatMap { try? JSONValue(parsing: $0.context) }
+        let snapshot = Membership(clusterID: clusterID, localID: id, v2Snapshot: log.tree)
+        return [stored?.local?.name, snapshot?.local?.name, added?["name"]?.string].compactMap(\.self).first { !$0.isEmpty }
     }
 
     private static func contents(_ directory: DataDirectory, _ reader: ReadTransaction) throws -> [CheckFinding] {

@@ -19,15 +19,18 @@ struct DataDirectoryChecks {
 
     private var replacement: String { "etcdctl member replace \(memberName) --peer-urls=URL" }
 
+    /// Adds the directory to a problem that does not name it, because the checks of several members often share one output.
+    private func naming(_ problem: String) -> String { problem.contains(join(path, "member")) ? problem : "\(path): \(problem)" }
+
     func log(_ failure: String?) -> CheckFinding {
         guard let failure else { return .passed("log", "readable to its end") }
-        return .failed("log", failure, repair: replacement)
+        return .failed("log", naming(failure), repair: replacement)
     }
 
     func database(_ problems: [String], sizeBytes: UInt64) -> CheckFinding {
         guard let first = problems.first else { return .passed("database", "sound, \(humanizedBytes(sizeBytes))") }
         let more = problems.count == 1 ? "" : ", and \(problems.count - 1) more errors"
-        return .failed("database", first + more, repair: replacement)
+        return .failed("database", naming(first) + more, repair: replacement)
     }
 
     /// Checks that the log contains all entries that the database has applied.

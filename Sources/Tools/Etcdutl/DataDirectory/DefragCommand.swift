@@ -27,7 +27,11 @@ enum DefragCommand {
         try requireFile(directory.database)
         let start = ContinuousClock.now
         var committer = try openBackend(directory.database, call) { () throws(BBoltError) in
-            try Committer(path: directory.database, fileSystem: disk)
+            try Committer(path: directory.database, fileSystem: OwnerKeepingDisk())
+        }
+        // A copy has sound pages whatever it was made from, and would hide the damage from later checks.
+        if let damage = committer.beginRead().damage().first {
+            throw failure("\(directory.database) is damaged, and was not copied: \(damage). Replace the member, or restore a backup")
         }
         let before = committer.statistics
         ConsoleLog.info(
@@ -41,7 +45,11 @@ enum DefragCommand {
         )
         let after: DatabaseStatistics
         do throws(BBoltError) {
-            after = try committer.defragment().statistics
+            let copy = directory.database + ".tmp.\(committer.lastBatch)"
+            let measure: @Sendable () -> UInt64 = { writtenBytes(copy) ?? 0 }
+            after = try Progress.show("defragmenting", total: before.sizeInUseBytes, measure: measure) { (_) throws(BBoltError) in
+                try committer.defragment().statistics
+            }
         } catch {
             throw failure(bboltText(error))
         }

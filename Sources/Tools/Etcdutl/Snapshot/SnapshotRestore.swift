@@ -33,7 +33,6 @@ struct SnapshotRestore {
     private let source: String
     private let name: String
     private let dataDirectory: DataDirectory
-    private let walDirectory: String
     private let skipsHashCheck: Bool
     private let mapBytes: UInt64
     private let bump: UInt64
@@ -58,7 +57,6 @@ struct SnapshotRestore {
         mapBytes = wanted == 0 ? Self.mapBytesDefault : min(wanted, Self.mapBytesMax)
         let directory = call.string("data-dir")
         dataDirectory = DataDirectory(directory.isEmpty ? name + ".etcd" : directory, wal: call.string("wal-dir"))
-        walDirectory = dataDirectory.wal
         let token = token
         members = try Self.members(call).map { member in
             let urls = member.peerURLs.map(\.description)
@@ -89,78 +87,49 @@ struct SnapshotRestore {
     }
 
     /// - Parameters:
-    ///   - snapshot: reads a snapshot of a backup; nil to copy the file `source`. If a restore from a backup fails, its files are
-    ///     removed.
+    ///   - snapshot: reads a snapshot of a backup; nil to copy the file `source`.
     ///   - complete: called with the path of the copied database before the members in it are replaced; may change the copy.
     func run(from snapshot: BackupSnapshotReader? = nil, complete: (String) throws -> Void = { _ in }) throws {
-        try checkPaths()
-        let namesInWALDirectory = try? disk.list(walDirectory)
         let fields: KeyValuePairs<String, ConsoleLog.Value> = [
-            "path": .text(source), "wal-dir": .text(walDirectory), "data-dir": .text(dataDirectory.path),
+            "path": .text(source), "wal-dir": .text(dataDirectory.wal), "data-dir": .text(dataDirectory.path),
             "snap-dir": .text(dataDirectory.snapshots), "initial-memory-map-size": .number(Int64(mapBytes)),
         ]
-        ConsoleLog.info("restoring snapshot", fields)
-        do {
-            try exitOnError {
-                if let snapshot { try copyDatabase(from: snapshot) } else { try copyDatabase() }
-                try complete(dataDirectory.database)
-                try changeDatabase()
-                try writeLog()
+        try exitOnError {
+            try NewDataDirectory.build(dataDirectory) { new in
+                ConsoleLog.info("restoring snapshot", fields)
+                try disk.createDirectory(new.staged.snapshots, mode: 0o700)
+                try copyDatabase(snapshot, to: new.staged.database)
+                try complete(new.staged.database)
+                try changeDatabase(new.staged.database)
+                try writeLog(new)
             }
-        } catch {
-            if snapshot != nil { removeOutput(keeping: namesInWALDirectory) }
-            throw error
         }
         ConsoleLog.info("restored snapshot", fields)
     }
 
-    private func checkPaths() throws(CommandExit) {
-        let path = dataDirectory.path
-        do throws(FileError) {
-            if try disk.exists(path) {
-                guard try disk.list(path).isEmpty else {
-                    throw FileError(operation: "", path: path, number: 0, reason: "")
-                }
-            }
-        } catch {
-            throw failure("data-dir \"\(path)\" not empty or could not be read")
-        }
-        // An empty directory is accepted, because it may be a mount point, or a link to another disk.
-        if (try? WALDirectory.isVacant(disk, walDirectory)) != true { throw failure("wal-dir \"\(walDirectory)\" exists") }
-    }
-
     // MARK: The database
 
-    private func createDatabase() throws -> any File {
-        try disk.createDirectory(dataDirectory.snapshots, mode: 0o700)
-        return try disk.open(dataDirectory.database, OpenOptions(write: true, create: true, truncate: true, mode: 0o600))
+    private func copyDatabase(_ snapshot: BackupSnapshotReader?, to path: String) throws {
+        let output = try disk.open(path, .createNew)
+        defer { output.close() }
+        try Progress.show("copying the database", total: (try? disk.status(source))?.sizeBytes ?? 0) { progress in
+            if let snapshot { try copy(snapshot, to: output, progress) } else { try copySource(to: output, progress) }
+            try output.synchronizeData()
+        }
+        try disk.syncDirectory(parentDirectory(of: path))
     }
 
-    private func copyDatabase(from snapshot: BackupSnapshotReader) throws {
+    private func copy(_ snapshot: BackupSnapshotReader, to output: any File, _ progress: Progress) throws {
         var (snapshot, offset) = (snapshot, UInt64(0))
-        let output = try createDatabase()
-        defer { output.close() }
         while let piece = try snapshot.next() {
             try output.write(piece, at: offset)
             offset += UInt64(piece.count)
-        }
-        try output.synchronizeData()
-        try disk.syncDirectory(dataDirectory.snapshots)
-    }
-
-    /// Removes what the restore has written. `checkPaths` has made sure that nothing else was in the data directory.
-    /// - Parameter kept: the names that were in the log's directory; nil if it did not exist.
-    private func removeOutput(keeping kept: [String]?) {
-        for name in (try? disk.list(dataDirectory.path)) ?? [] { try? disk.removeTree(join(dataDirectory.path, name)) }
-        if let kept {
-            for name in (try? disk.list(walDirectory)) ?? [] where !kept.contains(name) { try? disk.removeTree(join(walDirectory, name)) }
-        } else if (try? disk.status(walDirectory))?.isDirectory == true {
-            try? disk.removeTree(walDirectory)
+            progress.advance(by: piece.count)
         }
     }
 
     /// Copies the database without the digest, and verifies the digest.
-    private func copyDatabase() throws {
+    private func copySource(to output: any File, _ progress: Progress) throws {
         let input = try disk.open(source, .read)
         defer { input.close() }
         let size = try input.size()
@@ -168,8 +137,6 @@ struct SnapshotRestore {
         let hasDigest = size % Self.sectorBytes == Self.digestBytes
         let end = hasDigest ? size - Self.digestBytes : size
 
-        let output = try createDatabase()
-        defer { output.close() }
         var hash = SHA256()
         var offset: UInt64 = 0
         while offset < end {
@@ -178,9 +145,8 @@ struct SnapshotRestore {
             hash.update(data: piece)
             try output.write(Bytes(piece), at: offset)
             offset += UInt64(piece.count)
+            progress.advance(by: piece.count)
         }
-        try output.synchronizeData()
-        try disk.syncDirectory(dataDirectory.snapshots)
 
         if skipsHashCheck { return }
         guard hasDigest else { throw failure("snapshot missing hash but --skip-hash-check=false") }
@@ -196,11 +162,11 @@ struct SnapshotRestore {
     }
 
     /// Replaces the members, and sets the applied index and term to the end of the log that `writeLog` creates.
-    private func changeDatabase() throws {
+    private func changeDatabase(_ path: String) throws {
         var options = DatabaseOptions()
         options.reservedMapBytes = Int(mapBytes)
-        let database = try openBackend(dataDirectory.database, call) { () throws(BBoltError) in
-            try Database.open(dataDirectory.database, fileSystem: disk, options: options)
+        let database = try openBackend(path, call) { () throws(BBoltError) in
+            try Database.open(path, fileSystem: disk, options: options)
         }
         defer { database.close() }
         let transaction = try database.beginWrite()
@@ -255,20 +221,15 @@ struct SnapshotRestore {
 
     // MARK: The log
 
-    private static let term: Term = 1
+    static let term: Term = 1
 
     private var clusterID: ClusterID { ClusterMember.clusterIdentifier(of: members.map(\.id)) }
 
-    private func writeLog() throws {
+    private func writeLog(_ new: NewDataDirectory) throws {
         guard let local = members.first(where: { $0.name == name }), let first = members.first else {
             throw failure("couldn't find local name \(name.quoted) in the initial cluster configuration")
         }
-        try disk.createDirectory(parentDirectory(of: walDirectory), mode: 0o700)
-        var log = try WriteAheadLog.create(
-            disk,
-            walDirectory,
-            metadata: LogMetadata(memberID: local.id, clusterID: clusterID).encoded()
-        )
+        var log = try new.createLog(metadata: LogMetadata(memberID: local.id, clusterID: clusterID).encoded())
         let entries = members.enumerated().map { position, member in
             let change = ConfChange(type: .addNode, nodeID: member.id, context: Bytes(member.json.encoded))
             return Entry(term: Self.term, index: LogIndex(position) + 1, type: .confChange, data: change.encoded())
@@ -278,7 +239,7 @@ struct SnapshotRestore {
         let confState = ConfState(voters: members.map(\.id))
         // Members of 3.6 and earlier need a `.snap` file to start.
         let membership = Membership(clusterID: clusterID, localID: local.id, members: members)
-        try SnapshotFiles(disk, directory: dataDirectory.snapshots).save(
+        try SnapshotFiles(disk, directory: new.staged.snapshots).save(
             Snapshot(
                 data: membership.v2Snapshot,
                 metadata: SnapshotMetadata(confState: confState, index: commit, term: Self.term)
@@ -286,8 +247,5 @@ struct SnapshotRestore {
         )
         try log.saveSnapshot(WALSnapshot(index: commit, term: Self.term, confState: confState))
         try log.close()
-        for directory in [dataDirectory.path + "/member", dataDirectory.path, parentDirectory(of: dataDirectory.path)] {
-            try disk.syncDirectory(directory)
-        }
     }
 }

@@ -1,0 +1,64 @@
+// Gives new files to the owner of the old ones. Operators often run etcdutl as root, and a member cannot open root's files.
+
+import EtcdFileIO
+
+#if canImport(Glibc)
+import Glibc
+#elseif canImport(Musl)
+import Musl
+#endif
+
+struct FileOwner: Sendable {
+    private let user: uid_t
+    private let group: gid_t
+
+    static var isRoot: Bool { geteuid() == 0 }
+    var isRootUser: Bool { user == 0 }
+
+    /// The owner of `path`; nil if it does not exist.
+    init?(of path: String) {
+        var status = stat()
+        guard stat(path, &status) == 0 else { return nil }
+        (user, group) = (status.st_uid, status.st_gid)
+    }
+
+    /// Changes the owner of one file or directory, without following a link. A failure is only a warning: users other than root
+    /// cannot give files away, and some volumes have no owners.
+    func take(_ path: String) {
+        if lchown(path, user, group) == 0 { return }
+        let reason = String(cString: strerror(errno)).lowercased()
+        // The group alone may give the member access.
+        _ = lchown(path, uid_t.max, group)
+        ConsoleLog.warn(
+            "failed to keep the owner; make sure that the member can write to the file",
+            ["path": .text(path), "owner": .text("\(user):\(group)"), "error": .text(reason)])
+    }
+
+    /// Changes the owner of a directory and of its contents. The directory is last, so that its new owner cannot swap the contents.
+    func takeTree(_ path: String) throws(FileError) {
+        if isPlainDirectory(path) {
+            for name in try disk.list(path) { try takeTree(join(path, name)) }
+        }
+        take(path)
+    }
+}
+
+/// The disk, except that a file which replaces another one first gets its owner and permissions. An interruption therefore never
+/// leaves a file with the wrong owner under the final name.
+struct OwnerKeepingDisk: FileSystem {
+    func rename(_ source: String, to target: String) throws(FileError) {
+        if let owner = FileOwner(of: target), let status = try disk.status(target) {
+            _ = chmod(source, mode_t(status.mode))
+            owner.take(source)
+        }
+        try disk.rename(source, to: target)
+    }
+
+    func open(_ path: String, _ options: OpenOptions) throws(FileError) -> any File { try disk.open(path, options) }
+    func createDirectory(_ path: String, mode: UInt16) throws(FileError) { try disk.createDirectory(path, mode: mode) }
+    func list(_ path: String) throws(FileError) -> [String] { try disk.list(path) }
+    func status(_ path: String) throws(FileError) -> FileStatus? { try disk.status(path) }
+    func remove(_ path: String) throws(FileError) { try disk.remove(path) }
+    func removeTree(_ path: String) throws(FileError) { try disk.removeTree(path) }
+    func syncDirectory(_ path: String) throws(FileError) { try disk.syncDirectory(path) }
+}
