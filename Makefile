@@ -60,6 +60,7 @@ programs: tools ## Build the programs for images, packages and interop tests, in
 
 interop-tools:
 	@dev/install-tools.sh test
+	@dev/install-promtool.sh
 	dev/test-environment.sh
 
 interop: programs interop-tools ## Run all tests with Go's etcd, etcdctl and etcdutl, and with other client libraries, on optimised programs

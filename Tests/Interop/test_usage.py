@@ -246,7 +246,12 @@ def test_dashboard_and_alerts_use_metrics_that_exist(tmp_path):
     assert not missing
 
 
-@pytest.mark.skipif(not shutil.which("promtool"), reason="there is no promtool; Debian's package prometheus has it")
+PROMTOOL = shutil.which("promtool") or shutil.which(MONITORING.parents[1] / ".build-image/promtool")
+
+
+@pytest.mark.skipif(not PROMTOOL, reason="there is no promtool; dev/install-promtool.sh installs it")
 def test_alerts_are_valid():
-    checked = subprocess.run(["promtool", "check", "rules", str(MONITORING / "alerts.yaml")], capture_output=True, text=True)
-    assert checked.returncode == 0 and "17 rules found" in checked.stdout, checked.stdout + checked.stderr
+    checked = subprocess.run([PROMTOOL, "check", "rules", str(MONITORING / "alerts.yaml")], capture_output=True, text=True)
+    assert checked.returncode == 0 and "21 rules found" in checked.stdout, checked.stdout + checked.stderr
+    tested = subprocess.run([PROMTOOL, "test", "rules", "alerts_test.yaml"], cwd=Path(__file__).parent, capture_output=True, text=True)
+    assert tested.returncode == 0, tested.stdout + tested.stderr

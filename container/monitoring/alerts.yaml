@@ -8,6 +8,18 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} does not respond."}
+      - alert: EtcdAllMembersDown
+        # Members that are down report nothing, and service discovery may have dropped them all.
+        expr: absent(up{job="etcd"} == 1)
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "No member of the cluster responds."}
+      - alert: EtcdMemberVanished
+        # Service discovery drops a member without `up` becoming 0. The others still know it, until it is removed from the cluster.
+        expr: max by (job) (count by (job, instance) (etcd_network_known_peers{job="etcd"} == 1)) > count by (job) (up{job="etcd"})
+        for: 3m
+        labels: {severity: critical}
+        annotations: {summary: "The cluster {{ $labels.job }} has {{ $value }} members, but Prometheus finds fewer."}
       - alert: EtcdMajorityAtRisk
         expr: count by (job) (up{job="etcd"} == 1) <= floor(count by (job) (up{job="etcd"}) / 2) + 1 and count by (job) (up{job="etcd"}) > 2 and count by (job) (up{job="etcd"} == 0) > 0
         for: 3m
@@ -37,6 +49,10 @@ groups:
         expr: max by (job, alarm_type, server_id) (etcd_debugging_server_alarms{job="etcd"}) > 0
         labels: {severity: critical}
         annotations: {summary: "Member {{ $labels.server_id }} has the alarm {{ $labels.alarm_type }}."}
+      - alert: EtcdReserveRefusesWrites
+        expr: increase(etcd_server_quota_reserve_refusals_total{job="etcd"}[10m]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} refuses writes, because only the reserve of its quota is left."}
       - alert: EtcdQuotaNearlyReached
         expr: etcd_server_quota_nearly_reached{job="etcd"} == 1
         for: 5m
@@ -87,7 +103,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind."}
       - alert: EtcdBackupFails
-        expr: increase(etcd_backup_failures_total{job="etcd"}[15m]) > 0
+        # The gauge stays at 1 however rare the attempts become. The counter shows failures between successes.
+        expr: etcd_backup_failing{job="etcd"} == 1 or sum without (type) (increase(etcd_backup_failures_total{job="etcd"}[15m])) > 0
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} cannot write its backup ({{ $labels.type }})."}
+        annotations: {summary: "{{ $labels.instance }} cannot write its backup, or its --backup-command fails."}
+      - alert: EtcdBackupHasNoSnapshot
+        expr: etcd_backup_has_full_snapshot{job="etcd"} == 0
+        for: 15m
+        labels: {severity: critical}
+        annotations: {summary: "The backup of {{ $labels.instance }} has no full snapshot, so nothing can be restored from it."}

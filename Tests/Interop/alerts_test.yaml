@@ -1,0 +1,65 @@
+# Cases for `promtool test rules`, which test_usage.py runs. A series has one value a minute.
+rule_files: [../../container/monitoring/alerts.yaml]
+tests:
+  - name: members that are down, and then dropped by service discovery
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 1x4 0x9 stale}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x9 0x4 stale}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EtcdAllMembersDown}
+      - &down
+        eval_time: 12m
+        alertname: EtcdAllMembersDown
+        exp_alerts:
+          - {exp_labels: {severity: critical}, exp_annotations: {summary: No member of the cluster responds.}}
+      - {<<: *down, eval_time: 3h}
+
+  - name: a member vanishes, and is removed from the cluster after two hours
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 1x130}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x9 stale}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="a", Remote="1"}', values: 1x130}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="a", Remote="2"}', values: 1x120 stale}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EtcdMemberVanished}
+      - eval_time: 2h
+        alertname: EtcdMemberVanished
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "The cluster etcd has 2 members, but Prometheus finds fewer."}
+      - {eval_time: 125m, alertname: EtcdMemberVanished}
+
+  - name: the reserve refuses writes for a while
+    interval: 1m
+    input_series:
+      - {series: 'etcd_server_quota_reserve_refusals_total{job="etcd", instance="a"}', values: 0x4 3x30}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: EtcdReserveRefusesWrites}
+      - eval_time: 6m
+        alertname: EtcdReserveRefusesWrites
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a}
+            exp_annotations: {summary: "a refuses writes, because only the reserve of its quota is left."}
+      - {eval_time: 30m, alertname: EtcdReserveRefusesWrites}
+
+  - name: a backup fails without further attempts, and works after three hours
+    interval: 1m
+    input_series:
+      - {series: 'etcd_backup_failures_total{job="etcd", instance="a", type="snapshot"}', values: 0 1x200}
+      - {series: 'etcd_backup_failing{job="etcd", instance="a"}', values: 0 1x179 0x20}
+      - {series: 'etcd_backup_has_full_snapshot{job="etcd", instance="a"}', values: 0x180 1x20}
+    alert_rule_test:
+      - eval_time: 3h
+        alertname: EtcdBackupFails
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "a cannot write its backup, or its --backup-command fails."}
+      - eval_time: 3h
+        alertname: EtcdBackupHasNoSnapshot
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a}
+            exp_annotations: {summary: "The backup of a has no full snapshot, so nothing can be restored from it."}
+      - {eval_time: 185m, alertname: EtcdBackupFails}
+      - {eval_time: 185m, alertname: EtcdBackupHasNoSnapshot}
