@@ -4,6 +4,7 @@ one cluster for all its steps, because starts take most of the time."""
 import json
 import os
 import re
+import shutil
 import subprocess
 import threading
 from concurrent import futures
@@ -194,6 +195,57 @@ def test_checks_and_replacements(tmp_path):
         replace(cluster, away, "go")
         cluster.wait_equal()
         assert len(retry(cluster.members[0].all_keys)) == 1
+
+
+def test_damage_is_not_copied_and_a_member_keeps_its_address(tmp_path):
+    with Cluster(tmp_path, ("ours",) * 3, ceiling=False) as cluster:
+        victim, sound, other = cluster.members
+        revision = sound.put("key", "sound-value")
+        assert sound.post("/v3/kv/compaction", {"revision": str(revision), "physical": True})[0] == 200
+        cluster.wait_equal()
+        # After a restart, a member has forgotten the hash that the others remember from the compaction.
+        victim.stop()
+        victim.start()
+        retry(lambda: ctl(cluster, "check", "upgrade", "--to", "3.7"))
+        victim.stop()
+        corrupt(victim)
+        victim.start()
+
+        def command(at, *words):
+            return subprocess.run([CTL, "--endpoints", at.endpoint, *words], capture_output=True, text=True, timeout=120)
+
+        blame, file = f"{victim.name} has other keys than the majority", tmp_path / "saved.db"
+        refused = command(victim, "snapshot", "save", str(file))
+        assert refused.returncode != 0 and blame in refused.stderr and not file.exists()
+        assert command(sound, "snapshot", "save", str(file)).returncode == 0
+        refused = command(sound, "member", "replace", other.name, "--peer-urls=http://127.0.0.1:1")
+        assert refused.returncode == 1 and blame in refused.stderr
+
+        Faults.injected = True
+        words = ["member", "replace", victim.name, f"--peer-urls={victim.peer_url}"]
+        with subprocess.Popen([CTL, "--endpoints", sound.endpoint, *words], stdout=subprocess.PIPE, text=True) as first:
+            assert any(line.startswith("Removed member") for line in first.stdout)
+            first.kill()
+        victim.kill()
+        shutil.rmtree(victim.directory)
+        with subprocess.Popen([CTL, "--endpoints", sound.endpoint, *words], stdout=subprocess.PIPE, text=True) as second:
+            for line in second.stdout:
+                if line.startswith("ETCD_INITIAL_CLUSTER="):
+                    victim.initial, victim.state = line.split('"')[1], "existing"
+                    victim.start(wait=False)
+        assert second.returncode == 0
+        again = command(sound, *words)
+        assert again.returncode == 0 and "Nothing is left to do" in again.stdout and "Removed" not in again.stdout
+        assert retry(victim.all_keys) == retry(sound.all_keys)
+
+
+def test_endpoint_status_shows_a_backup_that_cannot_be_written(tmp_path):
+    (tmp_path / "file").touch()
+    with harness.Member(tmp_path / "data", extra=["--backup-to", str(tmp_path / "file" / "backup")]) as member:
+        words = [CTL, "--endpoints", member.endpoint, "endpoint", "status"]
+        harness.wait_for(lambda: ", the backup " in run(*words))
+        got = subprocess.run([*words, "-w", "json"], capture_output=True, text=True, timeout=120)
+        assert "the backup " in got.stderr and "errors" not in json.loads(got.stdout)[0]["Status"]
 
 
 def refuses_reads(member):

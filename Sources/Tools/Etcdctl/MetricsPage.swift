@@ -21,8 +21,6 @@ package struct MetricsPage: Sendable {
     /// The expiry time of the member's certificate, in seconds since 1970; nil without TLS.
     var certificateEnd: Int64?
 
-    private static let timeout = TimeAmount.seconds(10)
-
     package init(text: String, clock: ClockReading? = nil, certificateEnd: Int64? = nil) {
         self.text = text
         self.clock = clock
@@ -41,12 +39,22 @@ package struct MetricsPage: Sendable {
             .map { String($0.prefix { $0 != "\"" }) }
     }
 
+    /// What is wrong with the member's continuous backup; nil if it works, or if the member writes none.
+    var backupProblem: String? {
+        if value(of: "etcd_backup_failing") == 1 { return "the backup fails" }
+        // Members of earlier releases have only the time.
+        let snapshot = value(of: "etcd_backup_has_full_snapshot") ?? value(of: "etcd_backup_last_snapshot_timestamp_seconds")
+        return snapshot == 0 ? "the backup has no full snapshot" : nil
+    }
+
     /// The lines that begin with `beginning`, without this beginning.
     private func lines(beginningWith beginning: String) -> [Substring] {
         text.split(whereSeparator: \.isNewline).filter { $0.hasPrefix(beginning) }.map { $0.dropFirst(beginning.count) }
     }
 
-    static func fetch(at endpoint: String, security: TransportSecurity?) async throws(CommandExit) -> MetricsPage {
+    static func fetch(at endpoint: String, security: TransportSecurity?, timeout: Duration = .seconds(10)) async throws(CommandExit)
+        -> MetricsPage
+    {
         let address = endpoint.contains("://") ? endpoint : (security == nil ? "http://" : "https://") + endpoint
         guard let url = URL(string: address), let host = url.host, let scheme = url.scheme,
             ["http", "https"].contains(scheme)
@@ -60,7 +68,7 @@ package struct MetricsPage: Sendable {
             if tls == nil { certificateEnd.succeed(nil) }
             let sent = Date().timeIntervalSince1970
             let response = try await PeerHTTPClient.get(
-                "/metrics", host: host, port: url.port ?? 2379, isSecure: tls != nil, on: loop, timeout: timeout
+                "/metrics", host: host, port: url.port ?? 2379, isSecure: tls != nil, on: loop, timeout: TimeAmount(timeout)
             ) { name in
                 guard let tls else { return [] }
                 return [try tls.handler(host: name), CertificateReader(certificateEnd)]

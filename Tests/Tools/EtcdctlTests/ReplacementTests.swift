@@ -52,6 +52,44 @@ struct ReplacementTests {
         #expect(isRefused(old, member(4, "m1", "http://other")))
     }
 
+    /// Members m1, m2 and so on, with these hashes.
+    private func reports(_ hashes: UInt32...) -> [MemberReport] {
+        hashes.enumerated().map { index, hash in
+            var report = MemberReport(member(UInt64(index + 1), "m\(index + 1)", "http://m\(index + 1)"))
+            (report.endpoint, report.hash) = ("m\(index + 1)", .with { $0.hash = hash })
+            return report
+        }
+    }
+
+    private func objection(_ reports: [MemberReport]) -> String? {
+        replacement.objection(KnownDamage(reports), reports, old: reports[0].member)
+    }
+
+    @Test("a damaged member may leave, but a sound one stays while another is damaged")
+    func damage() {
+        #expect(objection(reports(7, 7, 7)) == nil)
+        #expect(objection(reports(8, 7, 7)) == nil)
+        #expect(objection(reports(7, 8, 7))?.hasPrefix("m2 has other keys than the majority") == true)
+        #expect(objection(reports(7, 8))?.hasPrefix("m1, m2 have different keys") == true)
+    }
+
+    @Test("members with known damage have no say about the others")
+    func knownDamage() {
+        var all = reports(8, 8, 7)
+        all[0].status.errors = ["the database file is damaged: page 4. Replace this member with `etcdctl member replace`"]
+        all[2].status.errors = ["memberID:2  alarm:CORRUPT", "memberID:3 alarm:NOSPACE "]
+        #expect(Set(KnownDamage(all).reasons.keys) == [1, 2])
+        #expect(objection(all) == nil)
+        #expect(objection([all[0]])?.hasSuffix("Restore a backup") == true)
+    }
+
+    @Test("hashes after different compactions blame nobody")
+    func incomparable() {
+        var all = reports(7, 8, 7)
+        all[1].hash?.compactRevision = 5
+        #expect(KnownDamage(all).reasons.isEmpty && KnownDamage(all).lacksComparison)
+    }
+
     @Test("the settings for the start have a name of its own for each member")
     func settings() {
         let members = [member(0xA1, "m1", "http://old"), member(2, "m2", "http://m2"), member(3, "", "http://new", isLearner: true)]

@@ -46,6 +46,16 @@ struct UpgradeCheckTests {
         try findings.requireSuccess()
     }
 
+    @Test("a member's metrics tell what is wrong with its backup")
+    func backups() {
+        func problem(failing: Int, snapshot: Int) -> String? {
+            MetricsPage(text: "etcd_backup_failing \(failing)\netcd_backup_has_full_snapshot \(snapshot)\n").backupProblem
+        }
+        #expect(problem(failing: 1, snapshot: 1) == "the backup fails")
+        #expect(problem(failing: 0, snapshot: 0) == "the backup has no full snapshot")
+        #expect(problem(failing: 0, snapshot: 1) == nil && MetricsPage(text: "").backupProblem == nil)
+    }
+
     @Test("one minor version at a time, from the patch release that etcd's guides name")
     func steps() {
         let (v6, v7, v8) = (SemanticVersion(3, 6), SemanticVersion(3, 7), SemanticVersion(3, 8))

@@ -311,7 +311,8 @@ enum ClusterCommands {
                 long: """
                     The columns are: endpoint, ID, version, storage version, database size, size in use, percentage not in use,
                     quota, whether the member is the leader, whether it is a learner, Raft term, Raft index, applied index,
-                    errors, and the target version of a downgrade and whether it is enabled.
+                    errors, and the target version of a downgrade and whether it is enabled. The errors include a backup that fails
+                    or has no full snapshot. With formats for programs, that is a warning on standard error.
                     """,
                 example: "  etcdctl endpoint status --cluster --write-out=table"
             ) { call in
@@ -325,6 +326,20 @@ enum ClusterCommands {
                     } catch {
                         Terminal.error("Failed to get the status of endpoint \(endpoint) \(failed(error).parenthesized)\n")
                         failure = true
+                    }
+                }
+                // A member does not put these among its errors, because clients would then take it for unhealthy. For the same reason,
+                // they stay out of the formats that programs read.
+                let problems = await inParallel(rows.map(\.endpoint)) { endpoint in
+                    let security = context.client.configuration.security
+                    return try? await MetricsPage.fetch(at: endpoint, security: security, timeout: MemberQueries.statusTimeout)
+                        .backupProblem
+                }
+                for case (let index, let problem?) in problems.enumerated() {
+                    if context.printer.format == .simple || context.printer.format == .table {
+                        rows[index].response.errors.append(problem)
+                    } else {
+                        Terminal.error("Warning: at endpoint \(rows[index].endpoint), \(problem)\n")
                     }
                 }
                 Terminal.out(try context.printer.status(rows))

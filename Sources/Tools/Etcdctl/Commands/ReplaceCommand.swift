@@ -1,6 +1,6 @@
 // The command member replace: adds a member as a learner, promotes it when it has caught up, and removes the old member.
 //
-// The next step depends only on the cluster's member list. Therefore the command can be repeated after any interruption.
+// The next step depends only on the cluster's member list and on the members' health. Therefore the command can be repeated after any interruption.
 
 import EtcdClient
 import EtcdCommandLineKit
@@ -22,6 +22,7 @@ struct MemberReplacement {
         case promote(Etcdserverpb_Member)
         /// Remove the old member, because `successor` is a voter now.
         case remove(Etcdserverpb_Member, successor: Etcdserverpb_Member)
+        /// One voter has the name and the new address. It is the successor, or an old member that keeps its address.
         case done(Etcdserverpb_Member)
         /// The replacement is impossible. The text is the reason.
         case refuse(String)
@@ -37,11 +38,32 @@ struct MemberReplacement {
             return .refuse("member \(hex(new.id)) (\(new.name)) has the address already")
         }
         if new.isLearner { return .promote(new) }
-        guard let old = old.first else { return .done(new) }
         if new.name.isEmpty {
             return .refuse("member \(hex(new.id)) has a vote and has never started. Start it, and repeat this command")
         }
+        guard let old = old.first else { return .done(new) }
         return .remove(old, successor: new)
+    }
+
+    /// Why damage forbids the replacement; nil if it does not.
+    /// - Parameter old: the member that leaves; nil if it was removed already.
+    func objection(_ damage: KnownDamage, _ reports: [MemberReport], old: Etcdserverpb_Member?) -> String? {
+        if let dispute = damage.dispute {
+            return "\(dispute). Remove the member whose keys are wrong (etcdctl member remove ID), or restore a backup"
+        }
+        let damaged = reports.filter { damage.reasons[$0.member.id] != nil }
+        guard !damaged.isEmpty else { return nil }
+        let reasons = damaged.compactMap { damage.reasons[$0.member.id] }.joined(separator: "; ")
+        let sound = Self.soundVoters(damage, reports)
+        if sound.isEmpty { return "\(reasons). No sound member responds from which the new one could get its data. Restore a backup" }
+        // A sound copy is not given up while others are damaged.
+        guard sound.contains(where: { $0.member.id == old?.id }) else { return nil }
+        return "\(reasons). Replace the damaged members first, because the new member could get their data"
+    }
+
+    /// The voters that respond and have no known damage.
+    static func soundVoters(_ damage: KnownDamage, _ reports: [MemberReport]) -> [MemberReport] {
+        reports.filter { $0.endpoint != nil && !$0.member.isLearner && damage.reasons[$0.member.id] == nil }
     }
 
     /// The settings with which the new member starts, as `member add` prints them.
@@ -69,6 +91,9 @@ enum ReplaceCommand {
                 settings with which to start the new member. Its data directory must be empty. A member that does not respond is
                 removed first, because a cluster accepts no new member while one is unreachable.
 
+                A member that keeps its address is removed first, too, if it is down or damaged. The members compare their keys
+                before anything changes, and the new member never gets those of a member that is known to be damaged.
+
                 If the command was interrupted, repeat it: it continues where it stopped.
                 """,
             example: "  etcdctl member replace m1 --peer-urls=http://10.0.0.14:2380",
@@ -85,34 +110,110 @@ enum ReplaceCommand {
     }
 
     private static func run(_ replacement: MemberReplacement, _ context: Context) async throws {
-        var hasRemoved = false
+        // The member that this run has seen as the new one. It is never taken for an old member that keeps its address.
+        var successorID: UInt64?
+        var isFirstStep = true
         while true {
             let members = try await listMembers(context)
             switch replacement.next(members) {
             case .add(let old):
-                guard old != nil || hasRemoved else {
-                    throw CommandExit(
-                        ExitCode.error,
-                        "no member is named \(replacement.name). If it was removed already, add the new one, and repeat this command: "
-                            + "etcdctl member add \(replacement.name) --learner --peer-urls=\(replacement.peerURLs.joined(separator: ","))")
+                if isFirstStep { try await checkData(replacement, old: old, members, context) }
+                if old == nil, isFirstStep {
+                    Terminal.out(
+                        "No member is named \(replacement.name), so it counts as removed already. If the name is wrong, remove the "
+                            + "learner that is added now.\n")
                 }
                 try await add(replacement, replacing: old, members, context)
-                hasRemoved = true
-            case .promote(let new): try await promote(new, replacement, members, context)
+            case .promote(let new):
+                let old = members.first { $0.name == replacement.name && $0.id != new.id }
+                if isFirstStep { try await checkData(replacement, old: old, members, context) }
+                successorID = new.id
+                try await promote(new, replacement, members, context)
             case .remove(let old, let successor):
+                successorID = successor.id
                 try await checkResponds(successor, insteadOf: old, context)
+                try await checkData(replacement, old: old, successor: successor, members, context)
                 await avoid(old, members, context)
                 await handOverLeadership(from: old, to: successor, context)
                 try await remove(old, context)
-            case .done(let new):
-                return Terminal.out(
-                    """
-                    Member \(hex(new.id)) is \(replacement.name) now. Nothing is left to do.
-                    If it has lost its data, remove it with "etcdctl member remove \(hex(new.id))", and add it again as a learner.
+            case .done(let member):
+                if member.id == successorID {
+                    return Terminal.out("Member \(hex(member.id)) is \(replacement.name) now. Nothing is left to do.\n")
+                }
+                guard try await freeAddress(of: member, replacement, members, context) else {
+                    return Terminal.out(
+                        """
+                        Member \(hex(member.id)) is \(replacement.name) at this address, responds, and has no known damage. Nothing is left to do.
+                        To replace it all the same, stop it, and repeat this command.
 
-                    """)
+                        """)
+                }
             case .refuse(let reason): throw CommandExit(ExitCode.error, reason)
             }
+            isFirstStep = false
+        }
+    }
+
+    /// Removes the member that has the name and the new address, if it is damaged or down. A healthy one may be the successor of an
+    /// earlier run.
+    /// - Returns: whether it is removed.
+    private static func freeAddress(
+        of member: Etcdserverpb_Member, _ replacement: MemberReplacement, _ members: [Etcdserverpb_Member], _ context: Context
+    ) async throws(CommandExit) -> Bool {
+        let reports = await MemberQueries.reports(members, context)
+        let damage = KnownDamage(reports)
+        let reason = damage.reasons[member.id]
+        if reason == nil, damage.dispute == nil, await !isAway(member, context) { return false }
+        try await avoidDamage(damage, reports, replacement, old: member, context)
+        await avoid(member, members, context)
+        if let reason {
+            Terminal.out("\(reason). It is removed first, because the new member takes its address.\n")
+            try await remove(member, context)
+        } else {
+            // The cluster's refusal of the new member tells whether the old one is really down.
+            try await add(replacement, replacing: member, members, context)
+        }
+        return true
+    }
+
+    // MARK: Damage
+
+    /// Fails if the new member could get damaged data, or if `successor` has them.
+    private static func checkData(
+        _ replacement: MemberReplacement, old: Etcdserverpb_Member?, successor: Etcdserverpb_Member? = nil,
+        _ members: [Etcdserverpb_Member], _ context: Context
+    ) async throws(CommandExit) {
+        let reports = await MemberQueries.reports(members, context)
+        let damage = KnownDamage(reports)
+        if let successor, let reason = damage.reasons[successor.id] {
+            throw CommandExit(
+                ExitCode.error,
+                "the new member \(reason). Remove it, and repeat this command: etcdctl member remove \(hex(successor.id))")
+        }
+        try await avoidDamage(damage, reports, replacement, old: old, context)
+    }
+
+    /// Fails if the damage forbids the replacement. Otherwise takes leadership from a damaged member, because the leader sends the data.
+    private static func avoidDamage(
+        _ damage: KnownDamage, _ reports: [MemberReport], _ replacement: MemberReplacement, old: Etcdserverpb_Member?, _ context: Context
+    ) async throws(CommandExit) {
+        if let objection = replacement.objection(damage, reports, old: old) { throw CommandExit(ExitCode.error, objection) }
+        if damage.lacksComparison { Terminal.out("The keys of some members could not be compared.\n") }
+        for report in reports {
+            guard let reason = damage.reasons[report.member.id] else { continue }
+            if report.member.id != old?.id { Terminal.out("\(reason). Replace it next.\n") }
+            // The leader may have changed while the members hashed their keys.
+            guard let endpoint = report.endpoint, let target = MemberReplacement.soundVoters(damage, reports).first,
+                ((try? await context.client.call(.status, .init(), at: endpoint)) ?? report.status).leader == report.member.id
+            else { continue }
+            do throws(ClientError) {
+                _ = try await context.client.call(.moveLeader, .with { $0.targetID = target.member.id }, at: endpoint)
+            } catch {
+                throw failed(error).wrapped {
+                    "\(reason), and has not handed its leadership over (\($0)). Stop it, and repeat this command"
+                }
+            }
+            Terminal.out("\(reason). \(target.name) leads instead.\n")
         }
     }
 
@@ -135,15 +236,12 @@ enum ReplaceCommand {
         }
     }
 
-    /// How long a member may take to respond with its status.
-    private static let statusTimeout = Duration.seconds(2)
-
     /// Sends further requests only to other members than `old`, because a removed member may not respond any more, not even to the
     /// request for its removal.
     private static func avoid(_ old: Etcdserverpb_Member, _ members: [Etcdserverpb_Member], _ context: Context) async {
         var others: [String] = []
         for endpoint in context.client.endpoints {
-            let status = try? await context.client.call(.status, .init(), at: endpoint, timeout: statusTimeout)
+            let status = try? await context.client.call(.status, .init(), at: endpoint, timeout: MemberQueries.statusTimeout)
             if let status, status.header.memberID != old.id { others.append(endpoint) }
         }
         // The user may have named only the old member.
@@ -199,6 +297,12 @@ enum ReplaceCommand {
             }
             Terminal.out("Added learner \(hex(response.member.id)).\n")
         } catch {
+            if let old, Set(old.peerUrls) == Set(replacement.peerURLs), error.message == EtcdError.peerURLExist.message {
+                throw CommandExit(
+                    ExitCode.error,
+                    "member \(hex(old.id)) does not respond from here, but the cluster does not miss it. If it has failed, remove it, "
+                        + "and repeat this command: etcdctl member remove \(hex(old.id))")
+            }
             guard let old, wasAway, error.message == EtcdError.unhealthy.message else { throw failed(error) }
             try await checkOthers(than: old, members, context)
             Terminal.out("Member \(hex(old.id)) does not respond. It is removed first.\n")
@@ -239,7 +343,11 @@ enum ReplaceCommand {
     /// Whether the member does not respond at any of its addresses.
     private static func isAway(_ member: Etcdserverpb_Member?, _ context: Context) async -> Bool {
         guard let member else { return false }
-        for endpoint in member.clientUrls where (try? await context.client.call(.status, .init(), at: endpoint)) != nil { return false }
+        for endpoint in member.clientUrls {
+            // A process that was started with an empty directory may respond there as another member.
+            let status = try? await context.client.call(.status, .init(), at: endpoint)
+            if status?.header.memberID == member.id { return false }
+        }
         return true
     }
 

@@ -1,6 +1,7 @@
 // The command snapshot save: saves a member's database to a file. The file only appears under its name when it is complete.
 
 import EtcdClient
+import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdMessages
@@ -66,6 +67,8 @@ enum SnapshotCommand {
         long: """
             Saves the database of one member to <filename>. --endpoints must name only this member. Until the file is complete
             and on the disk, its name ends in .part. There is no time limit unless --command-timeout is set.
+
+            The members first compare their keys. Nothing is saved from a member that is known to be damaged.
             """,
         example: """
               etcdctl snapshot save backup.db
@@ -82,6 +85,7 @@ enum SnapshotCommand {
                 "snapshot must be requested to one selected node, not multiple [\(targets.joined(separator: " "))]"
             )
         }
+        try await refuseDamage(at: targets[0], try withoutLog(context))
         let part = path + ".part"
         do throws(CommandExit) {
             let version = try await fetch(context, from: targets[0], into: part, path: path)
@@ -91,6 +95,39 @@ enum SnapshotCommand {
             unlink(part)
             throw error
         }
+    }
+
+    /// A context whose failed requests are not logged, for requests that Go's etcdctl does not send.
+    private static func withoutLog(_ context: Context) throws(CommandExit) -> Context {
+        var configuration = context.client.configuration
+        configuration.onFailedAttempt = { _ in }
+        do throws(ClientError) {
+            let client = try Client(configuration, defaultSecurity: TransportSecurity())
+            return Context(invocation: context.invocation, client: client, printer: context.printer)
+        } catch {
+            throw failed(error, ExitCode.interrupted)
+        }
+    }
+
+    /// Fails if the member is known to be damaged. A snapshot is needed most when the cluster is in trouble, so this needs neither a
+    /// quorum nor the other members. If the member itself does not respond, the download reports that.
+    private static func refuseDamage(at endpoint: String, _ context: Context) async throws(CommandExit) {
+        guard let status = try? await context.client.call(.status, .init(), at: endpoint) else { return }
+        let list = try? await context.client.call(.memberList, .init(), at: endpoint, timeout: MemberQueries.statusTimeout)
+        let id = status.header.memberID, members = list?.members ?? []
+        var own = members.first { $0.id == id } ?? .with { $0.id = id }
+        own.clientUrls = [endpoint]
+        var reports = await MemberQueries.reports([own] + members.filter { $0.id != id }, context)
+        if reports[0].endpoint == nil { reports[0].status = status }
+        let damage = KnownDamage(reports)
+        if let reason = damage.reasons[id] ?? damage.dispute {
+            let sound = damage.dispute == nil ? MemberReplacement.soundVoters(damage, reports).compactMap(\.endpoint) : []
+            let advice = sound.first.map { "Save that of another member: --endpoints=\($0)" }
+            throw CommandExit(
+                ExitCode.interrupted,
+                "no snapshot is saved: \(reason). " + (advice ?? "To keep the data as they are, stop the member and copy its directory"))
+        }
+        if damage.lacksComparison { Terminal.error("Warning: the keys of some members could not be compared.\n") }
     }
 
     private static func log(_ message: String, _ fields: [(String, String)]) {

@@ -34,7 +34,7 @@ enum UpgradeCheckCommand {
         let alarms = try await Context.exitOnError { () async throws(ClientError) in
             try await context.client.call(.alarm, .with { $0.action = .get }).alarms
         }
-        let reports = await addHashes(await ask(members, context), context)
+        let reports = await MemberQueries.addHashes(await inParallel(members) { await ask($0, context) }, context)
         var findings = UpgradeChecks.findings(reports, alarms: alarms, target: target)
         findings.append(
             CertificateEnd.finding(
@@ -44,17 +44,6 @@ enum UpgradeCheckCommand {
         findings += await CertificateRulesCheck.findings(members, security: context.client.configuration.security)
         Terminal.out(try findings.text(format: context.printer.format.rawValue))
         try findings.requireSuccess()
-    }
-
-    private static func ask(_ members: [Etcdserverpb_Member], _ context: Context) async -> [MemberReport] {
-        await withTaskGroup(of: (Int, MemberReport).self) { group in
-            for (position, member) in members.enumerated() {
-                group.addTask { (position, await ask(member, context)) }
-            }
-            var reports: [(Int, MemberReport)] = []
-            for await report in group { reports.append(report) }
-            return reports.sorted { $0.0 < $1.0 }.map(\.1)
-        }
     }
 
     private static func ask(_ member: Etcdserverpb_Member, _ context: Context) async -> MemberReport {
@@ -83,30 +72,6 @@ enum UpgradeCheckCommand {
         }
         report.page = try? await MetricsPage.fetch(at: endpoint, security: context.client.configuration.security)
         return report
-    }
-
-    /// The maximal number of attempts to get comparable hashes of the keys. An attempt fails if the history is compacted after one
-    /// member has computed its hash and before another one has.
-    private static let hashAttemptsMax = 3
-
-    private static func addHashes(_ before: [MemberReport], _ context: Context) async -> [MemberReport] {
-        var reports = before
-        let voters = reports.indices.filter { reports[$0].endpoint != nil && !reports[$0].member.isLearner }
-        for _ in 0..<hashAttemptsMax {
-            var revision = Int64.max
-            for index in voters {
-                guard let endpoint = reports[index].endpoint else { continue }
-                let status = try? await context.client.call(.status, .init(), at: endpoint)
-                revision = min(revision, (status ?? reports[index].status).header.revision)
-            }
-            let common = revision
-            for index in voters {
-                guard let endpoint = reports[index].endpoint else { continue }
-                reports[index].hash = try? await context.client.call(.hashKV, .with { $0.revision = common }, at: endpoint)
-            }
-            if Set(voters.map { reports[$0].hash?.compactRevision }).count <= 1 { break }
-        }
-        return reports
     }
 
     /// The certificates of the members that responded, and the client certificate of this command.

@@ -1,0 +1,64 @@
+// Finds the members whose data must not be copied, from what the members say. `MemberQueries` collects their reports.
+
+import EtcdBase
+import EtcdMessages
+
+/// What is known about damage in a cluster.
+struct KnownDamage: Equatable {
+    /// Why each damaged member counts as damaged, in a sentence that names it.
+    private(set) var reasons: [UInt64: String] = [:]
+    /// The names of members that have different keys, if no majority tells which of them are right.
+    private(set) var disputed: [String] = []
+    /// Whether several voters could be asked, but their keys could not be compared.
+    private(set) var lacksComparison = false
+
+    init(_ reports: [MemberReport]) {
+        let alarmed = Set(reports.flatMap(\.status.errors).compactMap(Self.corruptMember))
+        for report in reports {
+            // A member that has found damage says so with the command that replaces it.
+            if let error = report.status.errors.first(where: { $0.split(separator: "`").contains("etcdctl member replace") }) {
+                reasons[report.member.id] = "\(report.name) reports damage (\(error))"
+            } else if alarmed.contains(report.member.id) {
+                reasons[report.member.id] = "\(report.name) has the alarm CORRUPT"
+            }
+        }
+        // Members with the same known damage must not outvote a sound one.
+        let voters = reports.filter { $0.endpoint != nil && !$0.member.isLearner && reasons[$0.member.id] == nil }
+        guard voters.count > 1 else { return }
+        let hashed = voters.filter { $0.hash != nil }
+        guard Self.areComparable(hashed) else {
+            lacksComparison = true
+            return
+        }
+        lacksComparison = hashed.count < voters.count
+        // Two members have the same name during a replacement, so they are told apart by their IDs.
+        switch UpgradeChecks.Agreement(hashed.map { (name: hex($0.member.id), value: $0.hash?.hash) }) {
+        case .all: break
+        case .except(let ids):
+            for report in hashed where ids.contains(hex(report.member.id)) {
+                reasons[report.member.id] = "\(report.name) has other keys than the majority"
+            }
+        case .none: disputed = hashed.map(\.name)
+        }
+    }
+
+    /// A sentence about the members in `disputed`; nil if there are none.
+    var dispute: String? {
+        disputed.isEmpty ? nil : "\(disputed.joined(separator: ", ")) have different keys, and no majority tells which are right"
+    }
+
+    /// The member that an error in a status names, if the error is the alarm CORRUPT.
+    private static func corruptMember(_ error: String) -> UInt64? {
+        let words = error.split(separator: " "), label = "memberID:"
+        guard words.contains("alarm:CORRUPT") else { return nil }
+        return words.first { $0.hasPrefix(label) }.flatMap { UInt64($0.dropFirst(label.count)) }
+    }
+
+    private static func areComparable(_ reports: [MemberReport]) -> Bool {
+        let hashes = reports.compactMap(\.hash)
+        guard Set(hashes.map(\.compactRevision)).count <= 1 else { return false }
+        // After a compaction, etcd 3.5 computes other hashes than later versions.
+        let generations = Set(reports.map { report in report.version.map { $0 < SemanticVersion(3, 6) } })
+        return generations.count <= 1 || hashes.allSatisfy { $0.compactRevision <= 0 }
+    }
+}
