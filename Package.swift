@@ -192,7 +192,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient", "EtcdClientTLS",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
-            "EtcdPeerTransport", nioHTTP1,
+            "EtcdPeerTransport", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdReplica",
         ]),
     module(
         "Etcdutl", in: "Tools",

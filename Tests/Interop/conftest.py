@@ -13,7 +13,7 @@ import verdicts
 # The files that `make test` runs, on debug programs. The others move much data or wait long, and run in `make test-release`.
 UNOPTIMISED = {
     "access_log", "addresses", "clients", "cluster", "configuration_files", "differential", "differential_auth", "documentation",
-    "etcdctl", "etcdctl_newer", "etcdutl_ours", "harness", "http_fields", "package_graph", "released", "start", "tls",
+    "etcdctl", "etcdctl_newer", "etcdutl_ours", "harness", "http_fields", "package_graph", "released", "start", "tls", "undo",
 }
 
 # A user's own settings would send etcdctl to another cluster, or conflict with its flags.

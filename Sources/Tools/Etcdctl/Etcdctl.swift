@@ -38,9 +38,9 @@ package enum Etcdctl {
                 SnapshotCommand.command
             ]
             + ConcurrencyCommands.all + AuthCommands.all
-            + [MirrorCommand.command, CheckCommand.command, TopCommand.command, versionCommand, completion, options]
+            + [MirrorCommand.command, CheckCommand.command, TopCommand.command, UndoCommand.command, versionCommand, completion, options]
         root.commands.sort { $0.name < $1.name }
-        root.additions = ["history", "top"]
+        root.additions = ["history", "top", "undo"]
         root.addHelp(
             "Prints the help text of a command", group: "utility", text: { Help.text($0) + footer }, usage: { Help.usage($0) })
         return root
@@ -111,11 +111,12 @@ package enum Etcdctl {
     // MARK: The manual
 
     private static let exits = [
-        ("0", "success"), ("1", "an error, an unhealthy member, a failed check, a lost lock or lease, or lost output"),
+        ("0", "success"),
+        ("1", "an error, an unhealthy member, a failed check, a lost lock or lease, keys that undo has left, or lost output"),
         ("2", "no connection, or invalid credentials"),
         ("3", "invalid input of a transaction or a watch"),
         ("4", "unsupported output format or combination of options"),
-        ("5", "an interrupted watch, or a snapshot that was not saved"),
+        ("5", "an interrupted watch or undo, or a snapshot that was not saved"),
         ("6", "a file could not be read or written"), ("128", "invalid arguments"),
     ]
 

@@ -21,14 +21,18 @@ enum HistoryCommand {
             names the logs of all members, or copies of them. Rotated files in the same folder are read, too, also compressed ones.
             The logs can have older changes than the cluster. A deletion without a caller may be the end of the key's lease. Other
             changes without a caller may belong to clients that have not waited for the response: their calls are shown separately.
+
+            With --prefix, it shows a line for each revision that has changed keys with this prefix. "etcdctl undo" takes one back.
             """,
         example: """
               etcdctl history greeting
               etcdctl history greeting --values --write-out=json
+              etcdctl history --prefix /config/
               etcdctl history /config/a --access-log m1/access.log,m2/access.log,m3/access.log
             """,
         flags: [
             Flag("access-log", nil, .stringList, "", "access logs of the members, separated by commas"),
+            Flag("prefix", nil, .bool, "", "show the revisions that have changed keys with this prefix"),
             Flag("values", nil, .bool, "", "print the values, and not only their sizes"),
         ],
         group: "kv"
@@ -37,6 +41,7 @@ enum HistoryCommand {
         let key = Data(word: call.arguments[0])
         let printer = try Context.printer(call)
         guard [.simple, .table, .json].contains(printer.format) else { throw printer.unsupported() }
+        if call.bool("prefix") { return try await PrefixHistory.show(key, call) }
         let logs = call.list("access-log")
         // Reads the logs first, because this may take longer than the timeout of requests.
         let calls = try await read(logs, key)
@@ -76,7 +81,7 @@ enum HistoryCommand {
     // MARK: The cluster
 
     /// The pause between two requests for a progress report. A member of Go etcd ignores them until it has sent all events.
-    private static let progressInterval = Duration.milliseconds(20)
+    static let progressInterval = Duration.milliseconds(20)
 
     /// Ends the watch when all changes have arrived.
     private struct Completion: Error {}

@@ -1,0 +1,182 @@
+// Reads past states and past events of a running cluster.
+
+import EtcdBase
+import EtcdClient
+import EtcdClientTLS
+import EtcdCommandLineKit
+import EtcdMessages
+import FoundationEssentials
+import SwiftProtobuf
+import Synchronization
+
+struct ClusterHistory: Sendable {
+    let client: Client
+    /// A client that refuses responses of more than `wholeResponseBytesMax`.
+    private let limitedClient: Client
+    /// The limit for each request, and for the silence of a watch.
+    let timeout: Duration
+    /// The revision of the store when the command began.
+    let latest: Int64
+    let clusterID: UInt64
+    /// The keys that the command is about. The user may have no permission for others.
+    let interval: KeyInterval
+
+    /// Go etcd needs a minute to cut the events of 100,000 deletions into fragments. So fragments are asked for only after a response
+    /// was larger than this.
+    private static let wholeResponseBytesMax = 16 << 20
+    /// Leaves Go etcd the time for a fragment.
+    private static let timeoutDefault = Duration.seconds(120)
+
+    init(_ call: Invocation, _ interval: KeyInterval) async throws {
+        // Refusals are expected, because they are the only way to learn a member's limits. So they are not logged.
+        client = try await connect(call, logger: Settings.isOn("debug", call) ? "etcd-client" : nil).client
+        var limited = client.configuration
+        limited.responseBytesMax = min(limited.responseBytesMax, Self.wholeResponseBytesMax)
+        limitedClient = try Client(limited, defaultSecurity: TransportSecurity())
+        timeout = Settings.isSet("command-timeout", call) ? Settings.duration("command-timeout", call) : Self.timeoutDefault
+        // This request has the usual time limit, so that the command fails soon if no member can be reached.
+        let header = try await client.call(.range, Self.probe(interval, at: 0)).header
+        (latest, clusterID, self.interval) = (header.revision, header.clusterID, interval)
+    }
+
+    // MARK: States
+
+    private static func probe(_ interval: KeyInterval, at revision: Int64) -> Etcdserverpb_RangeRequest {
+        .with { ($0.key, $0.revision, $0.countOnly) = (Data(interval.start.array), revision, true) }
+    }
+
+    func isCompacted(_ revision: Int64) async throws -> Bool {
+        do throws(ClientError) {
+            _ = try await client.call(.range, Self.probe(interval, at: revision), timeout: timeout)
+            return false
+        } catch {
+            guard error.matches(.compacted) else { throw error }
+            return true
+        }
+    }
+
+    func state(at revision: Int64) -> StoreState { StoreState(revision: revision) { try await read($0[...]) } }
+
+    private func read(_ requests: ArraySlice<Etcdserverpb_RangeRequest>) async throws -> [Etcdserverpb_RangeResponse] {
+        guard let first = requests.first else { return [] }
+        if requests.count == 1 { return [try await client.call(.range, first, timeout: timeout)] }
+        do {
+            let operations = requests.map { request in Etcdserverpb_RequestOp.with { $0.requestRange = request } }
+            let responses = try await client.call(.txn, .with { $0.success = operations }, timeout: timeout).responses
+            guard responses.count == requests.count else {
+                throw CommandExit(ExitCode.error, "the member has sent \(responses.count) responses to \(requests.count) reads")
+            }
+            return responses.map(\.responseRange)
+        } catch let error as ClientError where error.needsSmallerRequest {
+            let half = requests.count / 2
+            return try await read(requests.prefix(half)) + read(requests.dropFirst(half))
+        }
+    }
+
+    // MARK: Events
+
+    /// Passes the events of the revisions from `first` to `last` to `add`, as far as they are not compacted.
+    /// - Parameter needsPuts: if false, `add` may get only deletions.
+    /// - Returns: the result, and the revision at which it begins. That is above `first` after a compaction.
+    func reduce<Value: Sendable>(
+        from first: Int64, through last: Int64, needsPuts: Bool, into empty: Value,
+        _ add: @escaping @Sendable (inout Value, Mvccpb_Event) -> Void
+    ) async throws -> (value: Value, start: Int64) {
+        // A watch does not say when it has sent the past. Progress reports do, but those of old releases can overtake the events. Each
+        // revision has an event, so a watch of all keys needs no reports.
+        let version = try? await client.call(.status, .init(), timeout: timeout).version
+        var watchesAll = !Self.reportsProgressInOrder(version ?? "")
+        var (start, needsFragments) = (first, false)
+        while start <= last {
+            // The event of a compaction's own revision may be gone.
+            let needsReports = !watchesAll || start == last
+            var request = Etcdserverpb_WatchCreateRequest()
+            let watched = needsReports ? interval : .all
+            (request.key, request.rangeEnd) = (Data(watched.start.array), watched.rangeEnd)
+            (request.startRevision, request.fragment) = (start, needsFragments)
+            if needsReports, !needsPuts { request.filters = [.noput] }
+            do {
+                return (try await watch(request, through: last, needsReports: needsReports, into: empty, add), start)
+            } catch let error as ClientError {
+                if let revision = error.compactRevision, revision > start {
+                    start = revision
+                } else if !needsFragments, error.needsSmallerRequest {
+                    needsFragments = true
+                } else if !needsReports, error.matches(.permissionDenied) {
+                    watchesAll = false
+                } else {
+                    throw error
+                }
+            }
+        }
+        return (empty, start)
+    }
+
+    static func reportsProgressInOrder(_ version: String) -> Bool {
+        !version.split(separator: ".").map { Int($0) ?? 0 }.lexicographicallyPrecedes([3, 5, 13])
+    }
+
+    /// Ends the watch when all events have arrived.
+    private struct Completion: Error {}
+
+    private final class Collection<Value: Sendable>: Sendable {
+        struct State {
+            var value: Value
+            /// The number of progress reports since the last event.
+            var reports = 0
+            var responses = 0
+            var isComplete = false
+        }
+
+        let state: Mutex<State>
+
+        init(_ value: Value) { state = Mutex(State(value: value)) }
+    }
+
+    private func watch<Value: Sendable>(
+        _ request: Etcdserverpb_WatchCreateRequest, through last: Int64, needsReports: Bool, into empty: Value,
+        _ add: @escaping @Sendable (inout Value, Mvccpb_Event) -> Void
+    ) async throws -> Value {
+        let (collection, client) = (Collection(empty), request.fragment ? client : limitedClient)
+        let progress = AsyncStream(unfolding: { () async -> Etcdserverpb_WatchRequest? in
+            try? await Task.sleep(for: HistoryCommand.progressInterval)
+            return Etcdserverpb_WatchRequest.with { $0.progressRequest = .init() }
+        })
+        @Sendable func receive(_ response: Etcdserverpb_WatchResponse) throws {
+            guard !response.canceled else { return }
+            try collection.state.withLock { state in
+                state.responses += 1
+                for event in response.events where event.kv.modRevision <= last && interval.contains(Bytes(event.kv.key)) {
+                    add(&state.value, event)
+                }
+                if let reached = response.events.last?.kv.modRevision {
+                    state.reports = 0
+                    state.isComplete = reached > last || reached == last && !response.fragment
+                } else if needsReports, response.header.revision >= last {
+                    state.reports += 1
+                    state.isComplete = state.reports >= KeyHistory.reportsMin
+                }
+                if state.isComplete { throw Completion() }
+            }
+        }
+        do {
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { try await client.watch(request, requests: needsReports ? progress : nil, receive: receive) }
+                group.addTask {
+                    var seen: Int
+                    repeat {
+                        seen = collection.state.withLock { $0.responses }
+                        try await Task.sleep(for: timeout)
+                    } while collection.state.withLock({ $0.responses }) > seen
+                    throw CommandExit(ExitCode.error, "no member has sent the history for \(goText(timeout))")
+                }
+                defer { group.cancelAll() }
+                try await group.next()
+            }
+        } catch {
+            // A watch always ends with an error.
+            if !collection.state.withLock({ $0.isComplete }) { throw error }
+        }
+        return collection.state.withLock { $0.value }
+    }
+}

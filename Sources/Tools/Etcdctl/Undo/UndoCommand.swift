@@ -1,0 +1,161 @@
+// The command undo: puts back what revisions have changed, in a running cluster.
+
+import EtcdBase
+import EtcdClient
+import EtcdCommandLineKit
+import EtcdGoCompatibility
+import EtcdMessages
+import FoundationEssentials
+
+enum UndoCommand {
+    static let command = Command(
+        "undo",
+        "[options] <revision>",
+        "Puts back what a revision has changed",
+        long: """
+            Gives the keys that a revision has changed the values and leases that they had before it, and deletes those that it has
+            created. "etcdctl history --prefix" finds the revision. If it is compacted, --from reads the old values from backups.
+
+            A key is left as it is if it was changed or deleted later, or if its old lease has ended. Such keys are listed, and the
+            exit code is then 1.
+
+            The keys are written in many transactions, so clients can see a part of them. An interrupted command can be repeated.
+            With --since, it first prints the last revision that it takes: give that to the repeated command as --until.
+            """,
+        example: """
+              etcdctl undo --since 8 --prefix greeting --dry-run
+              etcdctl undo --since 8 --prefix greeting
+              etcdctl undo 8
+              etcdctl undo 8 --from /backup
+            """,
+        flags: [
+            Flag("prefix", nil, .string, "", "undo only the changes of keys with this prefix"),
+            Flag("dry-run", nil, .bool, "", "show what would be done, and write nothing"),
+            Flag("since", nil, .bool, "", "also undo all later revisions"),
+            Flag("until", nil, .int, "0", "with --since: the last revision to undo (default: the latest)"),
+            Flag("from", nil, .string, "", "the directory of a member's --backup-to, for revisions that are compacted"),
+            Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),
+        ],
+        group: "kv"
+    ) { call in
+        let (first, last) = try revisions(call)
+        let printer = try Context.printer(call)
+        guard [.simple, .json].contains(printer.format) else { throw printer.unsupported() }
+        do {
+            let cluster = try await ClusterHistory(call, KeyInterval(prefix: Data(word: call.string("prefix"))))
+            guard last ?? first <= cluster.latest else {
+                throw CommandExit(ExitCode.error, "revision \(last ?? first) is in the future: the cluster is at \(cluster.latest)")
+            }
+            let report = UndoReport(printer, revisions: first...(last ?? cluster.latest), isDryRun: call.bool("dry-run"))
+            try await undo(cluster, report, isOpenEnded: last == nil, call)
+        } catch let error as ClientError where error.matches(.permissionDenied) {
+            throw failed(error).wrapped { "\($0). The user must be allowed to read all keys, or those of --prefix" }
+        } catch {
+            throw failed(error)
+        }
+    }
+
+    /// - Returns: the revisions to undo; `last` is nil for all up to the latest.
+    private static func revisions(_ call: Invocation) throws(CommandExit) -> (first: Int64, last: Int64?) {
+        guard call.arguments.count == 1 else { throw badArguments("undo command needs one argument as revision") }
+        guard let first = Int64(call.arguments[0]), first > 1 else {
+            throw badArguments("\(call.arguments[0].quoted) is not the revision of a change: those are numbers from 2 on")
+        }
+        // An empty variable in a script must not widen the command to all keys.
+        for name in ["prefix", "from"] where call.changed.contains(name) && call.string(name).isEmpty {
+            throw badArguments("empty string is passed to --\(name) option")
+        }
+        if call.changed.contains("backup-key-file"), !call.changed.contains("from") { throw badArguments("--backup-key-file needs --from") }
+        guard call.changed.contains("until") else { return (first, call.bool("since") ? nil : first) }
+        let last = call.int("until")
+        guard last >= first else { throw badArguments("--until \(last) is before revision \(first)") }
+        guard call.bool("since") || last == first else {
+            throw badArguments("--until needs --since, which undoes all revisions from \(first) to \(last)")
+        }
+        return (first, last)
+    }
+
+    private static func undo(_ cluster: ClusterHistory, _ report: UndoReport, isOpenEnded: Bool, _ call: Invocation) async throws {
+        let revisions = report.revisions
+        let (before, after) = try await states(around: revisions, cluster, call)
+        var scope = UndoScope()
+        var comparison = StateComparison(before, after, in: cluster.interval)
+        while let difference = try await comparison.next(1).first { scope.add(difference) }
+        if scope.interval == nil, !call.bool("since") {
+            let keys = call.changed.contains("prefix") ? "key with the prefix \(Data(word: call.string("prefix")).quoted)" : "key"
+            throw CommandExit(ExitCode.error, "revision \(revisions.lowerBound) has changed no \(keys)")
+        }
+        report.begin(scope, isOpenEnded: isOpenEnded)
+        var run = UndoRun(cluster, before: before, after: after, report: report)
+        do {
+            if let interval = scope.interval { try await run.run(in: interval) }
+        } catch {
+            let exit = failed(error)
+            run.report.end(written: run.written, error: exit.message)
+            let isCompacted = (error as? ClientError)?.matches(.compacted) == true
+            let flags = (isOpenEnded ? ["--until=\(revisions.upperBound)"] : []) + (isCompacted ? ["--from"] : [])
+            let addition = flags.isEmpty ? "" : " with " + flags.joined(separator: " and ")
+            throw exit.wrapped { "\($0). The undo is incomplete: repeat the command\(addition)" }
+        }
+        run.report.end(written: run.written, error: nil)
+        if run.report.left > 0 {
+            throw CommandExit(ExitCode.error, "\(run.report.left) of the keys \(report.isDryRun ? "would be" : "were") left as they are")
+        }
+    }
+
+    /// The states before and after the revisions. Each comes from the cluster, unless it is compacted.
+    private static func states(
+        around revisions: ClosedRange<Int64>, _ cluster: ClusterHistory, _ call: Invocation
+    ) async throws -> (before: StoreState, after: StoreState) {
+        let (old, new, path) = (revisions.lowerBound - 1, revisions.upperBound, call.string("from"))
+        guard try await cluster.isCompacted(old) else {
+            if !path.isEmpty { Terminal.error("The cluster still has revision \(old), so the backups are not read.\n") }
+            return (cluster.state(at: old), cluster.state(at: new))
+        }
+        guard !path.isEmpty else {
+            throw CommandExit(
+                ExitCode.error,
+                "the state before revision \(revisions.lowerBound) is compacted. --from reads it from the directory of a member's --backup-to"
+            )
+        }
+        let wanted = try await cluster.isCompacted(new) ? [new, old] : [old]
+        let backups = BackupStates(path: path, keyPath: call.string("backup-key-file"), clusterID: cluster.clusterID)
+        let start = ContinuousClock.now
+        let states = try await Progress.showing({ "reading the backups, \(Progress.seconds(since: start))" }) {
+            try await backups.states(at: wanted)
+        }
+        for state in states { try await checkSameHistory(state, cluster, path: path) }
+        return wanted.count == 2 ? (states[1], states[0]) : (states[0], cluster.state(at: new))
+    }
+
+    /// The number of keys whose values are compared, too. Another history hardly has the same revisions, unless a script has written both.
+    private static let comparedValuesMax = 32
+
+    /// A cluster that has started anew has the ID of the old one. But a key that has not changed since a revision is the same in each
+    /// true backup of that revision. Keys outside of the prefix are checked, too, because a deleted prefix has none.
+    private static func checkSameHistory(_ backup: StoreState, _ cluster: ClusterHistory, path: String) async throws {
+        func check(_ interval: KeyInterval) async throws {
+            let present = cluster.state(at: 0)
+            var comparison = StateComparison(backup, present, in: interval)
+            var compared = 0
+            while let key = try await comparison.nextKey() {
+                guard key.after != 0, key.after <= backup.revision else { continue }
+                var isSame = key.before == key.after
+                if isSame, compared < comparedValuesMax, let pair = try await present.pairs([key.key])[0], pair.modRevision == key.after {
+                    compared += 1
+                    isSame = try await backup.pairs([key.key])[0]?.value == pair.value
+                }
+                guard !isSame else { continue }
+                throw CommandExit(
+                    ExitCode.error,
+                    "the backups in \(path) are not of this cluster's history: \(Data(key.key.array).quoted) differs at revision \(backup.revision)"
+                )
+            }
+        }
+        do {
+            try await check(.all)
+        } catch let error as ClientError where error.matches(.permissionDenied) {
+            try await check(cluster.interval)
+        }
+    }
+}
