@@ -95,8 +95,10 @@ struct ClusterHistory: Sendable {
             (request.key, request.rangeEnd) = (Data(watched.start.array), watched.rangeEnd)
             (request.startRevision, request.fragment) = (start, needsFragments)
             if needsReports, !needsPuts { request.filters = [.noput] }
+            // Go etcd sends a thousand revisions at once. With their values they often exceed the limit, and would always be slow.
+            let watcher = needsFragments || needsPuts ? client : limitedClient
             do {
-                return (try await watch(request, through: last, needsReports: needsReports, into: empty, add), start)
+                return (try await watch(request, with: watcher, through: last, needsReports: needsReports, into: empty, add), start)
             } catch let error as ClientError {
                 if let revision = error.compactRevision, revision > start {
                     start = revision
@@ -134,10 +136,10 @@ struct ClusterHistory: Sendable {
     }
 
     private func watch<Value: Sendable>(
-        _ request: Etcdserverpb_WatchCreateRequest, through last: Int64, needsReports: Bool, into empty: Value,
+        _ request: Etcdserverpb_WatchCreateRequest, with client: Client, through last: Int64, needsReports: Bool, into empty: Value,
         _ add: @escaping @Sendable (inout Value, Mvccpb_Event) -> Void
     ) async throws -> Value {
-        let (collection, client) = (Collection(empty), request.fragment ? client : limitedClient)
+        let collection = Collection(empty)
         let progress = AsyncStream(unfolding: { () async -> Etcdserverpb_WatchRequest? in
             try? await Task.sleep(for: HistoryCommand.progressInterval)
             return Etcdserverpb_WatchRequest.with { $0.progressRequest = .init() }
