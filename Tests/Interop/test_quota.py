@@ -29,9 +29,9 @@ def alarms(member):
     return {alarm["memberID"] for alarm in ask(member, "/v3/maintenance/alarm", {"action": "GET"}).get("alarms", [])}
 
 
-def fill(member):
+def fill(member, value=VALUE):
     for number in range(200):
-        if is_refused(member, f"k{number}"):
+        if is_refused(member, f"k{number}", value):
             return
     pytest.fail("the quota was never reached")
 
@@ -62,3 +62,16 @@ def test_the_alarm_ends_when_there_is_room(tmp_path, kinds):
             ask(ours, "/v3/maintenance/alarm", {"action": "DEACTIVATE", "memberID": member, "alarm": "NOSPACE"})
         assert not is_refused(ours, "k")
         wait_for(lambda: ours.get("/health")[0] == 200)
+
+
+def test_the_alarm_ends_without_a_defragmentation(tmp_path):
+    """The whole file is smaller than the free space at which files with the default quota begin to shrink."""
+    with Cluster(tmp_path, kinds=("ours",), extra=["--quota-backend-bytes=2000000"]) as cluster:
+        member, = cluster.members
+        value = b64("v" * 100_000)
+        fill(member, value)
+        wait_for(lambda: alarms(member))
+        revision = ask(member, "/v3/kv/deleterange", {"key": b64("k"), "range_end": b64("l")})["header"]["revision"]
+        ask(member, "/v3/kv/compaction", {"revision": revision, "physical": True})
+        wait_for(lambda: not alarms(member), 60)
+        assert not is_refused(member, "k", value)

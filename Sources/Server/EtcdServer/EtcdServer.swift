@@ -311,6 +311,12 @@ package final class EtcdServer {
         settings.databaseShrinking.freePercent = Int(clamping: configuration.storage.autoShrinkFreePercent)
         // The file should become small enough for the NOSPACE alarm to end.
         settings.databaseShrinking.urgentSizeBytes = settings.quotaBytes / 100 * configuration.storage.quotaAlarmClearPercent
+        if settings.quotaBytes > 0 {
+            // A file within a small quota never has as much free space as the usual limits ask for.
+            settings.databaseShrinking.freeBytesMin = min(settings.databaseShrinking.freeBytesMin, settings.quotaBytes / 10)
+            settings.databaseShrinking.movedBytesMax = min(
+                settings.databaseShrinking.movedBytesMax, Int(clamping: settings.quotaBytes / 32))
+        }
         settings.persistsLeaseCheckpoints = gates.isEnabled(.leaseCheckpointPersist)
         return settings
     }
