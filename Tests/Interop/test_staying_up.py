@@ -294,8 +294,8 @@ def test_a_failed_restore_keeps_the_volume_for_the_wal(tmp_path):
     with harness.Member(tmp_path / "data", extra=[f"--backup-to={tmp_path}/backup"]):
         wait_for(lambda: list(tmp_path.glob("backup/*.db")))
     (tmp_path / "volume" / "lost+found").mkdir(parents=True)
-    (tmp_path / "nowhere").symlink_to(tmp_path / "missing")
-    flags = [f"--from={tmp_path}/backup", f"--data-dir={tmp_path}/nowhere/data", f"--wal-dir={tmp_path}/volume"]
+    # The revision overflows, which shows only after the database was copied.
+    flags = [f"--from={tmp_path}/backup", f"--data-dir={tmp_path}/new", f"--wal-dir={tmp_path}/volume", f"--bump-revision={(1 << 64) - 1}"]
     result = subprocess.run([UTL, "snapshot", "restore", *flags], capture_output=True, text=True, timeout=60)
     assert result.returncode == 1 and "restoring snapshot" in result.stderr, result.stderr
     assert os.listdir(tmp_path / "volume") == ["lost+found"]
