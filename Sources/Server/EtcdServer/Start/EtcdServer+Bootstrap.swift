@@ -1,11 +1,15 @@
 // Errors that prevent a start, logged with etcd's messages because operators search for those.
 
+import EtcdBBolt
+import EtcdBackend
 import EtcdBase
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMembership
+import EtcdRaftMessages
 import EtcdServerConfiguration
 import EtcdServerLog
+import EtcdWAL
 
 extension EtcdServer {
     /// Runs a part of the bootstrap, and logs `bootstrap failed` if it throws an error.
@@ -23,6 +27,14 @@ extension EtcdServer {
     /// belong into a data directory.
     func checkDataDirectory() throws {
         let names = (try? POSIXFileSystem().list(configuration.dataDirectory)) ?? []
+        // etcdutl builds `member` in this directory, and moves it up last.
+        if names.contains("restore.tmp"), !names.contains("member") {
+            let path = configuration.dataDirectory
+            throw ServerStartError(
+                description: "a restore into \(path) has not finished; repeat it, or remove \(path)/restore.tmp to start without its data",
+                message: "refusing to start on an unfinished restore")
+        }
+        try refuseOldLog()
         for name in names where name != "member" && name != "proxy" {
             logger.warn(
                 "found invalid file under data directory",
@@ -34,6 +46,41 @@ extension EtcdServer {
             names.contains("member")
             ? "invalid datadir; both member and proxy directories exist" : "v2 http proxy has already been deprecated in 3.6"
         throw ServerStartError(description: reason, message: reason)
+    }
+
+    /// Refuses a `--wal-dir` while the log of a restore lies unused in the data directory. The old log would apply the entries again
+    /// that the restore was meant to undo, and would bring back the old cluster's IDs.
+    private func refuseOldLog() throws {
+        let (files, inside, chosen) = (POSIXFileSystem(), configuration.memberDirectory + "/wal", configuration.effectiveWALDirectory)
+        // A database that is beyond the inner log has been used with the other one.
+        guard inside != chosen, let restored = try? WriteAheadLog.scan(files, inside), let applied = storedConsistentIndex(),
+            applied <= restored.coveredIndex
+        else { return }
+        let problem = "\(inside) has the log of a restore, but --wal-dir=\(chosen) has"
+        guard (try? WALDirectory.holdsLog(files, chosen)) == true else {
+            throw ServerStartError(
+                description: "\(problem) none; move the files of \(inside) there, or start without --wal-dir",
+                message: "refusing to start a restored member without its log")
+        }
+        // The start reports a log that cannot be read.
+        guard let log = try? WriteAheadLog.scan(files, chosen) else { return }
+        // The IDs alone do not show a copy or a link, because a restore with the same URLs repeats them.
+        if log.metadata == restored.metadata, log.hardState == restored.hardState, log.coveredIndex == restored.coveredIndex { return }
+        throw ServerStartError(
+            description: "\(problem) another log, which would undo the restore; "
+                + "move the files of \(chosen) away and those of \(inside) there, or start without --wal-dir. "
+                + "If \(chosen) began as a copy of the restored log, remove \(inside) instead",
+            message: "refusing to start a restored member with an old log")
+    }
+
+    /// Nil if the database cannot be read, which the start reports later.
+    private func storedConsistentIndex() -> LogIndex? {
+        var options = DatabaseOptions()
+        options.readOnly = true
+        guard let database = try? Database.open(configuration.snapshotDirectory + "/db", fileSystem: POSIXFileSystem(), options: options)
+        else { return nil }
+        defer { database.close() }
+        return (try? StoredMeta(database.beginRead()))?.consistentIndex
     }
 
     /// Refuses to begin a new cluster in a default data directory that has a member's data one level down. etcd's own image keeps
