@@ -21,7 +21,9 @@ private func wellFormedLog(_ key: BackupKey?) -> (file: BackupFile, bytes: [UInt
     do {
         try directory.create()
         let beginning = BackupMark(time: 0, index: 0, revision: 1)
-        var log = try directory.beginLog(after: .newChain(BackupSource(clusterID: 1, memberID: 2), term: 2, mark: beginning))
+        var start = BackupPosition.newChain(BackupSource(clusterID: 1, memberID: 2), term: 2, mark: beginning)
+        start.lineage = directory.lineage(at: start, note: HistoryNote(entries: entries), among: []) { _ in nil }.anchored(after: entries)
+        var log = try directory.beginLog(after: start)
         for entry in entries {
             try log.append([EncodedEntry(entry)])
             try log.mark(BackupMark(time: Int64(entry.index) * 1_000_000_000, index: entry.index, revision: Int64(entry.index) + 1))
@@ -42,6 +44,7 @@ func fuzzBackupLogs(_ input: UnsafeRawBufferPointer) {
     var choices = Choices(input)
     let kind = choices.byte()
     let bytes = kind & 1 == 0 ? choices.remaining() : edited(plainLog.bytes, by: &choices)
+    _ = HistoryNote(decoding: Bytes(bytes))
     _ = try? BackupLogContents(decoding: Bytes(bytes), path: plainLog.file.path)
     let directory = BackupDirectory(directoryPath, fileSystem: disk(with: bytes, at: plainLog.file.path))
     _ = try? directory.catalog()

@@ -15,6 +15,7 @@ import pytest
 
 import harness
 from boltfile import BoltFile, database
+from cluster import QUICK_ELECTIONS, Cluster
 from harness import b64, wait_for
 from test_disk import Writers, check
 from test_grpc import fields
@@ -206,13 +207,18 @@ def test_a_failing_disk_or_command_stops_no_request(tmp_path):
     """The directory of the backups is a file at first, and the command always fails."""
     backup = tmp_path / "backup"
     backup.write_text("")
-    with harness.Member(tmp_path / "data", extra=["--backup-to", str(backup), "--backup-command", "false %p"]) as member:
+    command = "sh -c 'head -c 100000 /dev/zero >&2; echo no such bucket >&2; exit 3' %p"
+    extra = ["--backup-to", str(backup), "--backup-command", command, "--enable-status-page"]
+    with harness.Member(tmp_path / "data", extra=extra) as member:
         wait_for(lambda: "the backup failed and will be tried again" in member.log())
+        assert "The backup of default fails" in member.get("/status")[1]["text"]
         member.put("a", "1")
         assert metric(member, 'etcd_backup_failures_total{type="log"}') >= 1
         backup.unlink()
         wait_for(lambda: "backups continue" in member.log(), 30)
         wait_for(lambda: "the backup command failed" in member.log(), 30)
+        line = json.loads(next(line for line in member.log().splitlines() if "the backup command failed" in line))
+        assert line["stderr"].endswith("no such bucket") and len(line["stderr"]) <= 4096
         assert metric(member, 'etcd_backup_failures_total{type="command"}') >= 1
         assert metric(member, "etcd_backup_command_waiting_files") >= 1
         assert metric(member, "etcd_backup_failing") == 1
@@ -242,7 +248,7 @@ def test_an_empty_start_keeps_the_backups_of_the_lost_cluster(tmp_path):
     finally:
         member.kill()
 
-    lost, empty = (history["id"] for history in json.loads(run(UTL, "backup", "list", backup, "-w", "json"))["histories"])
+    lost, empty = (history["id"] for history in histories(backup))
     words = [UTL, "snapshot", "restore", "--from", backup, "--data-dir", restored]
     asked = refusal(*words)
     assert lost in asked and empty in asked and "--history" in refusal(UTL, "backup", "verify", backup)
@@ -257,14 +263,61 @@ def test_an_empty_start_keeps_the_backups_of_the_lost_cluster(tmp_path):
         assert "requires --from" in refusal(UTL, "snapshot", "restore", snapshot, flag, "--data-dir", tmp_path / "other")
 
 
+def histories(backup):
+    return json.loads(run(UTL, "backup", "list", backup, "-w", "json"))["histories"]
+
+
+@needs_etcdutl
+def test_a_new_member_and_a_recovered_cluster_know_their_history(tmp_path):
+    """The only writer begins on a member that is made from a snapshot, so its WAL has nothing in common with the earlier backups."""
+    backup, old = tmp_path / "backup", tmp_path / "old"
+    writes, flags = ["--backup-to", str(backup)], [*QUICK_ELECTIONS, "--snapshot-count=5", "--snapshot-catchup-entries=1"]
+    with Cluster(tmp_path, kinds=("ours",), extra=flags) as cluster:
+        first, = cluster.members
+        first.stop()
+        first.extra += writes
+        first.start()
+        wait_for(lambda: "saved full backup" in first.log())
+        first.stop()
+        del first.extra[-len(writes):]
+        first.start()
+        for number in range(30):
+            first.put("k", str(number))
+        second = cluster.add("ours", start=False)
+        second.extra += writes
+        second.start()
+        wait_for(lambda: "saved full backup" in second.log())
+        assert "applied snapshot" in second.log()
+        second.stop()
+    assert len(histories(backup)) == 1
+    second.directory.rename(old)
+
+    member = harness.Member(tmp_path / "recovered", extra=harness.ceiling() + writes)
+    peer = f"http://127.0.0.1:{member.peer}"
+    run(UTL, "recover", "--survivors", old, "--data-dir", member.directory, f"--initial-cluster=default={peer}",
+        "--initial-advertise-peer-urls", peer)
+    with member:
+        wait_for(lambda: "saved full backup" in member.log())
+        member.put("recovered", "1")
+        member.stop()
+    before, after = histories(backup)
+    assert after["continues"] == [before["id"]]
+    run(UTL, "snapshot", "restore", "--from", backup, "--data-dir", tmp_path / "restored")
+    assert stored_keys(tmp_path / "restored") == {b"k": b"29", b"recovered": b"1"}
+
+
 @needs_etcdutl
 def test_recorded_backups_of_version_2_keep_their_histories(tmp_path):
-    """The recording has a cluster with the key `first`, and one that was restored from it and got the key `second`."""
+    """The recording has a cluster with the key `first`, and one that was restored from it and got the key `second`. It also
+    has the file `member/history` of the second one."""
     shutil.unpack_archive(Path(__file__).parents[1] / "Released/backups-version-2.tar.gz", tmp_path)
-    old, new = json.loads(run(UTL, "backup", "list", tmp_path / "backup", "-w", "json"))["histories"]
+    old, new = histories(tmp_path / "backup")
     assert (old["continues"], new["continues"]) == ([], [old["id"]])
     words = [UTL, "snapshot", "restore", "--from", tmp_path / "backup", "--data-dir"]
     run(*words, tmp_path / "new")
     assert stored_keys(tmp_path / "new") == {b"first": b"1", b"second": b"2"}
     assert "raised by 2000000000" in run(*words, tmp_path / "old", "--history", old["id"])
     assert stored_keys(tmp_path / "old") == {b"first": b"1"}
+    # A restore writes only the second field of the note, which names the history that it continues.
+    run(*words, tmp_path / "again", "--history", old["id"])
+    assert (tmp_path / "again/member/history").read_bytes()[:-4] in (tmp_path / "history").read_bytes()

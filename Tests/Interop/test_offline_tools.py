@@ -25,7 +25,7 @@ ALL = {**EARLY, "late": "1"}
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    """A snapshot with the early keys, and three data directories. `behind` lacks the last write."""
+    """A snapshot and a backup with the early keys, and three data directories. `behind` lacks the last write."""
     folder = tmp_path_factory.mktemp("files")
     with Cluster(folder) as cluster:
         leader = cluster.leader()
@@ -42,7 +42,22 @@ def files(tmp_path_factory):
     for name, member in (("newest", leader), ("other", other), ("behind", behind)):
         member.directory.rename(folder / name)
         (folder / f"{name}.name").write_text(member.name)
+    with harness.Member(folder / "backed-up", extra=[f"--backup-to={folder}/backup"]) as member:
+        harness.wait_for(lambda: "saved full backup" in member.log())
+        for key, value in EARLY.items():
+            member.put(key, value)
+        member.stop()
     return folder
+
+
+def source(files, kind):
+    return files / "snapshot.db" if kind == "file" else f"--from={files}/backup"
+
+
+def refused_start(member):
+    done = subprocess.run(member.arguments(), capture_output=True, text=True, timeout=30, env=harness.clean_environment())
+    assert done.returncode == 1, done.stderr
+    return done.stderr
 
 
 def copies(files, tmp_path, *names):
@@ -78,13 +93,14 @@ def owners(directory):
     return {(path.stat().st_uid, path.stat().st_gid) for path in [directory, *directory.rglob("*")]}
 
 
-def test_a_restore_works_on_a_volume_and_after_a_failure(files, tmp_path):
+@pytest.mark.parametrize("kind", ["file", "backup"])
+def test_a_restore_works_on_a_volume_and_after_a_failure(files, tmp_path, kind):
     member = harness.Member(tmp_path / "volume")
     (member.directory / "lost+found").mkdir(parents=True)
     (tmp_path / "cut.db").write_bytes((files / "snapshot.db").read_bytes()[:-100])
     assert "missing hash" in utl("snapshot", "restore", tmp_path / "cut.db", *identity(member), code=1)
     assert os.listdir(member.directory) == ["lost+found"]
-    words = ["snapshot", "restore", files / "snapshot.db", *identity(member)]
+    words = ["snapshot", "restore", source(files, kind), *identity(member)]
     descriptor = os.open(member.directory, os.O_RDONLY)
     fcntl.flock(descriptor, fcntl.LOCK_EX)
     assert "another restore" in utl(*words, code=1)
@@ -96,11 +112,11 @@ def test_a_restore_works_on_a_volume_and_after_a_failure(files, tmp_path):
 
 
 @pytest.mark.skipif(not shutil.which("strace"), reason="strace is not installed")
-@pytest.mark.parametrize("wal", [None, "wal", "data/wal", "data/member/log"])
-def test_a_restore_that_is_killed_before_any_rename_can_be_repeated(files, tmp_path, wal):
+@pytest.mark.parametrize("kind, wal", [("backup", None), *(("file", wal) for wal in (None, "wal", "data/wal", "data/member/log"))])
+def test_a_restore_that_is_killed_before_any_rename_can_be_repeated(files, tmp_path, kind, wal):
     flags = [f"--wal-dir={tmp_path / wal}"] if wal else []
     member = harness.Member(tmp_path / "data", extra=flags)
-    words = [UTL, "snapshot", "restore", files / "snapshot.db", *identity(member), *flags]
+    words = [UTL, "snapshot", "restore", source(files, kind), *identity(member), *flags]
     leftovers = tmp_path / "leftovers"
     for count in range(1, 10):
         strace = ["strace", "-f", "-o", "/dev/null", "-e", "trace=/^rename", "-e", f"inject=/^rename:signal=KILL:when={count}"]
@@ -109,6 +125,7 @@ def test_a_restore_that_is_killed_before_any_rename_can_be_repeated(files, tmp_p
             break
         assert not (member.directory / "member").exists()
         assert "has not finished" in utl("check", "data-dir", member.directory, code=1)
+        assert "has not finished" in refused_start(member)
         if wal == "wal":
             shutil.copytree(member.directory, leftovers, dirs_exist_ok=True)
     assert done.returncode == 0 and count > 2, done.stderr
@@ -122,12 +139,33 @@ def test_a_restore_that_is_killed_before_any_rename_can_be_repeated(files, tmp_p
         assert sorted(os.listdir(tmp_path / wal)) == before and os.listdir(member.directory) == ["restore.tmp"]
 
 
+def test_an_old_log_does_not_undo_a_restore(tmp_path):
+    """The restore has the same URL, and so the IDs of the old cluster."""
+    wal, flags = tmp_path / "wal", [f"--wal-dir={tmp_path}/wal"]
+    with harness.Member(tmp_path / "data", extra=flags) as member:
+        member.put("k", "saved")
+        harness.etcdctl(member, "snapshot", "save", str(tmp_path / "snapshot.db"))
+        member.put("k", "the mistake")
+    shutil.rmtree(member.directory)
+    utl("snapshot", "restore", tmp_path / "snapshot.db", *identity(member))
+    assert "would undo the restore" in refused_start(member)
+    shutil.rmtree(wal)
+    assert "has the log of a restore" in refused_start(member)
+    # A copy of the restored log is accepted, also after it has grown.
+    shutil.copytree(member.directory / "member/wal", wal, dirs_exist_ok=True)
+    for _ in range(2):
+        with member:
+            assert [pair["value"] for pair in member.all_keys()] == [b64("saved")]
+            member.stop()
+
+
 @as_root
-def test_root_keeps_the_owner(files, tmp_path):
+@pytest.mark.parametrize("kind", ["file", "backup"])
+def test_root_keeps_the_owner(files, tmp_path, kind):
     home, wal = tmp_path / "home", tmp_path / "wal"
     home.mkdir()
     os.chown(home, NOBODY, NOBODY)
-    utl("snapshot", "restore", files / "snapshot.db", f"--data-dir={home}/a/data", f"--wal-dir={wal}")
+    utl("snapshot", "restore", source(files, kind), f"--data-dir={home}/a/data", f"--wal-dir={wal}")
     assert owners(home) == owners(wal) == {(NOBODY, NOBODY)}
     database = boltfile.database(home / "a" / "data")
     database.chmod(0o660)
@@ -205,3 +243,7 @@ def test_a_terminal_shows_progress(files, tmp_path):
     assert "defragmenting: 0 %" in shown("defrag", f"--data-dir={tmp_path}/a")
     assert "checking keys: 0 %" in shown("check", "data-dir", tmp_path / "a")
     assert "applying the log: " in shown("recover", f"--survivors={files}/newest", f"--data-dir={tmp_path}/b")
+    steps = ["checking the backup: 0 %", "copying the database: 0 %", "applying the log: 0 %"]
+    restored = shown("snapshot", "restore", source(files, "backup"), f"--data-dir={tmp_path}/c")
+    verified = shown("backup", "verify", files / "backup")
+    assert all(step in restored for step in steps) and all(step in verified for step in [*steps, "checking snapshots: 0 %"])

@@ -1,5 +1,5 @@
 // Runs other programs for `etcdctl lock`, `etcdctl watch` and the member's backups. A program writes to this process's standard
-// output and standard error, and gets no input.
+// output and, unless it gets a pipe for that, to its standard error. It gets no input.
 
 import CEtcdSystem
 import EtcdGoCompatibility
@@ -13,6 +13,38 @@ import Musl
 /// The program could not be started.
 package struct ChildProcessError: Error, Equatable, CustomStringConvertible {
     package let description: String
+}
+
+/// Takes the standard error of programs, one after the other. A program waits while the pipe is full.
+package final class OutputPipe: Sendable {
+    /// The usual capacity of a pipe.
+    private static let readBytesMax = 64 << 10
+
+    private let readEnd: Int32
+    fileprivate let writeEnd: Int32
+
+    /// - Returns: nil if the process has no descriptors left.
+    package init?() {
+        var ends: [Int32] = [-1, -1]
+        // SAFETY: `pipe` writes two descriptors, for which the array has room.
+        guard pipe(&ends) == 0 else { return nil }
+        (readEnd, writeEnd) = (ends[0], ends[1])
+        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        _ = fcntl(readEnd, F_SETFL, O_NONBLOCK)
+    }
+
+    deinit {
+        close(readEnd)
+        close(writeEnd)
+    }
+
+    /// What was written since the last call. Does not wait.
+    package func take() -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: Self.readBytesMax)
+        // SAFETY: `read` writes at most as many bytes as the array has.
+        let count = read(readEnd, &bytes, Self.readBytesMax)
+        return Array(bytes.prefix(max(0, count)))
+    }
 }
 
 /// A program that was started. Call `wait`, or call `exitStatus` until it is not nil. Otherwise the ended program remains as a
@@ -52,12 +84,14 @@ package struct ChildProcess: Sendable {
     /// - Parameters:
     ///   - environment: entries of the form `NAME=value`. If a name occurs twice, the first entry counts.
     ///   - leadsGroup: whether the program and its child processes form a process group, so that `terminate` ends all of them.
-    package init(_ words: [String], environment: [String], leadsGroup: Bool = false) throws(ChildProcessError) {
+    ///   - errors: gets the program's standard error.
+    package init(_ words: [String], environment: [String], leadsGroup: Bool = false, errors: OutputPipe? = nil) throws(ChildProcessError) {
         guard let name = words.first, !name.isEmpty else { throw ChildProcessError(description: "exec: no command") }
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
+        if let errors { posix_spawn_file_actions_adddup2(&actions, errors.writeEnd, 2) }
         // The child would otherwise inherit NIO's sockets. Their peers would then not notice when this process closes them.
         process_close_files(&actions, 3)
         var attributes = posix_spawnattr_t()

@@ -14,10 +14,10 @@ final class BackupCommandProcess: Sendable {
     private let state = Mutex(State())
 
     /// - Throws: if the program cannot be started, and after `end`.
-    func start(_ words: [String], environment: [String]) throws {
+    func start(_ words: [String], environment: [String], errors: OutputPipe? = nil) throws {
         if state.withLock({ $0.isEnded }) { throw BackupInterruption.memberStopped }
         // Starts the program without the lock, because `end` must not wait for the disk that has the program.
-        let process = try ChildProcess(words, environment: environment, leadsGroup: true)
+        let process = try ChildProcess(words, environment: environment, leadsGroup: true, errors: errors)
         state.withLock { state in
             state.process = process
             if state.isEnded { process.terminate() }

@@ -13,6 +13,9 @@ import FoundationEssentials
 
 /// Confined to the thread for backups, which calls `poll` several times a second while the command runs.
 struct BackupCommandRunner {
+    /// The log gets so many bytes from the end of the command's standard error, where the cause of a failure usually is.
+    private static let errorBytesMax = 4096
+
     private let command: BackupCommand
     /// The directory of the backups.
     private let directory: String
@@ -23,6 +26,9 @@ struct BackupCommandRunner {
     private var queue = BackupCommandQueue()
     /// The file for which the command runs, and when it is ended.
     private var running: (name: String, deadline: Instant)?
+    /// Without a pipe, the command writes to the member's standard error.
+    private let errorPipe = OutputPipe()
+    private var errorBytes: [UInt8] = []
 
     init(
         _ command: BackupCommand, directory: String, in fileSystem: any FileSystem, _ process: BackupCommandProcess,
@@ -66,6 +72,7 @@ struct BackupCommandRunner {
         if let running {
             do {
                 guard let status = try process.exitStatus() else {
+                    readErrors()
                     if now >= running.deadline { process.terminate() }
                     return
                 }
@@ -89,14 +96,26 @@ struct BackupCommandRunner {
     private mutating func start(_ name: String, _ now: Instant) {
         let words = command.arguments(path: "\(directory)/\(name)", name: name)
         do {
-            try process.start(words, environment: ProcessEnvironment.entries)
+            try process.start(words, environment: ProcessEnvironment.entries, errors: errorPipe)
             running = (name, now + BackupCommandQueue.timeout)
         } catch {
             failed(name, "\(error)", now)
         }
     }
 
+    private mutating func readErrors() { errorBytes = (errorBytes + (errorPipe?.take() ?? [])).suffix(Self.errorBytesMax) }
+
+    /// The field for what the last command has written to standard error; none if it has written nothing.
+    private mutating func takeErrors() -> [LogField] {
+        readErrors()
+        while errorBytes.last == UInt8(ascii: "\n") { errorBytes.removeLast() }
+        defer { errorBytes = [] }
+        return errorBytes.isEmpty ? [] : [.string("stderr", String(decoding: errorBytes, as: UTF8.self))]
+    }
+
     private mutating func succeeded(_ name: String) {
+        let errors = takeErrors()
+        if !errors.isEmpty { logger.info("the backup command has copied a file", [.string("file", name)] + errors) }
         queue.succeeded(name)
         meter.record { $0.failing.remove(.command) }
         do throws(FileError) {
@@ -113,7 +132,8 @@ struct BackupCommandRunner {
             measurements.failing.insert(.command)
         }
         let pause = queue.failed(now: now)
-        logger.warn("the backup command failed", [.string("file", name), .error(reason), .duration("retry-after", pause)])
+        let errors = takeErrors()
+        logger.warn("the backup command failed", [.string("file", name), .error(reason), .duration("retry-after", pause)] + errors)
     }
 
     /// Runs the command for the waiting files until it fails or the time is up, and then ends it. After the next start of the member,
@@ -128,7 +148,8 @@ struct BackupCommandRunner {
         process.end()
         process.wait()
         if queue.names.isEmpty { return }
-        logger.warn("the backup command has not copied all files before the stop", [.strings("files", queue.names)])
+        let errors = takeErrors()
+        logger.warn("the backup command has not copied all files before the stop", [.strings("files", queue.names)] + errors)
     }
 }
 

@@ -6,9 +6,10 @@ import EtcdFileIO
 import EtcdRaftMessages
 import EtcdWAL
 
-/// The member's WAL lacks entries that the backup needs next.
+/// The member's WAL lacks entries that the backup needs next, or the chain has to end for another reason.
 struct BackupGap: Error, CustomStringConvertible {
     let description: String
+    var followsRepair = false
 }
 
 struct BackupLogCopier {

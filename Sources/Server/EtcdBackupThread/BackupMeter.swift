@@ -20,6 +20,9 @@ package final class BackupMeter: Sendable {
         var waitingFiles = 0
         /// The kinds of work that failed and have not succeeded since.
         var failing: Set<Work> = []
+
+        package var isFailing: Bool { !failing.isEmpty }
+        package var hasFullSnapshot: Bool { snapshotAt > 0 }
     }
 
     private let measurements: Mutex<Measurements>
@@ -38,8 +41,8 @@ extension BackupMeter.Measurements {
         page.gauge("etcd_backup_last_success_timestamp_seconds", completeAt)
         page.gauge("etcd_backup_last_snapshot_timestamp_seconds", snapshotAt)
         page.gauge("etcd_backup_command_waiting_files", waitingFiles)
-        page.gauge("etcd_backup_failing", failing.isEmpty ? 0 : 1)
-        page.gauge("etcd_backup_has_full_snapshot", snapshotAt > 0 ? 1 : 0)
+        page.gauge("etcd_backup_failing", isFailing ? 1 : 0)
+        page.gauge("etcd_backup_has_full_snapshot", hasFullSnapshot ? 1 : 0)
         func family(_ name: String, _ kinds: [BackupMeter.Work], _ values: [BackupMeter.Work: UInt64]) {
             page.family(name, "counter", kinds.map { ("type=\"\($0.rawValue)\"", Double(values[$0] ?? 0)) })
         }

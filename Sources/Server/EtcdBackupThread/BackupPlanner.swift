@@ -21,6 +21,9 @@ struct BackupPlanner {
     /// The shortest pause between two parts of a snapshot. A part has a megabyte, so a snapshot reads and writes at most 100 MB/s.
     private static let snapshotPause = Duration.milliseconds(10)
 
+    /// Short, because the member itself lets `open` wait for a majority.
+    private static let postponement = Duration.milliseconds(100)
+
     /// The time between two full snapshots.
     private let snapshotInterval: Duration
     private var isOpen = false
@@ -74,6 +77,12 @@ struct BackupPlanner {
         snapshotDue = now + snapshotInterval
         snapshotRetry.succeeded()
     }
+
+    /// Lets `open` be tried again soon, which was too early.
+    mutating func postponed(now: Instant) { openDue = now + Self.postponement }
+
+    /// Ends all pauses, because the cause of the failures is gone.
+    mutating func repaired() { self = BackupPlanner(snapshotInterval: snapshotInterval) }
 
     /// Records a failure. The next step is `open`, as after a restart of the member, and an unfinished snapshot is lost. After each
     /// further failure, the pause is longer.

@@ -160,9 +160,11 @@ private final class BackupWork {
     private static var unixTime: Int64 { Int64(Date().timeIntervalSince1970 * 1e9) }
 
     private func failed(_ step: BackupPlanner.Step, _ error: any Error) {
+        if error is BackupPostponed { return planner.postponed(now: HostClock.now()) }
         planner.failed(step, now: HostClock.now())
         writer.abandonSnapshot()
-        if error is BackupGap {
+        if let gap = error as? BackupGap {
+            if gap.followsRepair { planner.repaired() }
             return logger.warn(
                 "the log cannot continue the backup; a full backup follows", [.string("backup-dir", directory.path), .error(error)])
         }

@@ -3,8 +3,6 @@
 package import EtcdBackup
 package import EtcdBase
 import EtcdFileIO
-import EtcdRaftMessages
-import EtcdWAL
 
 /// The member that is backed up. Its functions wait for the member's thread, which spends microseconds on them.
 package struct BackedUpMember: Sendable {
@@ -14,15 +12,18 @@ package struct BackedUpMember: Sendable {
     let position: @Sendable () -> MemberPosition?
     /// A reader of the database with everything that was applied before the call; nil if the database is busy for too long.
     let readDatabase: @Sendable () -> RevocableReader?
+    /// What the member knows about its history; nil until it has joined its cluster.
+    let history: @Sendable () -> HistoryNote?
 
     package init(
         source: BackupSource, walDirectory: String, position: @escaping @Sendable () -> MemberPosition?,
-        readDatabase: @escaping @Sendable () -> RevocableReader?
+        readDatabase: @escaping @Sendable () -> RevocableReader?, history: @escaping @Sendable () -> HistoryNote?
     ) {
         self.source = source
         self.walDirectory = walDirectory
         self.position = position
         self.readDatabase = readDatabase
+        self.history = history
     }
 }
 
@@ -50,16 +51,16 @@ package struct BackupInterruption: Error, CustomStringConvertible {
 
     static let memberStopped = BackupInterruption(description: "the member has stopped")
     package static let databaseBusy = BackupInterruption(description: "the database is busy")
-    static let notCurrent = BackupInterruption(description: "the member does not have the newest changes")
+    package static let notCurrent = BackupInterruption(description: "the member does not have the newest changes")
     static let corrupt = BackupInterruption(description: "the data of this member are corrupt")
     static let tooSlow = BackupInterruption(description: "copying the database took so long that its file kept growing")
 }
 
+/// The member cannot tell yet to which history it belongs, because it has no contact with a majority.
+struct BackupPostponed: Error {}
+
 /// Confined to the thread for backups. After an error, call `open` again.
 final class BackupWriter {
-    /// How many entries a new chain searches for the last request. Only elections and changes of the members lie between requests.
-    private static let recentEntriesMax: LogIndex = 64
-
     private let member: BackedUpMember
     private let directory: BackupDirectory
     private let fileSystem: any FileSystem
@@ -88,6 +89,7 @@ final class BackupWriter {
 
     /// Continues the member's newest log in the directory. Begins a new one if there is none, or if the WAL cannot continue it.
     /// - Returns: the newest full snapshot that the log continues; nil if the log needs one.
+    /// - Throws: `BackupPostponed` if a later call has to decide.
     func open() throws -> BackupMark? {
         log = nil
         snapshot = nil
@@ -96,13 +98,7 @@ final class BackupWriter {
         let interrupted = try directory.completeInterruptedFiles(of: member.source)
         finished += interrupted.finished
         unreadable += interrupted.unreadable
-        guard let current = member.position() else { throw BackupInterruption.memberStopped }
-        let known = try hasGap ? nil : directory.continuation(of: member.source, entry: entryInWAL)
-        var position = known ?? BackupPosition.newChain(member.source, term: current.term, mark: current.mark)
-        if known == nil {
-            position.lineage = try directory.lineage(
-                at: position, known: lineage, recent: recentEntries(upTo: position.index), entry: entryInWAL)
-        }
+        let position = try continuation() ?? newChain()
         lineage = position.lineage
         log = try BackupLogCopier(directory, after: position, wal: member.walDirectory, in: fileSystem)
         hasGap = false
@@ -110,33 +106,42 @@ final class BackupWriter {
         return position.snapshot?.mark
     }
 
-    /// An entry that was applied before; nil if the WAL lacks it.
-    private func entryInWAL(at index: LogIndex) -> Entry? {
-        var follower = WALFollower(fileSystem, member.walDirectory, from: index)
-        guard let entry = try? follower.next(upTo: index).first else { return nil }
-        return try? Entry(decoding: entry.bytes)
+    private var entries: AppliedEntries { AppliedEntries(fileSystem, walDirectory: member.walDirectory) }
+
+    private func continuation() throws -> BackupPosition? {
+        guard !hasGap, var position = try directory.continuation(of: member.source, entry: entries.entry) else { return nil }
+        if let origin = member.history()?.id { position.lineage?.origin = origin }
+        return position
     }
 
-    /// The last entries up to an applied one, as far as the WAL has them.
-    private func recentEntries(upTo index: LogIndex) -> [Entry] {
-        var follower = WALFollower(fileSystem, member.walDirectory, from: index - min(index, Self.recentEntriesMax) + 1)
-        var entries: [Entry] = []
-        while let next = try? follower.next(upTo: index), !next.isEmpty { entries += next.compactMap { try? Entry(decoding: $0.bytes) } }
-        if entries.isEmpty, index > 0, let last = entryInWAL(at: index) { return [last] }
-        return entries
+    private func newChain() throws -> BackupPosition {
+        // The histories are read first. If one has entries that the member lacks afterwards, it is not the member's.
+        let histories = lineage == nil ? directory.histories(in: try directory.catalog()) : []
+        guard let note = member.history(), let current = member.position(), current.isCurrent || lineage != nil else {
+            throw BackupPostponed()
+        }
+        var position = BackupPosition.newChain(member.source, term: current.term, mark: current.mark)
+        let chosen = lineage ?? directory.lineage(at: position, note: note, among: histories, entry: entries.entry)
+        position.lineage = chosen.anchored(after: entries.recent(upTo: position.index))
+        return position
     }
 
     /// Copies everything that the member has applied.
     /// - Parameter isLast: whether the member stops.
     /// - Returns: the time up to which the backup is complete; nil if it may lack changes, which a later call will find.
-    /// - Throws: `BackupGap` if the WAL lacks the next entry. `open` then begins a new log.
+    /// - Throws: `BackupGap` if the WAL lacks the next entry, or the member was repaired. `open` then begins a new log.
     func copyLog(isLast: Bool = false) throws -> Int64? {
         guard var copier = log.take() else { return nil }
         guard let position = member.position() else { throw BackupInterruption.memberStopped }
         do {
             let isComplete = try copier.copy(upTo: position, isLast: isLast, finished: &finished)
-            log = copier
             lastTime = max(lastTime, position.mark.time)
+            // The snapshots of a chain with corruption are never trusted again.
+            if copier.log.position.isCorrupt, !position.isCorrupt, isComplete, !isLast {
+                finished.append(try copier.log.finish())
+                throw BackupGap(description: "the member's data were corrupt, and are sound again", followsRepair: true)
+            }
+            log = copier
             return isComplete ? position.mark.time : nil
         } catch {
             hasGap = error is BackupGap

@@ -34,7 +34,8 @@ extension MemberHost {
         let member = BackedUpMember(
             source: BackupSource(clusterID: clusterID, memberID: memberID), walDirectory: configuration.effectiveWALDirectory,
             position: { requests.response { bound.value.backupPosition() } },
-            readDatabase: { requests.response { bound.value.databaseReader() } })
+            readDatabase: { requests.response { bound.value.databaseReader() } },
+            history: { requests.response { bound.value.settledHistory() } })
         let reserve = DiskReserve(
             directory: settings.directory, memberDirectories: [configuration.dataDirectory, configuration.effectiveWALDirectory])
         let disk = BackupDisk(ReservingFileSystem(POSIXFileSystem(), reserve: reserve)) { try reserve.check($0) }
@@ -48,6 +49,14 @@ extension MemberHost {
         // The timeout has no effect if the promise already has its value.
         eventLoop.scheduleTask(in: Self.currentTimeout) { promise.succeed(bound.value.position(isCurrent: false)) }
         whenCurrent { [self] outcome in promise.succeed(position(isCurrent: (try? outcome.get()) != nil)) }
+        return promise.futureResult
+    }
+
+    private func settledHistory() -> EventLoopFuture<HistoryNote> {
+        let promise = eventLoop.makePromise(of: HistoryNote.self)
+        // The timeout has no effect if the promise already has its value.
+        eventLoop.scheduleTask(in: Self.currentTimeout) { promise.fail(BackupInterruption.notCurrent) }
+        peerComponents?.history.whenSettled { promise.succeed($0) }
         return promise.futureResult
     }
 

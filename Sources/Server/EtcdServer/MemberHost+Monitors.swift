@@ -95,6 +95,7 @@ extension MemberHost {
             ])
         logger.info("ready to serve client requests")
         logger.info("grpc service status changed", [.string("service", ""), .string("status", "SERVING")])
+        peerComponents?.history.settle()
         whenReady?()
         whenReady = nil
     }

@@ -19,6 +19,7 @@ import NIOPosix
 
 /// The parts of the server that communicate with other members.
 struct PeerComponents {
+    let history: HistoryKeeper
     let transport: PeerTransport
     let inbox: PeerInbox
     let routes: PeerRoutes
@@ -57,6 +58,7 @@ extension MemberHost {
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)
         let corruption = CorruptionMonitor(self)
         peerComponents = PeerComponents(
+            history: HistoryKeeper(self, pool),
             transport: transport, inbox: inbox, routes: PeerRoutes(self), forwarder: LeaderConnection(self),
             versions: VersionMonitor(self), corruption: corruption, selfCheck: SelfCheck(self, corruption, pool), pool: pool)
         // Members of a cluster that this one joins send messages at once, long before the log or a snapshot names them.

@@ -2,6 +2,7 @@
 
 import EtcdAdmission
 import EtcdBBolt
+import EtcdBackupThread
 import EtcdBase
 import EtcdClientListener
 import EtcdMVCC
@@ -88,7 +89,7 @@ final class StatusPageSource {
         var shown = StatusPageData.Member(member: member)
         if member.id == host.memberID {
             shown.contact = .local
-            shown.report = try? StatusReport(host.services.statusResponse)
+            shown.report = try? StatusReport(host.statusReport)
             shown.entriesBehind = max(raft.basic.commit, reports.commitIndex, host.appliedIndex) - host.appliedIndex
             return shown
         }
@@ -104,6 +105,15 @@ final class StatusPageSource {
             shown.entriesBehind = raft.basic.commit - min(raft.basic.commit, progress.match)
         }
         return shown
+    }
+}
+
+extension MemberHost {
+    /// What this member says about itself, encoded for its own status page and for those of the others.
+    var statusReport: Bytes {
+        let measured = backup?.meter.all
+        return StatusReport.encoded(
+            services.statusResponse, isBackupFailing: measured?.isFailing == true, lacksFullBackup: measured?.hasFullSnapshot == false)
     }
 }
 

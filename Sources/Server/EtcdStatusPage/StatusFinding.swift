@@ -37,7 +37,7 @@ extension StatusPageData {
     var findings: [StatusFinding] {
         let all: [[StatusFinding]] = [
             leaderFindings, diskFindings, alarmFindings, members.flatMap(reportedFindings), quotaFindings, contactFindings,
-            progressFindings,
+            members.compactMap(backupFinding), progressFindings,
         ]
         return StatusFinding.Severity.allCases.flatMap { severity in all.joined().filter { $0.severity == severity } }
     }
@@ -133,6 +133,15 @@ extension StatusPageData {
             return StatusFinding(
                 severity: .warning, title: "\(member.name) reports a problem", text: "\(error).", commands: [replacing(member)])
         }
+    }
+
+    private func backupFinding(_ member: Member) -> StatusFinding? {
+        guard let report = member.report, report.isBackupFailing || report.lacksFullBackup else { return nil }
+        let loss = report.lacksFullBackup ? "Without a full snapshot, nothing can be restored from it." : "It may lack the newest changes."
+        let cause = report.isBackupFailing ? "The member's log names the file or command that fails." : "The first one is not written yet."
+        return StatusFinding(
+            severity: .warning, title: "The backup of \(member.name) \(report.isBackupFailing ? "fails" : "has no full snapshot")",
+            text: "\(loss) \(cause)", commands: ["etcdutl backup verify DIRECTORY"])
     }
 
     private var quotaFindings: [StatusFinding] {

@@ -13,6 +13,23 @@ package struct StatusReport: Sendable, Equatable {
     package var appliedIndex: UInt64 = 0
     /// Alarms and problems, in the words of `etcdctl endpoint status`.
     var errors: [String] = []
+    var isBackupFailing = false
+    var lacksFullBackup = false
+}
+
+extension StatusReport {
+    /// Fields that only members send each other, with numbers far from etcd's. These problems are not among the errors, because
+    /// clients would then take the member for unhealthy.
+    private static let backupFailingField = 1000, lacksFullBackupField = 1001
+
+    /// Adds the state of the member's backup to an encoded `Status` response.
+    package static func encoded(_ response: Bytes, isBackupFailing: Bool, lacksFullBackup: Bool) -> Bytes {
+        var writer = WireWriter()
+        writer.append(response)
+        writer.field(backupFailingField, isBackupFailing)
+        writer.field(lacksFullBackupField, lacksFullBackup)
+        return writer.bytes
+    }
 }
 
 extension StatusReport {
@@ -28,6 +45,8 @@ extension StatusReport {
             case 8: errors.append(try reader.string(field))
             case 9: sizeInUseBytes = UInt64(clamping: try reader.int64(field))
             case 12: quotaBytes = UInt64(clamping: try reader.int64(field))
+            case Self.backupFailingField: isBackupFailing = try reader.uint64(field) != 0
+            case Self.lacksFullBackupField: lacksFullBackup = try reader.uint64(field) != 0
             default: try reader.skip(field)
             }
         }

@@ -25,6 +25,8 @@ package struct BackupChain: Sendable {
     package var files: [BackupLogFile]
     /// In the order of their indices. Snapshots whose files are missing are left out.
     package var snapshots: [BackupSnapshot] = []
+    /// Replaces the identifier in the files if another history in the directory has it, too.
+    var branchID: UInt64?
 
     package var source: BackupSource { files[0].start.source }
     /// The end of the last log file. Its `snapshot` is the newest one whose file exists.
@@ -38,7 +40,8 @@ package struct BackupChain: Sendable {
 
     private var lineage: BackupLineage? { files.last { $0.start.lineage != nil }?.start.lineage }
     /// A chain that began in version 1 is named after itself.
-    var historyID: UInt64 { lineage?.id ?? files[0].start.chain.number }
+    var historyID: UInt64 { branchID ?? lineage?.id ?? id.number }
+    var id: BackupDigest { files[0].start.chain }
     var beginsInVersion1: Bool { files[0].start.lineage == nil }
 
     /// The last file that has entries. A restarted member compares the last entry with its own log.
@@ -154,8 +157,8 @@ package struct BackupCatalog: Sendable {
     /// The catalog with only these chains, which belong to one history.
     func restricted(to kept: [BackupChain]) -> BackupCatalog {
         var part = self
-        let ids = Set(kept.map { $0.files[0].start.chain })
-        part.chains.removeAll { !ids.contains($0.files[0].start.chain) }
+        let ids = Set(kept.map(\.id))
+        part.chains.removeAll { !ids.contains($0.id) }
         part.isOneHistory = true
         // A snapshot without a log could belong to the chains that are left out.
         if part.chains.count < chains.count {
@@ -174,8 +177,8 @@ package struct BackupCatalog: Sendable {
     /// The files that `BackupDirectory.prune` removes.
     /// - Parameter current: the chain that is being written, in `history`.
     func unneeded(keeping count: Int, of current: BackupChain, in history: BackupHistory) -> [BackupFile] {
-        let (source, ids) = (current.source, history.ids)
-        let foreign = self.chains.filter { !ids.contains($0.historyID) }
+        let source = current.source
+        let foreign = self.chains.filter { !history.has($0) }
         let chains = history.chains
         let taken = chains.filter { $0.source == source }.flatMap(\.snapshots).sorted { $0.mark.time < $1.mark.time }
         guard taken.count >= count else { return [] }
@@ -185,8 +188,8 @@ package struct BackupCatalog: Sendable {
             .union((foreign.flatMap(\.snapshots) + current.snapshots.suffix(1)).map(\.name))
         let old: [BackupFile] = chains.flatMap { chain in
             let margin = chain.source == source ? 0 : Self.stoppedAfter.wholeNanoseconds
-            // After the clock was set back, the current chain can seem to be the oldest.
-            if chain.lastTime < oldest.time - margin, chain.end.chain != current.end.chain {
+            // With a wrong clock, a chain can seem to be old although it is the current one, or has later entries.
+            if chain.lastTime < oldest.time - margin, chain.end.index <= oldest.index, chain.id != current.id {
                 return chain.snapshots.compactMap { snapshotFiles[$0.name] } + chain.files.map(\.file)
             }
             guard chain.source == source, let first = chain.snapshots.first(where: { $0.mark.time >= oldest.time })?.mark else {

@@ -11,12 +11,21 @@ package struct BackupDirectory: Sendable {
     package let path: String
     private let fileSystem: any FileSystem
     let key: BackupKey?
+    /// Gets the number of bytes whenever a log file, or a part of a snapshot, has been checked.
+    private(set) var didCheck: @Sendable (Int) -> Void = { _ in }
 
     /// - Parameter key: encrypts new files, and decrypts those whose names end in `.sealed`.
     package init(_ path: String, fileSystem: any FileSystem, key: BackupKey? = nil) {
         self.path = path
         self.fileSystem = fileSystem
         self.key = key
+    }
+
+    /// The same directory, which tells `report` how many more bytes of log files were read, or of snapshots checked.
+    package func reporting(to report: @escaping @Sendable (Int) -> Void) -> BackupDirectory {
+        var directory = self
+        directory.didCheck = report
+        return directory
     }
 
     var isSealed: Bool { key != nil }
@@ -137,7 +146,7 @@ package struct BackupDirectory: Sendable {
     ) throws(BackupError) -> [String] {
         let catalog = try catalog()
         guard let current = catalog.chains.last(where: { $0.source == source && (chain == nil || $0.end.chain == chain) }),
-            let history = histories(in: catalog).first(where: { $0.ids.contains(current.historyID) })
+            let history = histories(in: catalog).first(where: { $0.has(current) })
         else { return [] }
         let unneeded = catalog.unneeded(keeping: max(1, count), of: current, in: history)
         try remove(unneeded, removed: removed)
@@ -197,6 +206,7 @@ package struct BackupDirectory: Sendable {
         if case .log = file.name, !contents.isFinished {
             throw .damaged(path: file.path, reason: "nothing after entry \(contents.end.index) can be read")
         }
+        didCheck(Int(clamping: file.sizeBytes))
         return contents
     }
 

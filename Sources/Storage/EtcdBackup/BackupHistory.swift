@@ -9,7 +9,7 @@ package struct BackupHistory: Sendable {
     /// In the order of the catalog; never empty.
     package let chains: [BackupChain]
 
-    /// Members that begin at the same time cannot see each other's files, so they give one history several identifiers.
+    /// Chains of version 1, and members that do not know the first request, give one history several identifiers.
     var ids: Set<UInt64> { Set(chains.map(\.historyID)) }
     var id: UInt64 { chains.reduce(.max) { min($0, $1.historyID) } }
     /// The identifier as `--history` takes it.
@@ -23,8 +23,15 @@ package struct BackupHistory: Sendable {
     package var lastRevision: Int64 { chains.flatMap(\.marks).reduce(0) { max($0, $1.revision) } }
     var lastIndex: LogIndex { chains.reduce(0) { max($0, $1.end.index) } }
 
-    /// The members that have found their own data corrupt. Their earlier snapshots can have the damage, too.
-    package var corruptMembers: Set<MemberID> { Set(chains.filter(\.end.isCorrupt).map(\.source.memberID)) }
+    func has(_ chain: BackupChain) -> Bool { chains.contains { $0.id == chain.id } }
+
+    /// The chains whose snapshots can be trusted. A member that has found its data corrupt may have had the damage long before. After a
+    /// repair, it begins a new chain.
+    var soundChains: [BackupChain] {
+        let corrupt = chains.filter(\.end.isCorrupt)
+        func start(_ chain: BackupChain) -> (LogIndex, Int64) { (chain.files[0].start.index, chain.files[0].start.mark.time) }
+        return chains.filter { chain in !corrupt.contains { $0.source == chain.source && start($0) >= start(chain) } }
+    }
 
     var predecessors: [BackupLineage.Predecessor] {
         var seen: Set<BackupLineage.Predecessor> = []
@@ -41,14 +48,14 @@ package struct BackupHistory: Sendable {
         if chains.allSatisfy(\.beginsInVersion1), chains[0].files[0].start.mark.isOfRestoredLog {
             return firstRevision > other.lastRevision && firstTime > other.lastTime
         }
-        let named = predecessors
-        if named.isEmpty { return false }
         let (ids, last) = (other.ids, other.lastIndex)
-        return named.contains { ids.contains($0.id) && $0.index >= last }
+        return predecessors.contains { ids.contains($0.id) && $0.index >= last }
     }
 
-    /// Whether a member has only begun a log, so that there is nothing to restore or to lose.
-    fileprivate var isBlank: Bool { snapshots.isEmpty && firstRevision == lastRevision }
+    /// Whether a member has only begun a log, on an empty store or a restored one, so that there is nothing to restore or to lose.
+    fileprivate var isBlank: Bool {
+        snapshots.isEmpty && firstRevision == lastRevision && (lastRevision <= 1 || !predecessors.isEmpty || chains[0].beginsInVersion1)
+    }
 
     fileprivate func mayHave(revision: Int64) -> Bool {
         // Each entry after the last mark adds at most one revision.
@@ -58,6 +65,11 @@ package struct BackupHistory: Sendable {
 }
 
 extension [BackupHistory] {
+    /// The histories that began with the request from which `origin` follows.
+    func descending(from origin: UInt64) -> [BackupHistory] {
+        filter { $0.ids.contains(origin) || $0.chains.contains { $0.end.lineage?.origin == origin } }
+    }
+
     /// The histories that no other one continues.
     private var tips: [BackupHistory] {
         let tips = filter { history in !contains { $0.continues(history) } }
@@ -83,20 +95,32 @@ extension [BackupHistory] {
 }
 
 extension BackupDirectory {
-    /// Groups the chains. Reads log files where chains with different identifiers have the same indexes.
+    /// Groups the chains. Reads log files where chains have the same indexes.
     /// - Returns: the histories, in the order of the times at which they begin.
     package func histories(in catalog: BackupCatalog) -> [BackupHistory] {
-        let chains = catalog.chains
+        var chains = catalog.chains
         var comparison = ChainComparison(self)
         // For each chain, the number of its group.
         var groups = Array(chains.indices)
         for one in chains.indices {
             for other in 0..<one where groups[one] != groups[other] && comparison.haveSameLog(chains[one], chains[other]) {
                 let (old, new) = (groups[one], groups[other])
+                let (olds, news) = (chains.indices.filter { groups[$0] == old }, chains.indices.filter { groups[$0] == new })
+                // Two branches must not be joined through a chain that ends before they part.
+                if olds.contains(where: { left in news.contains { comparison.evidence(chains[left], chains[$0]) == .different } }) {
+                    continue
+                }
                 groups = groups.map { $0 == old ? new : $0 }
             }
         }
-        return Dictionary(grouping: chains.indices) { groups[$0] }.values.map { BackupHistory(chains: $0.map { chains[$0] }) }
+        let parts = Dictionary(grouping: chains.indices) { groups[$0] }.values
+        // Branches that were backed up into different directories can have the same identifier.
+        let ids = chains.map(\.historyID)
+        for part in parts where part.contains(where: { one in ids.indices.contains { ids[$0] == ids[one] && groups[$0] != groups[one] } }) {
+            let branchID = part.map { chains[$0].id.number }.min()
+            for position in part { chains[position].branchID = branchID }
+        }
+        return parts.map { BackupHistory(chains: $0.map { chains[$0] }) }
             .sorted { ($0.firstTime, $0.id) < ($1.firstTime, $1.id) }
     }
 
@@ -104,9 +128,8 @@ extension BackupDirectory {
     /// - Throws: `inUse` if a member is writing this history.
     package func removableFiles(of history: BackupHistory, _ catalog: BackupCatalog) throws(BackupError) -> [BackupFile] {
         for chain in history.chains where chain.files.contains(where: { !$0.isFinished }) { try lock(chain.source).close() }
-        let ids = history.ids
         // Equal databases, such as empty ones, are one file.
-        let shared = catalog.chains.filter { !ids.contains($0.historyID) }.flatMap(\.snapshots).map(\.name)
+        let shared = catalog.chains.filter { !history.has($0) }.flatMap(\.snapshots).map(\.name)
         let snapshots = Set(history.snapshots.map(\.name)).subtracting(shared).compactMap { catalog.snapshotFiles[$0] }
         return snapshots.sorted { $0.path < $1.path } + history.chains.flatMap(\.files).map(\.file)
     }
@@ -122,18 +145,26 @@ struct ChainComparison {
 
     /// Whether both chains are copies of one Raft log, like those of the members of a cluster.
     mutating func haveSameLog(_ one: BackupChain, _ other: BackupChain) -> Bool {
-        if one.historyID == other.historyID { return true }
-        guard one.source.clusterID == other.source.clusterID else { return false }
+        switch evidence(one, other) {
+        case .same: true
+        case .different: false
+        case .unknown: one.historyID == other.historyID || one.beginsInVersion1 && other.beginsInVersion1 && one.canShareLog(with: other)
+        }
+    }
+
+    /// Compares the last requests that both chains have.
+    mutating func evidence(_ one: BackupChain, _ other: BackupChain) -> LogEvidence {
+        guard one.source.clusterID == other.source.clusterID else { return .different }
         let indexes = other.indexes
         for file in one.files.reversed() where file.indexes.overlaps(indexes) {
             for match in other.files.reversed() where match.indexes.overlaps(file.indexes) {
                 let common = file.indexes.clamped(to: match.indexes)
                 guard let own = requests(common, in: file), let others = requests(common, in: match) else { continue }
-                if own != others { return false }
-                if own.contains(where: { $0 != 0 }) { return true }
+                if own != others { return .different }
+                if own.contains(where: { $0 != 0 }) { return .same }
             }
         }
-        return one.beginsInVersion1 && other.beginsInVersion1 && one.canShareLog(with: other)
+        return .unknown
     }
 
     private mutating func requests(_ indexes: Range<LogIndex>, in file: BackupLogFile) -> ArraySlice<UInt64>? {

@@ -1,8 +1,9 @@
 // How a writer finds out to which history its log belongs, and which histories this one continues.
 //
 // The IDs of clusters and members follow from names and URLs, so they repeat after a start on empty directories, as do indexes and
-// terms. Only requests are unique, because each has an identifier. So a writer belongs to a history if its WAL has a request of this
-// history. Otherwise it begins a new one. No clock is involved.
+// terms. Only requests are unique, because each has an identifier. So a writer belongs to a history if its WAL has the last request of
+// this history. If the WAL does not reach back so far, the first request decides, which is in the member's `HistoryNote`. Without either
+// proof, the writer begins a new history. Neither clocks nor revisions are involved.
 
 package import EtcdBase
 package import EtcdRaftMessages
@@ -37,10 +38,20 @@ package struct BackupLineage: Sendable, Hashable {
     /// The last request before the chain. It identifies the log as long as the chain has no request of its own.
     var anchor: RequestIdentity?
     var predecessors: [Predecessor] = []
+    /// The identifier that follows from the first request. Several histories have the same if a cluster went on from an earlier copy of
+    /// its files, or with `--force-new-cluster` on a member that was behind.
+    package var origin: UInt64?
+
+    /// The lineage of a chain that begins after these entries.
+    package func anchored(after entries: [Entry]) -> BackupLineage {
+        var lineage = self
+        lineage.anchor = entries.compactMap(\.fingerprint).last
+        return lineage
+    }
 }
 
-/// What a member's WAL shows about a chain.
-private enum LogEvidence {
+/// Whether two copies are of the same Raft log.
+enum LogEvidence {
     case same, different, unknown
 }
 
@@ -64,46 +75,46 @@ extension BackupDirectory {
         return nil
     }
 
-    /// The lineage of a new chain.
+    /// The lineage of the first chain that a process writes.
     /// - Parameters:
-    ///   - start: the beginning of the chain.
-    ///   - known: the lineage of the chain that the same process has written before, if any.
-    ///   - recent: the last entries that the member has applied.
+    ///   - start: the beginning of the chain. The member must have applied all that was committed when `histories` were read.
     ///   - entry: returns an entry of the member's log; nil if the log lacks it.
     package func lineage(
-        at start: BackupPosition, known: BackupLineage?, recent: [Entry], entry: (LogIndex) -> Entry?
-    ) throws(BackupError) -> BackupLineage {
-        let anchor = recent.compactMap(\.fingerprint).last
-        if let known { return BackupLineage(id: known.id, anchor: anchor, predecessors: known.predecessors) }
-        var continued: [BackupLineage.Predecessor] = []
-        for history in histories(in: try catalog()) {
+        at start: BackupPosition, note: HistoryNote, among histories: [BackupHistory], entry: (LogIndex) -> Entry?
+    ) -> BackupLineage {
+        let relatives = note.id.map(histories.descending) ?? []
+        for history in histories {
             let evidence = history.chains.map { self.evidence(for: $0, at: start, entry) }
-            if evidence.contains(.same), !evidence.contains(.different) {
-                let predecessors = history.predecessors.suffix(BackupLineage.predecessorsMax)
-                return BackupLineage(id: history.id, anchor: anchor, predecessors: Array(predecessors))
-            }
-            guard start.mark.revision >= history.lastRevision else { continue }
-            // A restore raises the revision above all that the directory knows. A member that has replaced the only writer, or whose
-            // backups were off for long, is further on in a log that its WAL cannot identify any more.
-            let isFurtherOn =
-                history.clusterID == start.source.clusterID && start.index >= history.lastIndex && !evidence.contains(.different)
-            if start.mark.isOfRestoredLog || isFurtherOn { continued.append(.init(id: history.id, index: history.lastIndex)) }
+            guard !evidence.contains(.different), evidence.contains(.same) || relatives.map(\.id) == [history.id] else { continue }
+            return BackupLineage(id: history.id, predecessors: history.predecessors.suffix(BackupLineage.predecessorsMax), origin: note.id)
         }
-        return BackupLineage(id: start.chain.number, anchor: anchor, predecessors: continued.suffix(BackupLineage.predecessorsMax))
+        var predecessors: [BackupLineage.Predecessor] = []
+        if var continued = note.continued {
+            let relatives = histories.descending(from: continued.id)
+            if let parent = histories.first(where: { $0.ids.contains(continued.id) }) ?? (relatives.count == 1 ? relatives[0] : nil) {
+                // The old cluster may have run until just before the start of this one.
+                continued = .init(id: parent.id, index: max(continued.index, parent.lastIndex))
+                // The earlier ancestors stay known if the parent's files are removed.
+                predecessors = parent.predecessors
+            }
+            predecessors.append(continued)
+        }
+        let id = (relatives.isEmpty ? note.id : nil) ?? start.chain.number
+        return BackupLineage(id: id, predecessors: predecessors.suffix(BackupLineage.predecessorsMax), origin: note.id)
     }
 
     private func evidence(for chain: BackupChain, at start: BackupPosition, _ entry: (LogIndex) -> Entry?) -> LogEvidence {
-        guard chain.source.clusterID == start.source.clusterID else { return .different }
-        guard let request = lastRequest(of: chain) else { return .unknown }
-        if let own = entry(request.index) { return own.fingerprint == request ? .same : .different }
-        // A member does not lose entries that it has applied. Another member can simply be ahead.
-        return chain.source == start.source && request.index > start.index ? .different : .unknown
+        // The member has all that its cluster has committed.
+        guard chain.source.clusterID == start.source.clusterID, chain.end.index <= start.index else { return .different }
+        guard let request = lastRequest(of: chain), let own = entry(request.index) else { return .unknown }
+        return own.fingerprint == request ? .same : .different
     }
 
     private func lastRequest(of chain: BackupChain) -> RequestIdentity? {
         for file in chain.files.reversed() where !file.indexes.isEmpty {
             guard let entries = try? contents(of: file.file).entries else { continue }
-            for entry in entries.reversed() {
+            // Another member may have added entries since the catalog was read.
+            for entry in entries.reversed() where entry.index <= file.end.index {
                 if let request = entry.fingerprint { return request }
             }
         }

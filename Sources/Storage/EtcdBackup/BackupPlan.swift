@@ -181,7 +181,7 @@ extension BackupDirectory {
             return
         }
         var reader = try snapshot(file)
-        while try reader.next() != nil {}
+        while let piece = try reader.next() { didCheck(piece.count) }
     }
 
     /// Finds the files for a restore to `target`.

@@ -26,7 +26,9 @@ extension BackupDirectory {
         for target: RestoreTarget, in history: BackupHistory, _ catalog: inout BackupCatalog
     ) throws(RestoreObstacle) -> HistoryPlan {
         var found = HistoryPlan(plan: try checkedPlan(for: target, among: history.chains, &catalog))
-        if let member = found.plan.source?.memberID, history.corruptMembers.contains(member) {
+        let (source, name) = (found.plan.source, found.plan.snapshot.name)
+        let isSound = history.soundChains.contains { $0.source == source && $0.snapshots.contains { $0.name == name } }
+        if let member = source?.memberID, !isSound, history.chains.contains(where: { $0.source == source && $0.end.isCorrupt }) {
             found = soundPlan(for: target, like: found.plan, history, &catalog) ?? .init(plan: found.plan, corruptPart: .snapshot(member))
         }
         if case .time(let time) = target, let mark = found.plan.mark, let next = firstMark(after: time, notBelow: mark.index, history),
@@ -35,6 +37,12 @@ extension BackupDirectory {
             found.endOfPause = next
         }
         return found
+    }
+
+    /// About how many bytes `checkedPlan` reads; 0 if that is unknown.
+    package func sizeBytes(for target: RestoreTarget, in history: BackupHistory?, _ catalog: BackupCatalog) -> UInt64 {
+        guard let plan = try? plan(for: target, history.map { catalog.restricted(to: $0.chains) } ?? catalog) else { return 0 }
+        return plan.logs.reduce(plan.snapshot.sizeBytes) { $0 + $1.sizeBytes }
     }
 
     private func checkedPlan(
@@ -52,8 +60,7 @@ extension BackupDirectory {
     private func soundPlan(
         for target: RestoreTarget, like wanted: RestorePlan, _ history: BackupHistory, _ catalog: inout BackupCatalog
     ) -> HistoryPlan? {
-        let corrupt = history.corruptMembers
-        let sound = history.chains.filter { !corrupt.contains($0.source.memberID) }
+        let sound = history.soundChains
         guard sound.contains(where: { !$0.snapshots.isEmpty }) else { return nil }
         var plan: RestorePlan
         if let direct = try? checkedPlan(for: target, among: sound, &catalog) {

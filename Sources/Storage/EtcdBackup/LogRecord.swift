@@ -207,16 +207,11 @@ extension BackupSnapshot {
 
 extension BackupLineage {
     fileprivate var encoded: Bytes {
-        func pair(_ first: UInt64, _ second: UInt64) -> Bytes {
-            var writer = WireWriter()
-            writer.field(1, first)
-            writer.field(2, second)
-            return writer.bytes
-        }
         var writer = WireWriter()
         writer.field(1, id)
-        if let anchor { writer.explicit(2, pair(anchor.index, anchor.value)) }
-        for predecessor in predecessors { writer.explicit(3, pair(predecessor.index, predecessor.id)) }
+        if let anchor { writer.explicit(2, encodedPair(anchor.index, anchor.value)) }
+        for predecessor in predecessors { writer.explicit(3, encodedPair(predecessor.index, predecessor.id)) }
+        if let origin { writer.field(4, origin) }
         return writer.bytes
     }
 
@@ -227,28 +222,36 @@ extension BackupLineage {
             switch field.number {
             case 1: id = try reader.uint64(field)
             case 2:
-                let (index, value) = try Self.pair(try reader.bytes(field))
+                let (index, value) = try decodedPair(try reader.bytes(field))
                 if (1...LogFormat.indexMax).contains(index) { anchor = RequestIdentity(index: index, value: value) }
             case 3:
-                let (index, id) = try Self.pair(try reader.bytes(field))
+                let (index, id) = try decodedPair(try reader.bytes(field))
                 predecessors.append(Predecessor(id: id, index: index))
+            case 4: origin = try reader.uint64(field)
             default: try reader.skip(field)
             }
         }
     }
+}
 
-    private static func pair(_ bytes: Bytes) throws(WireError) -> (UInt64, UInt64) {
-        var pair: (UInt64, UInt64) = (0, 0)
-        var reader = WireReader(bytes)
-        while let field = try reader.next() {
-            switch field.number {
-            case 1: pair.0 = try reader.uint64(field)
-            case 2: pair.1 = try reader.uint64(field)
-            default: try reader.skip(field)
-            }
+func encodedPair(_ first: UInt64, _ second: UInt64) -> Bytes {
+    var writer = WireWriter()
+    writer.field(1, first)
+    writer.field(2, second)
+    return writer.bytes
+}
+
+func decodedPair(_ bytes: Bytes) throws(WireError) -> (UInt64, UInt64) {
+    var pair: (UInt64, UInt64) = (0, 0)
+    var reader = WireReader(bytes)
+    while let field = try reader.next() {
+        switch field.number {
+        case 1: pair.0 = try reader.uint64(field)
+        case 2: pair.1 = try reader.uint64(field)
+        default: try reader.skip(field)
         }
-        return pair
     }
+    return pair
 }
 
 /// The header of a file is the position at which it continues the log.

@@ -32,13 +32,13 @@ private final class FakeMember: Sendable {
         state.withLock { $0.reader = reader }
     }
     func isCurrent(_ isCurrent: Bool) { state.withLock { $0.isCurrent = isCurrent } }
-    func becomesCorrupt() { state.withLock { $0.isCorrupt = true } }
+    func becomesCorrupt(_ isCorrupt: Bool = true) { state.withLock { $0.isCorrupt = isCorrupt } }
 
     /// Each call is a second after the previous one. All entries have term 1.
     func backedUp(wal: String) -> BackedUpMember {
         BackedUpMember(
             source: BackupSource(clusterID: 7, memberID: 8), walDirectory: wal,
-            position: { self.position() }, readDatabase: { self.state.withLock { $0.reader } })
+            position: { self.position() }, readDatabase: { self.state.withLock { $0.reader } }, history: { HistoryNote() })
     }
 
     private func position() -> MemberPosition {
@@ -175,6 +175,9 @@ struct BackupWriterTests {
         try append(1...4, to: &log)
         let database = try Database.open("db", fileSystem: disk)
         let writer = makeWriter()
+        member.isCurrent(false)
+        #expect(throws: BackupPostponed.self) { try writer.open() }
+        member.isCurrent(true)
         _ = try writer.open()
         try commit(2, to: database)
         #expect(try writer.copyLog() != nil)
@@ -201,6 +204,33 @@ struct BackupWriterTests {
         #expect(throws: BackupInterruption.self) { while try writer.copySnapshot() == nil {} }
         #expect(throws: BackupInterruption.self) { try writer.beginSnapshot { _ in } }
         #expect(try directory.catalog().snapshotFiles.isEmpty)
+    }
+
+    @Test("the backups of a repaired member are trusted again")
+    func repairedMember() throws {
+        var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
+        try append(1...2, to: &log)
+        let (writer, database) = (makeWriter(), try Database.open("db", fileSystem: disk))
+        func snapshot(at index: LogIndex) throws {
+            try commit(index, to: database)
+            _ = try writer.copyLog()
+            try writer.beginSnapshot { _ in }
+            while try writer.copySnapshot() == nil {}
+        }
+        func corruptPart() throws -> HistoryPlan.CorruptPart? {
+            var catalog = try directory.catalog()
+            return try directory.checkedPlan(for: .newest, in: try #require(directory.histories(in: catalog).first), &catalog).corruptPart
+        }
+        _ = try writer.open()
+        try snapshot(at: 1)
+        member.becomesCorrupt()
+        _ = try writer.copyLog()
+        #expect(try corruptPart() == .snapshot(8))
+        member.becomesCorrupt(false)
+        #expect(throws: BackupGap.self) { try writer.copyLog() }
+        #expect(try writer.open() == nil)
+        try snapshot(at: 2)
+        #expect(try corruptPart() == nil && directory.histories(in: directory.catalog()).count == 1)
     }
 
     @Test("a copy loses its reader if it makes no progress for a minute, or if the database grows too much")

@@ -47,6 +47,15 @@ struct StatusPageTests {
         #expect(page.contains("2 % of 2.0 GB"))
     }
 
+    @Test("a backup that fails or has no full snapshot is shown, and is no error of its member")
+    func backups() throws {
+        var data = healthy
+        data.members[1].report = try StatusReport(StatusReport.encoded(Bytes(), isBackupFailing: true, lacksFullBackup: false))
+        data.members[2].report = try StatusReport(StatusReport.encoded(Bytes(), isBackupFailing: false, lacksFullBackup: true))
+        #expect(data.findings.map(\.title) == ["The backup of m2 fails", "The backup of m3 has no full snapshot"])
+        #expect(data.members.allSatisfy { $0.report?.errors == [] })
+    }
+
     @Test("without a leader, the page says what is lost and how to recover")
     func noLeader() {
         var data = healthy

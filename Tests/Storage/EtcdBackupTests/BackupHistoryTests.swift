@@ -16,6 +16,13 @@ private struct Writer {
     /// The first entry in its WAL.
     var walStart: LogIndex = 1
     var isCorrupt = false
+    /// Whether it has the first request, or another member has told it.
+    var knowsOrigin = true
+    var restored = HistoryNote()
+    /// The index from which on its requests differ from those of other writers with the same text.
+    var branch = LogIndex.max
+
+    private func log(_ range: ClosedRange<LogIndex>) -> [Entry] { range.flatMap { entries($0...$0, $0 < branch ? text : "branch") } }
 
     var source: BackupSource { BackupSource(clusterID: 9, memberID: member) }
 
@@ -25,11 +32,14 @@ private struct Writer {
 
     /// The start of a member that has applied `index`.
     func open(_ directory: BackupDirectory, at index: LogIndex) throws -> BackupPosition {
-        let wal = entries(walStart...index, text)
+        let wal = log(walStart...index)
         func entry(_ index: LogIndex) -> Entry? { wal.first { $0.index == index } }
         if let known = try directory.continuation(of: source, entry: entry) { return known }
         var position = BackupPosition.newChain(source, term: 2, mark: mark(index))
-        position.lineage = try directory.lineage(at: position, known: nil, recent: wal, entry: entry)
+        var note = restored
+        if knowsOrigin { note.merge(HistoryNote(entries: log(1...1))) }
+        let histories = directory.histories(in: try directory.catalog())
+        position.lineage = directory.lineage(at: position, note: note, among: histories, entry: entry).anchored(after: wal)
         position.isCorrupt = isCorrupt
         return position
     }
@@ -43,7 +53,7 @@ private struct Writer {
         while try !snapshot.checkNext() {}
         _ = try snapshot.publish(in: &log)
         for index in start.index + 1..<last + 1 {
-            try log.append(entries(index...index, text))
+            try log.append(self.log(index...index))
             if !pause.contains(index) { try log.mark(mark(index)) }
         }
         _ = try log.finish()
@@ -66,6 +76,11 @@ struct BackupHistoryTests {
     /// The last revisions of the histories that a restore can mean.
     private func candidates(_ target: RestoreTarget) throws -> [Int64] {
         try histories.candidates(for: target).map(\.lastRevision).sorted()
+    }
+
+    /// The note that a restore of the history with this last revision writes.
+    private func restoring(_ revision: Int64) throws -> HistoryNote {
+        HistoryNote(continuing: try #require(try histories.first { $0.lastRevision == revision }))
     }
 
     private func plan(_ target: RestoreTarget) throws -> HistoryPlan {
@@ -91,10 +106,38 @@ struct BackupHistoryTests {
     func ancestry() throws {
         let old = Writer(text: "old", clock: 5000)
         try old.run(directory, 5, 40)
-        try Writer(text: "restored", revision: 1000).run(directory, 2, 8)
+        try Writer(text: "restored", revision: 1000, restored: restoring(40)).run(directory, 2, 8)
         #expect(try candidates(.newest) == [1008])
         try old.run(directory, 40, 50)
         #expect(try candidates(.newest) == [50, 1008])
+    }
+
+    @Test("a history continues only the one that it was restored from and its ancestors, whatever the revisions are")
+    func unrelatedHistories() throws {
+        try Writer(text: "old").run(directory, 5, 40)
+        try Writer(text: "from a file", clock: 100, revision: 1000).run(directory, 2, 8)
+        #expect(try candidates(.newest) == [40, 1008])
+        try Writer(text: "not raised", clock: -200, revision: 10, restored: restoring(40)).run(directory, 2, 8)
+        try Writer(text: "grandchild", clock: -300, revision: 2000, restored: restoring(18)).run(directory, 2, 8)
+        let middle = try #require(try histories.first { $0.lastRevision == 18 })
+        try directory.remove(directory.removableFiles(of: middle, directory.catalog())) { _ in }
+        #expect(try candidates(.newest) == [1008, 2008])
+    }
+
+    @Test("a note is read as it was written, and refused after any change of a bit")
+    func notes() throws {
+        try Writer(text: "old").run(directory, 5, 40)
+        var note = try restoring(40)
+        for index in [7, 3, 9] as [LogIndex] { note.merge(HistoryNote(entries: entries(index...index))) }
+        #expect(note.id == HistoryNote(entries: entries(3...9)).id && HistoryNote(decoding: note.encoded) == note)
+        for bit in 0..<note.encoded.count * 8 {
+            var bytes = note.encoded.array
+            bytes[bit / 8] ^= 1 << (bit % 8)
+            #expect(HistoryNote(decoding: Bytes(bytes)) == nil)
+        }
+        let other = HistoryNote(entries: entries(5...5, "another log"))
+        note.correct(by: other)
+        #expect(note == other)
     }
 
     @Test("members have one history, whether they begin together, later, or without any entry")
@@ -108,13 +151,39 @@ struct BackupHistoryTests {
         #expect(try histories.count == 1 && plan(.newest).plan.lastIndex == 30)
     }
 
-    @Test("a member whose WAL begins after the backup's end continues it, and one that has lost entries does not")
-    func unprovenLogs() throws {
+    @Test("a member whose WAL begins after the backup's end has its history only if it knows the first request", arguments: [true, false])
+    func replacedMember(knowsOrigin: Bool) throws {
         try Writer(text: "same").run(directory, 5, 40)
-        try Writer(text: "same", member: 2, clock: -5000, walStart: 60).run(directory, 60, 70)
-        #expect(try histories.count == 2 && candidates(.newest) == [70])
-        try Writer(text: "same", member: 2, walStart: 60).run(directory, 65, 65)
-        #expect(try candidates(.newest) == [65, 70])
+        try Writer(text: "same", member: 2, clock: -5000, walStart: 60, knowsOrigin: knowsOrigin).run(directory, 60, 70)
+        #expect(try candidates(.newest) == (knowsOrigin ? [70] : [40, 70]))
+        try Writer(text: "an empty start that got further", member: 3, walStart: 80).run(directory, 80, 90)
+        #expect(try candidates(.newest).suffix(2) == [70, 90])
+    }
+
+    @Test("a cluster that goes on from an earlier state is another history", arguments: [25, 45] as [LogIndex])
+    func branches(start: LogIndex) throws {
+        try Writer(text: "same").run(directory, 5, 40)
+        try Writer(text: "same", member: 2, branch: 20).run(directory, start, 50)
+        #expect(try candidates(.newest) == [40, 50] && Set(histories.map(\.name)).count == 2)
+    }
+
+    @Test("branches that could not see each other's files are told apart")
+    func mergedDirectories() throws {
+        let writers = [Writer(text: "same", member: 3), Writer(text: "same"), Writer(text: "same", member: 2, branch: 20)]
+        let starts = try zip(writers, [2, 5, 25] as [LogIndex]).map { try $0.open(directory, at: $1) }
+        for (position, last) in ([10, 40, 50] as [LogIndex]).enumerated() {
+            try writers[position].write(directory, after: starts[position], to: last)
+        }
+        #expect(try candidates(.newest) == [40, 50] && Set(histories.map(\.name)).count == 2)
+    }
+
+    @Test("a member whose clock is ahead does not remove the later entries of another one")
+    func pruningWithWrongClock() throws {
+        let ahead = Writer(text: "same", member: 2, clock: 100_000)
+        let start = try ahead.open(directory, at: 10)
+        try Writer(text: "same").run(directory, 5, 40)
+        try ahead.write(directory, after: start, to: 12)
+        #expect(try plan(.newest).plan.lastIndex == 40)
     }
 
     @Test("a chain of version 1 goes on in version 2, and its old files are removed")

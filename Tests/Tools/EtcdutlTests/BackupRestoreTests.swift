@@ -70,6 +70,21 @@ struct BackupRestoreTests {
         #expect(try BackupVerification(directory).findings.filter { $0.outcome != .passed }.map(\.check) == ["newest"])
     }
 
+    @Test("a later snapshot that has lost its log is not passed over")
+    func snapshotWithoutLog() throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        try writeBackup()
+        let directory = BackupDirectory(folder + "/backup", fileSystem: POSIXFileSystem())
+        let catalog = try directory.catalog()
+        let (file, name) = (try #require(catalog.snapshotFiles.values.first), "snapshot-0000000000000064-0000000000000001.db")
+        try FileManager.default.copyItem(atPath: file.path, toPath: "\(folder)/backup/\(name)")
+        let error = #expect(throws: CommandExit.self) { try restore(to: "a") }
+        #expect(String(describing: error).contains(name))
+        #expect(try BackupVerification(directory).findings.filter { $0.outcome != .passed }.map(\.check) == ["histories"])
+        try restore("--history=\(try #require(directory.histories(in: catalog).first).name)", to: "a")
+    }
+
     @Test("a backup is not in order if it is too old, or if its files are complete but its snapshot is not a database")
     func verification() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -32,6 +32,7 @@ final class PeerRoutes {
         case "/members": reply(members(request))
         case "/version": reply(version(request))
         case StatusReports.path: reply(status(request))
+        case HistoryKeeper.path: reply(member.peerComponents?.history.response(request) ?? .notFound)
         case "/leases", "/leases/internal": lease(request, reply)
         case "/members/hashkv": hash(request, reply)
         case "/downgrade/enabled": downgrade(request, reply)
@@ -61,7 +62,7 @@ final class PeerRoutes {
 
     /// The status of this member, for the status page of another one. Go etcd has no such path.
     private func status(_ request: PeerRequest) -> PeerResponse {
-        request.method == "GET" ? protobuf(member.services.statusResponse) : .methodNotAllowed("GET")
+        request.method == "GET" ? protobuf(member.statusReport) : .methodNotAllowed("GET")
     }
 
     private func downgrade(_ request: PeerRequest, _ reply: PeerReply) {

@@ -37,16 +37,14 @@ enum BackupRestore {
             let histories = directory.histories(in: catalog)
             let history = try HistoryChoice.one(of: histories, for: target, call)
             let plan: RestorePlan
-            var warnings: [String] = []
+            var warnings: [String]
             do throws(RestoreObstacle) {
-                if let history {
-                    let found = try directory.checkedPlan(for: target, in: history, &catalog)
-                    (plan, warnings) = (found.plan, found.warnings)
-                } else {
-                    plan = try directory.checkedPlan(for: target, &catalog)
-                }
+                (plan, warnings, _) = try checkedPlan(for: target, in: history, directory, &catalog)
             } catch {
                 throw failure(error.text + (histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""))
+            }
+            if target == .newest, !call.changed.contains("history"), let doubt = HistoryChoice.doubt(about: plan, catalog) {
+                throw failure("\(doubt). Restore this file in place of --from, or choose with --history:\n" + HistoryChoice.list(histories))
             }
             for (_, error) in catalog.damaged {
                 ConsoleLog.warn("ignoring a damaged file of the backup", ["error": .text("\(error)")])
@@ -74,13 +72,32 @@ enum BackupRestore {
                 let reached = plan.revision.map { "revision \($0)" } ?? "this state"
                 return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
             }
-            try restore.run(from: try directory.snapshot(plan.snapshot)) { database in
-                let replay = try BackupReplay(plan, from: directory, onto: database, fileSystem: disk)
+            try restore.run(from: try directory.snapshot(plan.snapshot), history: history.map(HistoryNote.init(continuing:))) { database in
+                let replay = try replay(plan, from: directory, onto: database)
                 if let revision = plan.revision, replay.revision != revision {
                     throw failure("the backup leads to revision \(replay.revision) instead of \(revision)")
                 }
                 Terminal.out("restored: revision \(replay.revision), raised by \(bump)\n")
             }
+        }
+    }
+
+    /// - Parameter history: nil if the backup has no log.
+    static func checkedPlan(
+        for target: RestoreTarget, in history: BackupHistory?, _ directory: BackupDirectory, _ catalog: inout BackupCatalog
+    ) throws(RestoreObstacle) -> (plan: RestorePlan, warnings: [String], corruptPart: HistoryPlan.CorruptPart?) {
+        let total = Terminal.isErrorTerminal ? directory.sizeBytes(for: target, in: history, catalog) : 0
+        return try Progress.show("checking the backup", total: total) { (progress) throws(RestoreObstacle) in
+            let directory = directory.reporting(to: progress.advance)
+            guard let history else { return (try directory.checkedPlan(for: target, &catalog), [], nil) }
+            let found = try directory.checkedPlan(for: target, in: history, &catalog)
+            return (found.plan, found.warnings, found.corruptPart)
+        }
+    }
+
+    static func replay(_ plan: RestorePlan, from directory: BackupDirectory, onto database: String) throws -> BackupReplay {
+        try Progress.show("applying the log", total: plan.logs.reduce(0) { $0 + $1.sizeBytes }) { progress in
+            try BackupReplay(plan, from: directory.reporting(to: progress.advance), onto: database, fileSystem: disk)
         }
     }
 

@@ -43,7 +43,7 @@ struct BackupVerification {
         var times: [Int64] = []
         for history in tips.isEmpty ? [nil] : tips.map(Optional.some) {
             let label = tips.count > 1 ? "history \(history?.name ?? ""): " : ""
-            let newest = Self.newest(history, label: label, directory, catalog, scratch: scratch)
+            let newest = Self.newest(history, label: label, isChosen: name != nil, directory, catalog, scratch: scratch)
             findings += newest.findings
             if let time = newest.time { times.append(time) }
         }
@@ -56,13 +56,16 @@ struct BackupVerification {
         return .failed(check, problems.count == 1 ? first : "\(first), and \(problems.count - 1) more problems", repair: repair)
     }
 
-    private static func problems(_ files: [BackupFile], _ directory: BackupDirectory) -> [String] {
-        files.compactMap { file in
-            do throws(BackupError) {
-                try directory.check(file)
-                return nil
-            } catch {
-                return "\(error)"
+    private static func problems(_ files: [BackupFile], kind: String, _ directory: BackupDirectory) -> [String] {
+        Progress.show("checking \(kind)", total: files.reduce(0) { $0 + $1.sizeBytes }) { progress in
+            let directory = directory.reporting(to: progress.advance)
+            return files.compactMap { file in
+                do throws(BackupError) {
+                    try directory.check(file)
+                    return nil
+                } catch {
+                    return "\(error)"
+                }
             }
         }
     }
@@ -71,14 +74,15 @@ struct BackupVerification {
         let files = catalog.snapshotFiles.values.sorted { $0.path < $1.path }
         if files.isEmpty { return .failed("snapshots", "there is no full snapshot", repair: "start a member with --backup-to") }
         return finding(
-            "snapshots", problems(files, directory), "all have the right SHA-256, number: \(files.count)",
+            "snapshots", problems(files, kind: "snapshots", directory), "all have the right SHA-256, number: \(files.count)",
             repair: "use another full snapshot, or a copy")
     }
 
     private static func logs(_ directory: BackupDirectory, _ catalog: BackupCatalog) -> CheckFinding {
         let files = catalog.chains.flatMap(\.files).filter { !$0.isDamaged }.map(\.file)
         return finding(
-            "log", catalog.damaged.map(\.error.description) + problems(files, directory), "all files are complete, number: \(files.count)",
+            "log", catalog.damaged.map(\.error.description) + problems(files, kind: "the log", directory),
+            "all files are complete, number: \(files.count)",
             repair: "use a copy of the file")
     }
 
@@ -93,23 +97,22 @@ struct BackupVerification {
     /// A log can be complete and yet useless, because there is no full snapshot before it, or because it cannot be applied.
     /// - Returns: the findings, and the time of the state if it can be restored and has one.
     private static func newest(
-        _ history: BackupHistory?, label: String, _ directory: BackupDirectory, _ catalog: BackupCatalog, scratch: String
+        _ history: BackupHistory?, label: String, isChosen: Bool, _ directory: BackupDirectory, _ catalog: BackupCatalog, scratch: String
     ) -> (findings: [CheckFinding], time: Int64?) {
         var catalog = catalog
         let plan: RestorePlan
         var findings: [CheckFinding] = []
         do throws(RestoreObstacle) {
-            if let history {
-                let found = try directory.checkedPlan(for: .newest, in: history, &catalog)
-                plan = found.plan
-                let (text, repair) = (label + found.warnings.joined(), "replace the member, and let a sound one write backups")
-                if case .snapshot = found.corruptPart {
-                    findings.append(.failed("members", text, repair: repair))
-                } else if found.corruptPart != nil {
-                    findings.append(.warned("members", text, repair: repair))
-                }
-            } else {
-                plan = try directory.checkedPlan(for: .newest, &catalog)
+            let found = try BackupRestore.checkedPlan(for: .newest, in: history, directory, &catalog)
+            plan = found.plan
+            if !isChosen, let doubt = HistoryChoice.doubt(about: plan, catalog) {
+                findings.append(.failed("histories", doubt, repair: "copy its log back, move it away, or name a history with --history"))
+            }
+            let (text, repair) = (label + found.warnings.joined(), "replace the member, and let a sound one write backups")
+            if case .snapshot = found.corruptPart {
+                findings.append(.failed("members", text, repair: repair))
+            } else if found.corruptPart != nil {
+                findings.append(.warned("members", text, repair: repair))
             }
         } catch {
             let repair = "wait for the next full snapshot; if there is none, the member's log says why"
@@ -133,16 +136,17 @@ struct BackupVerification {
         let folder = "\(scratch)/etcdutl-verify-\(hexadecimal(UInt64.random(in: 0 ... .max)))"
         try disk.createDirectory(folder, mode: 0o700)
         defer { try? disk.removeTree(folder) }
-        do {
+        try Progress.show("copying the database", total: plan.snapshot.sizeBytes) { progress in
             var (snapshot, offset) = (try directory.snapshot(plan.snapshot), UInt64(0))
             let output = try disk.open(folder + "/db", .createOrTruncate)
             defer { output.close() }
             while let piece = try snapshot.next() {
                 try output.write(piece, at: offset)
                 offset += UInt64(piece.count)
+                progress.advance(by: piece.count)
             }
         }
-        return try BackupReplay(plan, from: directory, onto: folder + "/db", fileSystem: disk).revision
+        return try BackupRestore.replay(plan, from: directory, onto: folder + "/db").revision
     }
 
     private static func age(of time: Int64?, _ limit: AgeLimit) -> CheckFinding {

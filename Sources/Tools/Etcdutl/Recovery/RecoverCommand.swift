@@ -5,6 +5,7 @@
 // data directory as `snapshot restore` does. It does not change the survivors' files.
 
 import EtcdBBolt
+import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
 
@@ -28,12 +29,23 @@ enum RecoverCommand {
             let (plan, state) = try choose(survivors)
             Terminal.out(try text(plan, format))
             if call.bool("dry-run") { return }
-            try SnapshotRestore(call, source: state.databasePath, skipsHashCheck: true, bump: bump).run { database in
+            let history = history(after: survivors[plan.newest].summary)
+            try SnapshotRestore(call, source: state.databasePath, skipsHashCheck: true, bump: bump).run(history: history) { database in
                 try state.replay(onto: database)
             }
         }
         return command
     }()
+
+    /// Lets the backups of the new cluster continue those of the old one.
+    private static func history(after survivor: SurvivorSummary) -> HistoryNote? {
+        do {
+            return HistoryNote(continuing: try HistoryNote.read(inMember: join(survivor.path, "member"), disk), at: survivor.end.index)
+        } catch {
+            ConsoleLog.warn("the backups of the new cluster will not continue those of the old one", ["error": .text("\(error)")])
+            return nil
+        }
+    }
 
     private static func choose(_ survivors: [Survivor]) throws(CommandExit) -> (RecoveryPlan, RecoveredState) {
         var plan = try RecoveryPlan(survivors.map(\.summary))

@@ -88,8 +88,9 @@ struct SnapshotRestore {
 
     /// - Parameters:
     ///   - snapshot: reads a snapshot of a backup; nil to copy the file `source`.
+    ///   - history: names the history that the new cluster continues; nil if that is unknown.
     ///   - complete: called with the path of the copied database before the members in it are replaced; may change the copy.
-    func run(from snapshot: BackupSnapshotReader? = nil, complete: (String) throws -> Void = { _ in }) throws {
+    func run(from snapshot: BackupSnapshotReader? = nil, history: HistoryNote? = nil, complete: (String) throws -> Void = { _ in }) throws {
         let fields: KeyValuePairs<String, ConsoleLog.Value> = [
             "path": .text(source), "wal-dir": .text(dataDirectory.wal), "data-dir": .text(dataDirectory.path),
             "snap-dir": .text(dataDirectory.snapshots), "initial-memory-map-size": .number(Int64(mapBytes)),
@@ -101,6 +102,7 @@ struct SnapshotRestore {
                 try copyDatabase(snapshot, to: new.staged.database)
                 try complete(new.staged.database)
                 try changeDatabase(new.staged.database)
+                try history?.write(inMember: join(new.staged.path, "member"), disk)
                 try writeLog(new)
             }
         }

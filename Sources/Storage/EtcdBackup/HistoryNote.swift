@@ -1,0 +1,104 @@
+// The file `member/history`: which history a member's log belongs to, and which one this history continues.
+//
+// A history is named after the first request in its log, because each request has a unique identifier. Every member notes this request
+// before its WAL drops it, also one that writes no backups. A member that has joined with a snapshot learns it from the others.
+
+import Crypto
+package import EtcdBase
+package import EtcdFileIO
+package import EtcdRaftMessages
+import EtcdWireFormat
+
+package struct HistoryNote: Sendable, Hashable {
+    /// The earliest request that a member knows of. It is the first one, unless all WALs had dropped that before a member noted it.
+    private var origin: RequestIdentity?
+    /// The history from which the cluster was restored; nil if there is none, or if the restore did not know it.
+    private(set) var continued: BackupLineage.Predecessor?
+
+    package init() {}
+
+    /// The note of a member whose log has these entries.
+    package init(entries: [Entry]) { origin = entries.lazy.compactMap(\.fingerprint).first }
+
+    /// The note of a cluster that is restored from the backups of `history`.
+    package init(continuing history: BackupHistory) { continued = .init(id: history.id, index: history.lastIndex) }
+
+    /// The note of a cluster that is made from the log of a member, which ends at `index`.
+    package init(continuing other: HistoryNote, at index: LogIndex) { continued = other.id.map { .init(id: $0, index: index) } }
+
+    /// The identifier that follows from the origin; nil if that is unknown.
+    package var id: UInt64? {
+        guard let origin else { return nil }
+        return BackupDigest(Bytes(Array(SHA256.hash(data: encodedPair(origin.index, origin.value).array)))).number
+    }
+
+    /// Adds what another member of the cluster, or this member's log, knows. The order of the calls does not matter.
+    package mutating func merge(_ other: HistoryNote) {
+        origin = [origin, other.origin].compactMap { $0 }.min { ($0.index, $0.value) < ($1.index, $1.value) }
+        continued = continued ?? other.continued
+    }
+
+    /// Takes the origin of a log that has all entries from the first on. A note with another origin is left over from an earlier log.
+    package mutating func correct(by whole: HistoryNote) {
+        if origin != whole.origin, origin != nil { continued = nil }
+        origin = whole.origin
+    }
+
+    // MARK: The file
+
+    private static let checksumBytes = 4
+
+    package static func path(inMember directory: String) -> String { directory + "/history" }
+
+    package var encoded: Bytes {
+        var writer = WireWriter()
+        if let origin { writer.explicit(1, encodedPair(origin.index, origin.value)) }
+        if let continued { writer.explicit(2, encodedPair(continued.index, continued.id)) }
+        let checksum = CRC32C.checksum(writer.bytes)
+        writer.array += (0..<Self.checksumBytes).map { UInt8(truncatingIfNeeded: checksum >> (8 * $0)) }
+        return writer.bytes
+    }
+
+    /// - Returns: nil if the bytes are damaged.
+    package init?(decoding bytes: Bytes) {
+        let end = bytes.count - Self.checksumBytes
+        guard end >= 0, CRC32C.checksum(bytes.prefix(end)) == bytes.littleEndian32(at: end) else { return nil }
+        var reader = WireReader(bytes.prefix(end))
+        do throws(WireError) {
+            while let field = try reader.next() {
+                switch field.number {
+                case 1:
+                    let (index, value) = try decodedPair(try reader.bytes(field))
+                    origin = RequestIdentity(index: index, value: value)
+                case 2:
+                    let (index, id) = try decodedPair(try reader.bytes(field))
+                    continued = .init(id: id, index: index)
+                default: try reader.skip(field)
+                }
+            }
+        } catch {
+            return nil
+        }
+    }
+
+    /// - Returns: an empty note if there is no file.
+    package static func read(inMember directory: String, _ fileSystem: any FileSystem) throws -> HistoryNote {
+        let path = path(inMember: directory)
+        guard try fileSystem.exists(path) else { return HistoryNote() }
+        guard let note = HistoryNote(decoding: try fileSystem.contents(of: path)) else {
+            throw BackupError.damaged(path: path, reason: "its checksum is wrong")
+        }
+        return note
+    }
+
+    /// A crash leaves the old note or the new one.
+    package func write(inMember directory: String, _ fileSystem: any FileSystem) throws(FileError) {
+        let path = Self.path(inMember: directory)
+        let file = try fileSystem.open(path + ".tmp", .createOrTruncate)
+        defer { file.close() }
+        try file.write(encoded, at: 0)
+        try file.synchronizeData()
+        try fileSystem.rename(path + ".tmp", to: path)
+        try fileSystem.syncDirectory(directory)
+    }
+}
