@@ -48,18 +48,22 @@ tests:
     interval: 1m
     input_series:
       - {series: 'etcd_backup_failures_total{job="etcd", instance="a", type="snapshot"}', values: 0 1x200}
+      - {series: 'etcd_backup_failures_total{job="etcd", instance="a", type="log"}', values: 0x201}
       - {series: 'etcd_backup_failing{job="etcd", instance="a"}', values: 0 1x179 0x20}
       - {series: 'etcd_backup_has_full_snapshot{job="etcd", instance="a"}', values: 0x180 1x20}
     alert_rule_test:
-      - eval_time: 3h
+      - &fails
+        eval_time: 3h
         alertname: EtcdBackupFails
         exp_alerts:
-          - exp_labels: {severity: warning, job: etcd, instance: a}
-            exp_annotations: {summary: "a cannot write its backup, or its --backup-command fails."}
+          - exp_labels: {severity: warning, job: etcd, instance: a, type: snapshot}
+            exp_annotations: {summary: a cannot write its backup (snapshot).}
       - eval_time: 3h
         alertname: EtcdBackupHasNoSnapshot
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
             exp_annotations: {summary: "The backup of a has no full snapshot, so nothing can be restored from it."}
+      # The alert does not begin anew when the failure leaves the counter's window.
+      - {<<: *fails, eval_time: 20m}
       - {eval_time: 185m, alertname: EtcdBackupFails}
       - {eval_time: 185m, alertname: EtcdBackupHasNoSnapshot}

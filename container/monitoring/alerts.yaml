@@ -103,11 +103,11 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind."}
       - alert: EtcdBackupFails
-        # The gauge stays at 1 however rare the attempts become. The counter shows failures between successes.
-        expr: etcd_backup_failing{job="etcd"} == 1 or sum without (type) (increase(etcd_backup_failures_total{job="etcd"}[15m])) > 0
+        # The gauge stays at 1 however rare the attempts become. It has no type, so it keeps the alert on for each type that has failed.
+        expr: increase(etcd_backup_failures_total{job="etcd"}[15m]) > 0 or (etcd_backup_failures_total{job="etcd"} > 0 and ignoring (type) etcd_backup_failing{job="etcd"} == 1)
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} cannot write its backup, or its --backup-command fails."}
+        annotations: {summary: "{{ $labels.instance }} cannot write its backup ({{ $labels.type }})."}
       - alert: EtcdBackupHasNoSnapshot
         expr: etcd_backup_has_full_snapshot{job="etcd"} == 0
         for: 15m
