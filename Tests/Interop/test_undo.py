@@ -5,6 +5,8 @@ import fcntl
 import json
 import os
 import random
+import re
+import shutil
 import subprocess
 
 import pytest
@@ -160,6 +162,7 @@ def test_since_names_its_last_revision_for_a_repeat(tmp_path):
             (["undo", 3, "--until=4"], 128, "needs --since"), (["undo", 3, "--since", "--until=2"], 128, "is before"),
             (["undo", 3, "--prefix="], 128, "empty string"), (["undo", 3, "--prefix=z"], 1, "has changed no key"),
             (["undo", 3, "--backup-key-file=k"], 128, "needs --from"), (["undo", 3, "-w", "table"], 4, "not supported"),
+            (["undo", 3, "--history=a"], 128, "needs --from"),
             (["history", "--prefix", "a", "--values"], 128, "only for one key"),
         ]:
             assert text in refusal(member, *words, code=code)
@@ -281,3 +284,74 @@ def test_compacted_revisions_come_from_backups(tmp_path):
             compact(other, delete(other, "/a/"))
             assert text in refusal(other, "undo", revision, *source)
             assert state(other) == {b"/b": b"different"}
+
+
+def test_only_the_history_of_the_running_cluster_is_used(tmp_path):
+    backups = tmp_path / "backups"
+    member = start(tmp_path, "ours", f"--backup-to={backups}")
+
+    def start_empty_and_delete(value):
+        """All histories have the same cluster ID, revisions and keys."""
+        shutil.rmtree(member.directory, ignore_errors=True)
+        saved = member.log().count("saved full backup")
+        member.start()
+        wait_for(lambda: member.log().count("saved full backup") == saved + (f"--backup-to={backups}" in member.extra))
+        write(member, {b"/a": value, b"/b": b"the same"})
+        compact(member, write(member, {b"/a": None}))
+        write(member, {b"/c": value})
+        member.stop()
+
+    try:
+        start_empty_and_delete(b"first")
+        member.directory.rename(tmp_path / "first")
+        start_empty_and_delete(b"second")
+        member.directory.rename(tmp_path / "second")
+        member.extra.pop()
+        start_empty_and_delete(b"third")
+        member.start()
+        words = ["undo", 3, f"--from={backups}"]
+        refused = refusal(member, *words)
+        assert "not of this cluster's history" in refused and refused.count('"/c" differs') == 2
+        first, second = re.findall("history ([0-9a-f]{16})", refused)
+        member.kill()
+
+        # The running cluster is not the one with the newest backups.
+        member.directory = tmp_path / "first"
+        member.start()
+        assert '"/c" differs' in refusal(member, *words, f"--history={second}")
+        assert "exactly one history" in refusal(member, *words, "--history=x")
+        assert undo(member, *words[1:])["put"] == 1 and state(member)[b"/a"] == b"first"
+        member.kill()
+
+        # Only the key that both histories have is left to compare, and then none.
+        member.directory = tmp_path / "second"
+        member.start()
+        for key, text in ((b"/c", "it agrees with the cluster"), (b"/b", "nothing can be compared")):
+            compact(member, write(member, {key: None}))
+            refused = refusal(member, *words)
+            assert "name it with --history" in refused and refused.count(text) == 2
+        assert undo(member, *words[1:], f"--history={second[:8]}")["put"] == 1 and state(member) == {b"/a": b"second"}
+    finally:
+        member.kill()
+
+
+@pytest.mark.skipif(not os.environ.get("UTL_UNDER_TEST"), reason="UTL_UNDER_TEST names no etcdutl to test")
+def test_a_restored_cluster_does_not_take_the_revisions_that_it_has_left_behind(tmp_path):
+    backups = tmp_path / "backups"
+    with start(tmp_path, "ours", f"--backup-to={backups}") as member:
+        wait_for(lambda: "saved full backup" in member.log())
+        write(member, {b"/b": b"kept"})
+        ctl(member, "snapshot", "save", str(tmp_path / "saved.db"))
+        write(member, {b"/a": b"left behind"})
+        write(member, {b"/a": None})
+        member.stop()
+        member.directory = tmp_path / "restored"
+        member.extra.pop()
+        peer = f"http://127.0.0.1:{member.peer}"
+        subprocess.run([
+            os.environ["UTL_UNDER_TEST"], "snapshot", "restore", tmp_path / "saved.db", "--bump-revision=1000", "--mark-compacted",
+            f"--data-dir={member.directory}", f"--initial-cluster=default={peer}", f"--initial-advertise-peer-urls={peer}",
+        ], check=True, capture_output=True)
+        member.start()
+        assert "may have been restored" in refusal(member, "undo", 4, f"--from={backups}")
+        assert state(member) == {b"/b": b"kept"}

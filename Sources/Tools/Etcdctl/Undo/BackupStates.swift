@@ -1,4 +1,4 @@
-// undo --from: restores past states from continuous backups into temporary files. No other part of etcdctl reads backups.
+// undo --from: restores past states from continuous backups into temporary files. No other command of etcdctl reads backups.
 
 import EtcdBBolt
 import EtcdBackend
@@ -20,63 +20,73 @@ import Musl
 #endif
 
 struct BackupStates: Sendable {
-    let path: String
-    /// Empty if the backups are not encrypted.
-    let keyPath: String
-    let clusterID: UInt64
+    let histories: [BackupHistory]
+    private let directory: BackupDirectory
+    private let catalog: BackupCatalog
+    private let folder: String
+    private let disk = POSIXFileSystem()
 
-    private var disk: POSIXFileSystem { POSIXFileSystem() }
+    var path: String { directory.path }
 
-    /// - Parameter revisions: the newest first, because its database usually has the older ones, too.
-    func states(at revisions: [Int64]) async throws -> [StoreState] {
-        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("etcdctl-undo-\(UUID())").path
+    /// - Parameter keyPath: empty if the backups are not encrypted.
+    init(path: String, keyPath: String) throws(CommandExit) {
+        do {
+            // Reading needs no salt.
+            let key =
+                keyPath.isEmpty ? nil : try BackupKey(contents: try POSIXFileSystem().contents(of: keyPath).array, path: keyPath) { [] }
+            directory = BackupDirectory(path, fileSystem: disk, key: key)
+            catalog = try directory.catalog()
+        } catch {
+            throw failed(error, ExitCode.io)
+        }
+        for (_, error) in catalog.damaged { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
+        histories = directory.histories(in: catalog)
+        folder = FileManager.default.temporaryDirectory.appendingPathComponent("etcdctl-undo-\(UUID())").path
         // The files have all keys without encryption, so they must not outlast an interrupted command.
         let signals = Signals()
-        Task {
+        Task { [disk, folder] in
             await signals.arrived.wait()
             try? disk.removeTree(folder)
             _exit(ExitCode.interrupted)
         }
+    }
+
+    /// A store that has the state at `revision`.
+    /// - Parameter known: a store of the same history, which is returned if it has that state.
+    func store(at revision: Int64, of history: BackupHistory, reusing known: RestoredStore? = nil) async throws -> RestoredStore {
+        if let known, known.view.compactRevision <= revision, revision <= known.revision { return known }
         do {
             try disk.createDirectory(folder, mode: 0o700)
             // A database stays readable without its name.
             defer { try? disk.removeTree(folder) }
-            return try await onThread { Result { try restore(revisions, in: folder) } }.get()
+            return try await onThread { Result { try restore(revision, of: history, to: folder + "/db") } }.get()
         } catch {
             throw failed(error, ExitCode.io)
         }
     }
 
-    private func restore(_ revisions: [Int64], in folder: String) throws -> [StoreState] {
-        // Reading needs no salt.
-        let key = keyPath.isEmpty ? nil : try BackupKey(contents: try disk.contents(of: keyPath).array, path: keyPath) { [] }
-        let directory = BackupDirectory(path, fileSystem: disk, key: key)
-        var last: RestoredStore?
-        return try revisions.map { revision in
-            if let last, last.view.compactRevision <= revision { return last.state(at: revision) }
-            let store = try restore(revision, from: directory, to: "\(folder)/\(revision).db")
-            last = store
-            return store.state(at: revision)
-        }
-    }
-
-    private func restore(_ revision: Int64, from directory: BackupDirectory, to target: String) throws -> RestoredStore {
+    private func restore(_ revision: Int64, of history: BackupHistory, to target: String) throws -> RestoredStore {
         func refusal(_ reason: String) -> CommandExit {
-            CommandExit(ExitCode.error, "cannot read revision \(revision) from the backups in \(path): \(reason)")
+            CommandExit(ExitCode.error, "cannot read revision \(revision) from history \(history.name) in \(path): \(reason)")
         }
-        var catalog = try directory.catalog()
-        let plan: RestorePlan
+        var checked = catalog
+        let found: HistoryPlan
         do throws(RestoreObstacle) {
-            plan = try directory.checkedPlan(for: .revision(revision), &catalog)
+            defer {
+                for (_, error) in checked.damaged.dropFirst(catalog.damaged.count) {
+                    Terminal.error("Warning: ignoring a file of the backups: \(error)\n")
+                }
+            }
+            found = try directory.checkedPlan(for: .revision(revision), in: history, &checked)
         } catch {
             throw refusal(Self.text(of: error))
         }
-        for (_, error) in catalog.damaged { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
-        if let other = plan.source?.clusterID, other != clusterID {
-            throw refusal("they are of cluster \(hex(other)), and this is cluster \(hex(clusterID))")
+        // A restore only warns of this, because it may be the last resort. Here the wrong values would enter a sound cluster.
+        if case .snapshot(let member) = found.corruptPart {
+            throw refusal("only the files of member \(hex(member)) have it, and that member has found its data corrupt")
         }
         let file = try disk.open(target, .createNew)
-        var (snapshot, offset) = (try directory.snapshot(plan.snapshot), UInt64(0))
+        var (snapshot, offset) = (try directory.snapshot(found.plan.snapshot), UInt64(0))
         while let piece = try snapshot.next() {
             try file.write(piece, at: offset)
             offset += UInt64(piece.count)
@@ -84,30 +94,32 @@ struct BackupStates: Sendable {
         file.close()
         var options = DatabaseOptions()
         options.noSync = true
-        let replay = try BackupReplay(plan, from: directory, onto: target, fileSystem: disk, options: options)
-        guard replay.revision == revision else { throw refusal("they lead to revision \(replay.revision)") }
+        let replay = try BackupReplay(found.plan, from: directory, onto: target, fileSystem: disk, options: options)
+        guard replay.revision == revision else { throw refusal("its log leads to revision \(replay.revision)") }
         options.readOnly = true
-        return try RestoredStore(try Database.open(target, fileSystem: disk, options: options))
+        return try RestoredStore(try Database.open(target, fileSystem: disk, options: options), revision: revision)
     }
 
     private static func text(of obstacle: RestoreObstacle) -> String {
         switch obstacle.reason {
         case .noSnapshot: "there is no full snapshot"
         case .tooOld(let first): "the oldest full snapshot is of revision \(first.revision)"
-        case .revisionNotReached: "they end before it"
+        case .revisionNotReached: "the backup ends before it"
         case .unreadable(let error): error.description
-        default: "they have no single, complete log up to it. \"etcdutl backup verify\" and \"etcdutl backup list\" say more"
+        default: "files up to it are missing or damaged. \"etcdutl backup verify\" says more"
         }
     }
 }
 
-private struct RestoredStore: Sendable {
-    let database: Database
-    let reader: ReadTransaction
-    let view: StoreView
+struct RestoredStore: Sendable {
+    /// The newest revision in the store.
+    let revision: Int64
+    private let database: Database
+    private let reader: ReadTransaction
+    fileprivate let view: StoreView
 
-    init(_ database: Database) throws {
-        (self.database, reader) = (database, database.beginRead())
+    fileprivate init(_ database: Database, revision: Int64) throws {
+        (self.database, reader, self.revision) = (database, database.beginRead(), revision)
         var store = Store()
         _ = try store.restore(reader)
         view = store.currentView(try Backend(reader: reader))

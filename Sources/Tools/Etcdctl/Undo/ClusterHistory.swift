@@ -45,6 +45,10 @@ struct ClusterHistory: Sendable {
         .with { ($0.key, $0.revision, $0.countOnly) = (Data(interval.start.array), revision, true) }
     }
 
+    func currentRevision() async throws -> Int64 {
+        try await client.call(.range, Self.probe(interval, at: 0), timeout: timeout).header.revision
+    }
+
     func isCompacted(_ revision: Int64) async throws -> Bool {
         do throws(ClientError) {
             _ = try await client.call(.range, Self.probe(interval, at: revision), timeout: timeout)

@@ -34,6 +34,7 @@ enum UndoCommand {
             Flag("since", nil, .bool, "", "also undo all later revisions"),
             Flag("until", nil, .int, "0", "with --since: the last revision to undo (default: the latest)"),
             Flag("from", nil, .string, "", "the directory of a member's --backup-to, for revisions that are compacted"),
+            Flag("history", nil, .string, "", "with --from: the history of this cluster, if the backups do not show it"),
             Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),
         ],
         group: "kv"
@@ -62,10 +63,12 @@ enum UndoCommand {
             throw badArguments("\(call.arguments[0].quoted) is not the revision of a change: those are numbers from 2 on")
         }
         // An empty variable in a script must not widen the command to all keys.
-        for name in ["prefix", "from"] where call.changed.contains(name) && call.string(name).isEmpty {
+        for name in ["prefix", "from", "history"] where call.changed.contains(name) && call.string(name).isEmpty {
             throw badArguments("empty string is passed to --\(name) option")
         }
-        if call.changed.contains("backup-key-file"), !call.changed.contains("from") { throw badArguments("--backup-key-file needs --from") }
+        for name in ["history", "backup-key-file"] where call.changed.contains(name) && !call.changed.contains("from") {
+            throw badArguments("--\(name) needs --from")
+        }
         guard call.changed.contains("until") else { return (first, call.bool("since") ? nil : first) }
         let last = call.int("until")
         guard last >= first else { throw badArguments("--until \(last) is before revision \(first)") }
@@ -119,43 +122,12 @@ enum UndoCommand {
             )
         }
         let wanted = try await cluster.isCompacted(new) ? [new, old] : [old]
-        let backups = BackupStates(path: path, keyPath: call.string("backup-key-file"), clusterID: cluster.clusterID)
         let start = ContinuousClock.now
         let states = try await Progress.showing({ "reading the backups, \(Progress.seconds(since: start))" }) {
-            try await backups.states(at: wanted)
+            let keyPath = call.string("backup-key-file")
+            let backups = try await onThread { Result { try BackupStates(path: path, keyPath: keyPath) } }.get()
+            return try await HistorySearch(backups: backups, cluster: cluster).states(at: wanted, name: call.string("history"))
         }
-        for state in states { try await checkSameHistory(state, cluster, path: path) }
         return wanted.count == 2 ? (states[1], states[0]) : (states[0], cluster.state(at: new))
-    }
-
-    /// The number of keys whose values are compared, too. Another history hardly has the same revisions, unless a script has written both.
-    private static let comparedValuesMax = 32
-
-    /// A cluster that has started anew has the ID of the old one. But a key that has not changed since a revision is the same in each
-    /// true backup of that revision. Keys outside of the prefix are checked, too, because a deleted prefix has none.
-    private static func checkSameHistory(_ backup: StoreState, _ cluster: ClusterHistory, path: String) async throws {
-        func check(_ interval: KeyInterval) async throws {
-            let present = cluster.state(at: 0)
-            var comparison = StateComparison(backup, present, in: interval)
-            var compared = 0
-            while let key = try await comparison.nextKey() {
-                guard key.after != 0, key.after <= backup.revision else { continue }
-                var isSame = key.before == key.after
-                if isSame, compared < comparedValuesMax, let pair = try await present.pairs([key.key])[0], pair.modRevision == key.after {
-                    compared += 1
-                    isSame = try await backup.pairs([key.key])[0]?.value == pair.value
-                }
-                guard !isSame else { continue }
-                throw CommandExit(
-                    ExitCode.error,
-                    "the backups in \(path) are not of this cluster's history: \(Data(key.key.array).quoted) differs at revision \(backup.revision)"
-                )
-            }
-        }
-        do {
-            try await check(.all)
-        } catch let error as ClientError where error.matches(.permissionDenied) {
-            try await check(cluster.interval)
-        }
     }
 }

@@ -1,0 +1,159 @@
+// undo --from: finds the history of the running cluster among those of a backup.
+//
+// A cluster does not tell its history, and one that has started anew has the ID of the old one. So the keys decide: the newest state of a
+// history is restored and compared with the cluster.
+
+import EtcdBackup
+import EtcdBase
+import EtcdClient
+import EtcdCommandLineKit
+import EtcdGoCompatibility
+import EtcdMessages
+import EtcdServerLog
+import FoundationEssentials
+import SwiftProtobuf
+
+struct HistorySearch {
+    private enum Verdict {
+        /// `isExact` is false if only keys could be compared that have not changed since.
+        case same(isExact: Bool)
+        /// Nothing shows that the history is the cluster's, and nothing contradicts it.
+        case unknown(String)
+        case different(String)
+    }
+
+    /// The number of keys whose values are compared, too. A script can write the same keys at the same revisions in two histories.
+    private static let comparedValuesMax = 32
+
+    let backups: BackupStates
+    let cluster: ClusterHistory
+
+    /// - Parameters:
+    ///   - revisions: the newest first, because its store usually has the older ones, too.
+    ///   - name: the value of `--history`; empty if the user has named none.
+    func states(at revisions: [Int64], name: String) async throws -> [StoreState] {
+        var (history, store) = try await find(having: revisions.min() ?? 0, name: name)
+        var states: [StoreState] = []
+        for revision in revisions {
+            let found = try await backups.store(at: revision, of: history, reusing: store)
+            let state = found.state(at: revision)
+            if case .different(let reason) = try await compare(state, of: history) { throw refusal(Self.foreign, [line(history, reason)]) }
+            store = found
+            states.append(state)
+        }
+        Terminal.error("The old values are from history \(history.name) of the backups.\n")
+        return states
+    }
+
+    // MARK: Choosing
+
+    private static let foreign = "are not of this cluster's history"
+
+    /// - Returns: the history, and its newest state if that was restored.
+    private func find(having revision: Int64, name: String) async throws -> (BackupHistory, RestoredStore?) {
+        let all = backups.histories
+        guard !all.isEmpty else {
+            throw CommandExit(ExitCode.error, "the backups in \(backups.path) have no log, or it is missing or damaged")
+        }
+        let own = all.filter { $0.clusterID == cluster.clusterID }
+        let candidates = name.isEmpty ? (own.isEmpty ? all : own.candidates(for: .revision(revision))) : all.filter { $0.isNamed(name) }
+        guard name.isEmpty || candidates.count == 1 else {
+            throw refusal("must have exactly one history that begins with \(name.quoted)", all.map { line($0) })
+        }
+        var matches: [(history: BackupHistory, store: RestoredStore?, isExact: Bool)] = []
+        var (lines, differing): ([String], Int) = ([], 0)
+        for history in candidates {
+            let (verdict, store) = try await judge(history)
+            switch verdict {
+            case .same(let isExact):
+                // Each store takes the room of a database, so only one is kept.
+                matches.append((history, matches.isEmpty ? store : nil, isExact))
+                lines.append(line(history, "it agrees with the cluster"))
+            case .unknown(let reason):
+                if !name.isEmpty { return (history, store) }
+                lines.append(line(history, reason))
+            case .different(let reason):
+                differing += 1
+                lines.append(line(history, reason))
+            }
+        }
+        if matches.contains(where: \.isExact) { matches.removeAll { !$0.isExact } }
+        if matches.count == 1 { return (matches[0].history, matches[0].store) }
+        if differing == candidates.count { throw refusal(Self.foreign, lines) }
+        throw refusal("do not show which history is this cluster's. If you know, name it with --history", lines)
+    }
+
+    private func judge(_ history: BackupHistory) async throws -> (Verdict, RestoredStore?) {
+        guard history.clusterID == cluster.clusterID else {
+            return (.different("its files are of cluster \(hex(history.clusterID)), and this is cluster \(hex(cluster.clusterID))"), nil)
+        }
+        // The backup may have grown since the command began.
+        let (last, latest) = (history.lastRevision, try await cluster.currentRevision())
+        guard last <= latest else { return (.different("the cluster is only at revision \(latest)"), nil) }
+        // A restored cluster shares old keys with the history that it was restored from, but may lack the later revisions of that history.
+        // Each entry adds at most one revision, so a restore shows even if the cluster has written no backups since.
+        let entries = try? await cluster.client.call(.status, .init(), timeout: cluster.timeout).raftIndex
+        if try await cluster.isCompacted(last),
+            backups.histories.contains(where: { $0.continues(history) }) || UInt64(latest - last) > entries ?? .max
+        {
+            return (.unknown("it has ended, and the cluster may have been restored to an earlier moment"), nil)
+        }
+        let store: RestoredStore
+        do {
+            store = try await backups.store(at: last, of: history)
+        } catch let error as CommandExit where error.code == ExitCode.error {
+            return (.unknown(error.message ?? ""), nil)
+        }
+        return (try await compare(store.state(at: last), of: history), store)
+    }
+
+    private func line(_ history: BackupHistory, _ remark: String? = nil) -> String {
+        let (first, last) = (CivilTime.timestamp(nanoseconds: history.firstTime), CivilTime.timestamp(nanoseconds: history.lastTime))
+        return "\n  history \(history.name): \(first) to \(last), revisions \(history.firstRevision) to \(history.lastRevision)"
+            + (remark.map { ": \($0)" } ?? "")
+    }
+
+    private func refusal(_ text: String, _ lines: [String]) -> CommandExit {
+        CommandExit(ExitCode.error, "the backups in \(backups.path) \(text):\(lines.joined())")
+    }
+
+    // MARK: Comparing
+
+    /// Keys outside of the prefix are compared, too, because a deleted prefix has none.
+    private func compare(_ backup: StoreState, of history: BackupHistory) async throws -> Verdict {
+        var (interval, isExact) = (KeyInterval.all, !(try await cluster.isCompacted(backup.revision)))
+        while true {
+            do {
+                return try await compare(backup, of: history, in: interval, isExact: isExact)
+            } catch let error as ClientError where error.matches(.permissionDenied) && interval != cluster.interval {
+                interval = cluster.interval
+            } catch let error as ClientError where error.matches(.compacted) && isExact {
+                isExact = false
+            }
+        }
+    }
+
+    /// - Parameter isExact: whether the cluster still has the revision. Otherwise only the keys count that have not changed since.
+    private func compare(_ backup: StoreState, of history: BackupHistory, in interval: KeyInterval, isExact: Bool) async throws -> Verdict {
+        func difference(_ key: Bytes) -> Verdict { .different("\(Data(key.array).quoted) differs at revision \(backup.revision)") }
+        let present = cluster.state(at: isExact ? backup.revision : 0)
+        var comparison = StateComparison(backup, present, in: interval)
+        // Histories with a common beginning differ in their newest values.
+        var newest: [KeyDifference] = []
+        func trim() { newest = Array(newest.sorted { $0.after > $1.after }.prefix(Self.comparedValuesMax)) }
+        while let key = try await comparison.nextKey() {
+            guard isExact || key.after != 0 && key.after <= backup.revision else { continue }
+            guard key.before == key.after else { return difference(key.key) }
+            newest.append(key)
+            if newest.count == 2 * Self.comparedValuesMax { trim() }
+        }
+        trim()
+        for key in newest {
+            guard let pair = try await present.pairs([key.key])[0], pair.modRevision == key.after else { continue }
+            guard try await backup.pairs([key.key])[0]?.value == pair.value else { return difference(key.key) }
+        }
+        // All clusters that were restored from one backup have its keys.
+        if isExact || newest.contains(where: { $0.after > history.firstRevision }) { return .same(isExact: isExact) }
+        return .unknown("the cluster has none of its writes any more, so nothing can be compared")
+    }
+}
