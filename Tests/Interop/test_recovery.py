@@ -197,6 +197,10 @@ def test_checks_and_replacements(tmp_path):
         assert len(retry(cluster.members[0].all_keys)) == 1
 
 
+def command(at, *words):
+    return subprocess.run([CTL, "--endpoints", at.endpoint, *words], capture_output=True, text=True, timeout=120)
+
+
 def test_damage_is_not_copied_and_a_member_keeps_its_address(tmp_path):
     with Cluster(tmp_path, ("ours",) * 3, ceiling=False) as cluster:
         victim, sound, other = cluster.members
@@ -209,17 +213,14 @@ def test_damage_is_not_copied_and_a_member_keeps_its_address(tmp_path):
         retry(lambda: ctl(cluster, "check", "upgrade", "--to", "3.7"))
         victim.stop()
         corrupt(victim)
+        victim.environment = {"ETCD_AUTO_REPAIR": "false"}
         victim.start()
 
-        def command(at, *words):
-            return subprocess.run([CTL, "--endpoints", at.endpoint, *words], capture_output=True, text=True, timeout=120)
-
-        blame, file = f"{victim.name} has other keys than the majority", tmp_path / "saved.db"
-        refused = command(victim, "snapshot", "save", str(file))
-        assert refused.returncode != 0 and blame in refused.stderr and not file.exists()
-        assert command(sound, "snapshot", "save", str(file)).returncode == 0
         refused = command(sound, "member", "replace", other.name, "--peer-urls=http://127.0.0.1:1")
-        assert refused.returncode == 1 and blame in refused.stderr
+        assert refused.returncode == 1 and re.search(f"{victim.name} (has other keys than the majority|reports damage)", refused.stderr)
+        refused = command(sound, "member", "replace", "m7", "--peer-urls=http://127.0.0.1:1")
+        assert refused.returncode == 1 and 'no member is named m7: there are "m0", "m1", "m2"' in refused.stderr
+        assert len(sound.post("/v3/cluster/member/list", {})[1]["members"]) == 3
 
         Faults.injected = True
         words = ["member", "replace", victim.name, f"--peer-urls={victim.peer_url}"]
@@ -237,6 +238,65 @@ def test_damage_is_not_copied_and_a_member_keeps_its_address(tmp_path):
         again = command(sound, *words)
         assert again.returncode == 0 and "Nothing is left to do" in again.stdout and "Removed" not in again.stdout
         assert retry(victim.all_keys) == retry(sound.all_keys)
+
+
+def test_a_removal_by_the_command_is_told_from_a_wrong_name(tmp_path):
+    """With two members, and with the one that is left of them, their number shows nothing."""
+    with Cluster(tmp_path, ("ours",) * 2, ceiling=False) as cluster:
+        old, other = cluster.members
+        words = ["member", "replace", old.name, f"--peer-urls={old.peer_url}"]
+
+        def check_wrong_name():
+            refused = command(other, "member", "replace", "m7", "--peer-urls=http://127.0.0.1:1")
+            assert refused.returncode == 1 and "no member is named m7" in refused.stderr
+
+        check_wrong_name()
+        for number in range(100, 300):
+            other.put(f"k{number}", "x" * 500)
+        cluster.wait_equal()
+        old.stop()
+        boltfile.damage(old.directory, b"k150")
+        old.environment = {"ETCD_AUTO_REPAIR": "false"}
+        old.start()
+        harness.wait_for(lambda: "damaged" in str(cluster.status(old, timeout=30).get("errors")), 120)
+        # A cluster takes only one learner, so this one interrupts the command after the removal.
+        cluster.lead(other)
+        cluster.add("ours", learner=True, start=False)
+        stopped = command(other, *words)
+        assert "Removed member" in stopped.stdout and "too many learner" in stopped.stderr, stopped.stdout + stopped.stderr
+        learner, = (one for one in other.post("/v3/cluster/member/list", {})[1]["members"] if one.get("isLearner"))
+        assert other.post("/v3/cluster/member/remove", {"ID": learner["ID"]})[0] == 200
+
+        check_wrong_name()
+        with subprocess.Popen([CTL, "--endpoints", other.endpoint, *words], stdout=subprocess.PIPE, text=True) as repeated:
+            assert any(line.startswith("ETCD_NAME") for line in repeated.stdout)
+            repeated.kill()
+        assert "leases" not in other.post("/v3/lease/leases", {})[1]
+
+
+@pytest.mark.parametrize("kind", ["ours", "go"])
+def test_a_damaged_database_is_saved_only_knowingly(tmp_path, kind):
+    with Cluster(tmp_path, (kind,)) as cluster:
+        member, file = cluster.members[0], tmp_path / "saved.db"
+        own = cluster.id(member)
+
+        def alarm(action, number, name):
+            assert member.post("/v3/maintenance/alarm", {"action": action, "memberID": str(number), "alarm": name})[0] == 200
+
+        alarm("ACTIVATE", own, "NOSPACE")
+        alarm("ACTIVATE", own + 1, "CORRUPT")
+        saved = command(member, "snapshot", "save", file)
+        assert saved.returncode == 0 and "Warning" not in saved.stderr
+        # The member has hashed nothing for this.
+        assert not re.search(r'grpc_server_started_total\{grpc_method="HashKV".* [1-9]', member.get("/metrics")[1]["text"])
+        for number in (own, 0):
+            file.unlink()
+            alarm("ACTIVATE", number, "CORRUPT")
+            refused = command(member, "snapshot", "save", file)
+            assert refused.returncode == 5 and "CORRUPT" in refused.stderr and "--allow-damaged" in refused.stderr and not file.exists()
+            saved = command(member, "snapshot", "save", file, "--allow-damaged")
+            assert saved.returncode == 0 and "may have wrong data" in saved.stderr and file.exists()
+            alarm("DEACTIVATE", number, "CORRUPT")
 
 
 def test_endpoint_status_shows_a_backup_that_cannot_be_written(tmp_path):

@@ -83,6 +83,26 @@ struct ReplacementTests {
         #expect(objection([all[0]])?.hasSuffix("Restore a backup") == true)
     }
 
+    @Test("a member's own status shows its damage, and no other trouble counts as damage")
+    func ownStatus() {
+        func reason(_ errors: String...) -> String? { KnownDamage.reason(in: .with { ($0.header.memberID, $0.errors) = (10, errors) }) }
+        #expect(reason("etcdserver: no leader", "memberID:10 alarm:NOSPACE ", "memberID:2 alarm:CORRUPT ") == nil)
+        #expect(reason("memberID:10 alarm:CORRUPT ") == "member a has the alarm CORRUPT")
+        #expect(reason("alarm:CORRUPT ")?.hasSuffix("can mean any member") == true)
+        #expect(reason("the database file is damaged: page 4")?.hasPrefix("member a reports damage") == true)
+        #expect(reason("its keys at revision 4 differ from those of a majority") != nil)
+    }
+
+    @Test("only an even number of voters has a free place")
+    func vacancy() {
+        let all = (1...4).map { member($0, "m\($0)", "http://m\($0)") }
+        let learner = member(9, "", "http://new", isLearner: true)
+        #expect(MemberReplacement.hasVacancy(all, clusterID: 7))
+        for members in [Array(all.prefix(3)), all.prefix(3) + [learner], all + [learner]] {
+            #expect(!MemberReplacement.hasVacancy(members, clusterID: 7))
+        }
+    }
+
     @Test("hashes after different compactions blame nobody")
     func incomparable() {
         var all = reports(7, 8, 7)

@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdMessages
+import SwiftProtobuf
 
 /// What is known about damage in a cluster.
 struct KnownDamage: Equatable {
@@ -15,8 +16,7 @@ struct KnownDamage: Equatable {
     init(_ reports: [MemberReport]) {
         let alarmed = Set(reports.flatMap(\.status.errors).compactMap(Self.corruptMember))
         for report in reports {
-            // A member that has found damage says so with the command that replaces it.
-            if let error = report.status.errors.first(where: { $0.split(separator: "`").contains("etcdctl member replace") }) {
+            if let error = report.status.errors.first(where: Self.isReportOfDamage) {
                 reasons[report.member.id] = "\(report.name) reports damage (\(error))"
             } else if alarmed.contains(report.member.id) {
                 reasons[report.member.id] = "\(report.name) has the alarm CORRUPT"
@@ -47,11 +47,25 @@ struct KnownDamage: Equatable {
         disputed.isEmpty ? nil : "\(disputed.joined(separator: ", ")) have different keys, and no majority tells which are right"
     }
 
-    /// The member that an error in a status names, if the error is the alarm CORRUPT.
+    /// Why the data of the member that has sent `status` count as damaged; nil if nothing is known. This needs no other member.
+    static func reason(in status: Etcdserverpb_StatusResponse) -> String? {
+        let id = status.header.memberID
+        var report = MemberReport(.with { $0.id = id })
+        report.status = status
+        if let reason = KnownDamage([report]).reasons[id] { return "member \(reason)" }
+        return status.errors.contains { corruptMember($0) == 0 } ? "the cluster has an alarm CORRUPT that can mean any member" : nil
+    }
+
+    /// A status has only texts, and some are about other troubles: alarms, a missing leader, a full quota.
+    private static func isReportOfDamage(_ error: String) -> Bool {
+        error.split(separator: " ").contains { word in ["damage", "differ", "corrupt"].contains(where: word.hasPrefix) }
+    }
+
+    /// The member that an error in a status names, if the error is the alarm CORRUPT; 0 if no majority has shown which member is meant.
     private static func corruptMember(_ error: String) -> UInt64? {
         let words = error.split(separator: " "), label = "memberID:"
         guard words.contains("alarm:CORRUPT") else { return nil }
-        return words.first { $0.hasPrefix(label) }.flatMap { UInt64($0.dropFirst(label.count)) }
+        return words.first { $0.hasPrefix(label) }.flatMap { UInt64($0.dropFirst(label.count)) } ?? 0
     }
 
     private static func areComparable(_ reports: [MemberReport]) -> Bool {

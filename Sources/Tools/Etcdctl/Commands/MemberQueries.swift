@@ -26,7 +26,17 @@ enum MemberQueries {
             return report
         }
         guard reports.count(where: { $0.endpoint != nil && !$0.member.isLearner }) > 1 else { return reports }
-        return await addHashes(reports, context, timeout: Settings.isSet("command-timeout", context.invocation) ? nil : hashTimeout)
+        let timeout = Settings.isSet("command-timeout", context.invocation) ? nil : hashTimeout
+        // A member that could not hash its keys may have found damage in the attempt.
+        return await inParallel(await addHashes(reports, context, timeout: timeout)) { hashed in
+            var report = hashed
+            if report.hash == nil, let endpoint = report.endpoint,
+                let status = try? await context.client.call(.status, .init(), at: endpoint, timeout: statusTimeout)
+            {
+                report.status = status
+            }
+            return report
+        }
     }
 
     /// Adds the hashes of the voters that have responded. All are of the same revision.

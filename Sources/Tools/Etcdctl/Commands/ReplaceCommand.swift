@@ -1,10 +1,12 @@
 // The command member replace: adds a member as a learner, promotes it when it has caught up, and removes the old member.
 //
-// The next step depends only on the cluster's member list and on the members' health. Therefore the command can be repeated after any interruption.
+// The next step depends only on what the cluster knows: its members, their health, and a `RemovalNote`. Therefore the command can be
+// repeated after any interruption.
 
 import EtcdClient
 import EtcdCommandLineKit
 import EtcdGoCompatibility
+import EtcdMembership
 import EtcdMessages
 import SwiftProtobuf
 
@@ -43,6 +45,13 @@ struct MemberReplacement {
         }
         guard let old = old.first else { return .done(new) }
         return .remove(old, successor: new)
+    }
+
+    /// Whether the cluster lacks a member, as after `member remove`. Clusters are set up with an odd number of voters, unless these are
+    /// still the members from which the cluster's ID was computed. A learner may be about to fill the place.
+    static func hasVacancy(_ members: [Etcdserverpb_Member], clusterID: UInt64) -> Bool {
+        members.count.isMultiple(of: 2) && !members.contains(where: \.isLearner)
+            && ClusterMember.clusterIdentifier(of: members.map(\.id)) != clusterID
     }
 
     /// Why damage forbids the replacement; nil if it does not.
@@ -94,7 +103,8 @@ enum ReplaceCommand {
                 A member that keeps its address is removed first, too, if it is down or damaged. The members compare their keys
                 before anything changes, and the new member never gets those of a member that is known to be damaged.
 
-                If the command was interrupted, repeat it: it continues where it stopped.
+                If the command was interrupted, repeat it: it continues where it stopped. A name that no member has is refused,
+                unless this command has removed that member, or a removal has left an even number of members.
                 """,
             example: "  etcdctl member replace m1 --peer-urls=http://10.0.0.14:2380",
             flags: [peerURLs]
@@ -117,16 +127,13 @@ enum ReplaceCommand {
             let members = try await listMembers(context)
             switch replacement.next(members) {
             case .add(let old):
+                if isFirstStep, old == nil { try await checkRemoved(replacement, members, context) }
                 if isFirstStep { try await checkData(replacement, old: old, members, context) }
-                if old == nil, isFirstStep {
-                    Terminal.out(
-                        "No member is named \(replacement.name), so it counts as removed already. If the name is wrong, remove the "
-                            + "learner that is added now.\n")
-                }
                 try await add(replacement, replacing: old, members, context)
             case .promote(let new):
                 let old = members.first { $0.name == replacement.name && $0.id != new.id }
                 if isFirstStep { try await checkData(replacement, old: old, members, context) }
+                await RemovalNote(name: replacement.name).delete(context)
                 successorID = new.id
                 try await promote(new, replacement, members, context)
             case .remove(let old, let successor):
@@ -154,6 +161,25 @@ enum ReplaceCommand {
         }
     }
 
+    /// Fails if no member has the name because it is mistyped. The cluster does not keep the names of removed members.
+    private static func checkRemoved(
+        _ replacement: MemberReplacement, _ members: [Etcdserverpb_Member], _ context: Context
+    ) async throws(CommandExit) {
+        let name = replacement.name
+        if await RemovalNote(name: name).exists(context) { return Terminal.out("An earlier run has removed \(name).\n") }
+        let header = try await Context.exitOnError { () async throws(ClientError) in
+            try await context.client.call(.memberList, .init()).header
+        }
+        guard MemberReplacement.hasVacancy(members, clusterID: header.clusterID) else {
+            let names = members.map { $0.name.isEmpty ? hex($0.id) : $0.name.quoted }.sorted().joined(separator: ", ")
+            throw CommandExit(
+                ExitCode.error,
+                "no member is named \(name): there are \(names). If it was removed already, add the new one, and repeat this command: "
+                    + "etcdctl member add \(name) --learner --peer-urls=\(replacement.peerURLs.joined(separator: ","))")
+        }
+        Terminal.out("No member is named \(name), and a removal has left \(members.count) members. \(name) takes the free place.\n")
+    }
+
     /// Removes the member that has the name and the new address, if it is damaged or down. A healthy one may be the successor of an
     /// earlier run.
     /// - Returns: whether it is removed.
@@ -168,6 +194,7 @@ enum ReplaceCommand {
         await avoid(member, members, context)
         if let reason {
             Terminal.out("\(reason). It is removed first, because the new member takes its address.\n")
+            await RemovalNote(name: replacement.name).write(context)
             try await remove(member, context)
         } else {
             // The cluster's refusal of the new member tells whether the old one is really down.
@@ -306,6 +333,7 @@ enum ReplaceCommand {
             guard let old, wasAway, error.message == EtcdError.unhealthy.message else { throw failed(error) }
             try await checkOthers(than: old, members, context)
             Terminal.out("Member \(hex(old.id)) does not respond. It is removed first.\n")
+            await RemovalNote(name: replacement.name).write(context)
             // Tries the removal only once. If it were repeated until all members are connected, the cluster would even permit the
             // removal of a running member.
             try await remove(old, context, isRepeated: false)

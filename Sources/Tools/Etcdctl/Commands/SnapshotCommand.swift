@@ -68,12 +68,14 @@ enum SnapshotCommand {
             Saves the database of one member to <filename>. --endpoints must name only this member. Until the file is complete
             and on the disk, its name ends in .part. There is no time limit unless --command-timeout is set.
 
-            The members first compare their keys. Nothing is saved from a member that is known to be damaged.
+            A member that reports damage, or has the alarm CORRUPT, is refused. With --allow-damaged, its database is saved all the
+            same, if the member sends it.
             """,
         example: """
               etcdctl snapshot save backup.db
               etcdctl snapshot save "backup-$(date +%Y%m%d-%H%M%S).db" --command-timeout 10m
-            """
+            """,
+        flags: [Flag("allow-damaged", nil, .bool, "", "save the database even if it is known to be damaged")]
     ) { call in
         guard call.arguments.count == 1 else { throw badArguments("snapshot save expects one argument <filename>") }
         let path = call.arguments[0]
@@ -85,7 +87,14 @@ enum SnapshotCommand {
                 "snapshot must be requested to one selected node, not multiple [\(targets.joined(separator: " "))]"
             )
         }
-        try await refuseDamage(at: targets[0], try withoutLog(context))
+        // A snapshot is needed most when the cluster is in trouble, so this asks no other member, and a failure stops nothing.
+        let status = try? await withoutLog(context).call(.status, .init(), at: targets[0])
+        let damage = status.flatMap(KnownDamage.reason)
+        if let damage, !call.bool("allow-damaged") {
+            throw CommandExit(
+                ExitCode.interrupted,
+                "no snapshot is saved: \(damage). Save that of another member, or take the damaged data with --allow-damaged")
+        }
         let part = path + ".part"
         do throws(CommandExit) {
             let version = try await fetch(context, from: targets[0], into: part, path: path)
@@ -93,41 +102,18 @@ enum SnapshotCommand {
             if !version.isEmpty { Terminal.out("Server version \(version)\n") }
         } catch {
             unlink(part)
-            throw error
+            guard let damage else { throw error }
+            throw error.wrapped { "\($0); \(damage). If it sends no damaged data, stop it and copy its directory" }
         }
+        if let damage { Terminal.error("Warning: the snapshot may have wrong data: \(damage)\n") }
+        if status == nil { Terminal.error("Warning: the member has sent no status, so it may know of damage.\n") }
     }
 
-    /// A context whose failed requests are not logged, for requests that Go's etcdctl does not send.
-    private static func withoutLog(_ context: Context) throws(CommandExit) -> Context {
+    /// A client whose failed requests are not logged, for a request that Go's etcdctl does not send.
+    private static func withoutLog(_ context: Context) throws -> Client {
         var configuration = context.client.configuration
         configuration.onFailedAttempt = { _ in }
-        do throws(ClientError) {
-            let client = try Client(configuration, defaultSecurity: TransportSecurity())
-            return Context(invocation: context.invocation, client: client, printer: context.printer)
-        } catch {
-            throw failed(error, ExitCode.interrupted)
-        }
-    }
-
-    /// Fails if the member is known to be damaged. A snapshot is needed most when the cluster is in trouble, so this needs neither a
-    /// quorum nor the other members. If the member itself does not respond, the download reports that.
-    private static func refuseDamage(at endpoint: String, _ context: Context) async throws(CommandExit) {
-        guard let status = try? await context.client.call(.status, .init(), at: endpoint) else { return }
-        let list = try? await context.client.call(.memberList, .init(), at: endpoint, timeout: MemberQueries.statusTimeout)
-        let id = status.header.memberID, members = list?.members ?? []
-        var own = members.first { $0.id == id } ?? .with { $0.id = id }
-        own.clientUrls = [endpoint]
-        var reports = await MemberQueries.reports([own] + members.filter { $0.id != id }, context)
-        if reports[0].endpoint == nil { reports[0].status = status }
-        let damage = KnownDamage(reports)
-        if let reason = damage.reasons[id] ?? damage.dispute {
-            let sound = damage.dispute == nil ? MemberReplacement.soundVoters(damage, reports).compactMap(\.endpoint) : []
-            let advice = sound.first.map { "Save that of another member: --endpoints=\($0)" }
-            throw CommandExit(
-                ExitCode.interrupted,
-                "no snapshot is saved: \(reason). " + (advice ?? "To keep the data as they are, stop the member and copy its directory"))
-        }
-        if damage.lacksComparison { Terminal.error("Warning: the keys of some members could not be compared.\n") }
+        return try Client(configuration, defaultSecurity: TransportSecurity())
     }
 
     private static func log(_ message: String, _ fields: [(String, String)]) {
