@@ -48,7 +48,7 @@ BACKUP_CAUSES = {
     "clock": r"oldest full snapshot",
 }
 SEVERAL = r"--history"
-BAD_SNAPSHOT = r"sha256|missing hash"
+BAD_SNAPSHOT = r"sha256|missing hash|too few for a snapshot"
 BAD_LOG = r"\bwal\b|the log "
 BAD_DATABASE = r"snap/db|database"
 

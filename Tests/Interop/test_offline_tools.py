@@ -99,6 +99,8 @@ def test_a_restore_works_on_a_volume_and_after_a_failure(files, tmp_path, kind):
     (member.directory / "lost+found").mkdir(parents=True)
     (tmp_path / "cut.db").write_bytes((files / "snapshot.db").read_bytes()[:-100])
     assert "missing hash" in utl("snapshot", "restore", tmp_path / "cut.db", *identity(member), code=1)
+    (tmp_path / "cut.db").write_bytes(b"")
+    assert "0 bytes are too few" in utl("snapshot", "restore", tmp_path / "cut.db", *identity(member), code=1)
     assert os.listdir(member.directory) == ["lost+found"]
     words = ["snapshot", "restore", source(files, kind), *identity(member)]
     descriptor = os.open(member.directory, os.O_RDONLY)
