@@ -153,7 +153,7 @@ let modules: [Target] = [
         "EtcdBackupThread", in: "Server",
         [
             "EtcdBBolt", "EtcdBackend", "EtcdBackup", "EtcdBase", "EtcdFileIO", "EtcdGoCompatibility", "EtcdMetrics", "EtcdRaftMessages",
-            "EtcdServerConfiguration", "EtcdServerLog", "EtcdThreads", "EtcdWAL", nioCore,
+            "EtcdServerConfiguration", "EtcdServerLog", "EtcdThreads", "EtcdWAL", "EtcdMVCC", nioCore,
         ]),
     module(
         "EtcdStatusPage", in: "Server",

@@ -227,7 +227,8 @@ func fuzzKeyIndex(_ input: UnsafeRawBufferPointer) {
         let committer = try Committer(path: "db", fileSystem: disk(with: wellFormedIndex.database, at: "db"), options: databaseOptions)
         var backend = try Backend(reader: committer.beginRead())
         var store = Store()
-        let leases = try store.restore(committer.beginRead(), isComplete: kind & 4 == 0) { blocks.popLast().map { Bytes($0) } }
+        // An index that lacks rows can make the database look damaged.
+        let leases = try? store.restore(committer.beginRead(), isComplete: kind & 4 == 0) { blocks.popLast().map { Bytes($0) } }
         if leases != nil {
             store.begin()
             for key in 0..<9 { store.put(Bytes("key-\(key)"), value: "v", lease: 0, to: &backend) }

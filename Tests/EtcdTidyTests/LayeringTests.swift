@@ -69,6 +69,7 @@ struct LayeringTests {
         "Synchronization": """
         EtcdCertificates EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup
         EtcdProfiling EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
+        EtcdMVCC
         """,
     ].mapValues { Set($0.split { $0.isWhitespace }.map(String.init)) }
 

@@ -136,7 +136,9 @@ def test_a_cluster_works_with_peer_auto_tls(tmp_path):
 
 
 def corrupt(member):
-    """Changes a value in the database file of a stopped member, so that it differs from the others."""
+    """Changes a value in the database file of a stopped member, so that it differs from the others. The member loses its checksums,
+    so that only a comparison can show the change."""
+    (member.directory / "member" / "key-index").unlink(missing_ok=True)
     path = member.directory / "member" / "snap" / "db"
     content = path.read_bytes()
     assert b"sound-value" in content

@@ -12,6 +12,8 @@ from test_peer_input import GOOD, ask
 
 
 def lower_auth_revision(member):
+    # With its checksums, the member would not start.
+    (member.directory / "member" / "key-index").unlink()
     path = member.directory / "member" / "snap" / "db"
     content, row = path.read_bytes(), b"authRevision" + struct.pack(">Q", 2)
     assert row in content

@@ -23,7 +23,7 @@ extension Replica {
                     Snapshot(
                         data: apply.state.membership.v2Snapshot,
                         metadata: SnapshotMetadata(confState: confState, index: backend.index, term: backend.term))),
-                StoreCheck(apply.state.view, hasCompactedRows: apply.hasCompactedRows))
+                apply.storeCheck)
         else {
             consensus.reportSnapshot(message.to, success: false)
             return
@@ -36,7 +36,7 @@ extension Replica {
 
     /// Puts the snapshot that `token` stands for into the outbox, because the database is now pinned at the snapshot's index.
     package mutating func pinned(_ token: UInt64, _ result: CommitResult) {
-        guard let snapshot = sending.pinned(token, result.reader) else { return }
+        guard let snapshot = sending.pinned(token, result) else { return }
         outbox.snapshots.append(snapshot)
     }
 

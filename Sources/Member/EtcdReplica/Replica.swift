@@ -78,6 +78,10 @@ package struct Replica: ~Copyable {
     /// Messages that Raft gets when the snapshots in `installing` are installed.
     var installResponses: [Message] = []
 
+    /// While applying has stopped, the log takes entries up to this index however many wait.
+    package var neededIndex: LogIndex = 0
+    private var waitingLog = WaitingLog()
+
     enum SnapshotProgress {
         case idle
         /// The snapshot is saved when the database has everything up to the snapshot's index.
@@ -105,7 +109,7 @@ package struct Replica: ~Copyable {
     package var isInstalling: Bool { !installing.isEmpty }
 
     /// Whether entries are left to be applied. The host should then handle what has arrived, and call `process` again.
-    package var hasMore: Bool { !waiting.isEmpty && installing.isEmpty && !apply.state.isWaitingForJob }
+    package var hasMore: Bool { !waiting.isEmpty && installing.isEmpty && !apply.state.isWaitingForJob && apply.stoppedAt == nil }
 
     /// Call this after each heartbeat interval.
     package mutating func tick(now: Instant) {
@@ -152,7 +156,7 @@ package struct Replica: ~Copyable {
 
     /// Receives a message of another member. A message with a snapshot comes only when the snapshot's database is durable.
     package mutating func receive(_ message: Message) {
-        guard mayExchange(with: message.from) else { return }
+        guard mayExchange(with: message.from), waitingLog.takes(message, stoppedAt: apply.stoppedAt, needed: neededIndex) else { return }
         consensus.receive(message)
     }
 
@@ -237,7 +241,7 @@ package struct Replica: ~Copyable {
         if entries.count > 1, apply.outbox.replies.isEmpty { apply.outbox.replies.reserveCapacity(min(entries.count, budget)) }
         for (position, entry) in entries.enumerated() {
             if budget <= 0 { return position }
-            guard case .applied(let change, let keys) = try apply.apply(entry, now: now) else {
+            guard case .applied(let change, let keys) = try apply.applyUnlessDamaged(entry, now: now) else {
                 stall.sliceEnded()
                 budget = 0
                 return position

@@ -15,7 +15,7 @@ extension EtcdError {
         case .futureRevision: self = .futureRevision
         case .backend(let reason): self = EtcdError(code: .unavailable, message: "\(reason)")
         case .corruptRow(let revision):
-            self = EtcdError(code: .unavailable, message: "the row of revision \(revision.main) is missing or malformed")
+            self = EtcdError(code: .unavailable, message: "the row of revision \(revision.main) is missing or damaged")
         case .costExceeded:
             self = EtcdError(
                 code: .resourceExhausted, message: "grpc: trying to send message larger than max (\(ReadCost.messageBytesMax))")

@@ -33,7 +33,8 @@ struct ResponseReads {
             do throws(MVCCError) {
                 return try present.response(request, cost: &cost)
             } catch {
-                if error != .costExceeded, error != .notInMemory { throw RequestFailure(error) }
+                // The write must not depend on damage, which other members don't have. The other thread reports it to the client.
+                if error != .costExceeded, error != .notInMemory, !error.isDamage { throw RequestFailure(error) }
             }
         }
         if cost.isExceeded { isLarge = true }

@@ -40,13 +40,21 @@ extension StateMachine {
     }
 
     /// Stores a pair. Call this within a transaction of the store.
-    mutating func put(_ request: PutRequest, _ reads: inout ResponseReads) throws(RequestFailure) -> PutResponse {
+    /// - Parameter kept: the key's row before the transaction, if the put keeps a part of it and the caller has read it.
+    mutating func put(_ request: PutRequest, _ reads: inout ResponseReads, kept: Bytes? = nil) throws(RequestFailure) -> PutResponse {
         var response = PutResponse()
         if request.prevKV { response.prevKV = try reads.run(RangeRequest(key: request.key), on: view)?.kvs.first }
         var value = request.value
         var lease = request.lease
         if request.ignoreValue || request.ignoreLease {
-            let previous = try mapStoreError { () throws(MVCCError) in try view.pair(request.key) }
+            let previous: Bytes?
+            do throws(MVCCError) {
+                previous = try view.pair(request.key)
+            } catch {
+                // Only rows in the file can fail, so the transaction has not changed this key.
+                guard let kept else { throw RequestFailure(error) }
+                previous = kept
+            }
             guard let previous, let pair = try? KeyValue(decoding: previous) else { throw .response(.keyNotFound) }
             if request.ignoreValue { value = pair.value }
             if request.ignoreLease { lease = pair.lease }

@@ -69,6 +69,12 @@ extension StateMachine {
         store.encodeIndex(lease: { hasAttachments ? lessor.lease(of: Bytes(copying: $0)) : nil }, write: write)
     }
 
+    /// Encodes the key index as it is now, on any thread. No entry or compaction may be unfinished.
+    package var indexEncoder: @Sendable (_ write: (Bytes) -> Bool) -> Void {
+        let (index, lessor) = (store.indexSnapshot, lessor)
+        return { write in index.encode(lease: { lessor.lease(of: Bytes(copying: $0)) }, write: write) }
+    }
+
     /// Loads the state in a leader's snapshot, for the same member.
     /// - Parameter keys: the keys in the snapshot.
     package func successor(

@@ -1,7 +1,8 @@
 // Applies committed entries to everything that the cluster agrees on: keys, leases, users, members and alarms.
 //
 // The state machine is deterministic: the same entries give the same state on every member, at any time. If a request fails, its
-// error is the response. `apply` throws only if the database cannot be read or an entry is missing.
+// error is the response. `apply` throws only if an entry is missing, or if a row that decides its effect cannot be read. The state is
+// then that before the entry.
 
 package import EtcdAuth
 import EtcdBBolt
@@ -151,7 +152,9 @@ package struct StateMachine: ~Copyable {
         } catch {
             switch error {
             case .response(let response): outcome = .failure(response)
-            case .store(let failure): throw .store(failure)
+            case .store(let failure):
+                progress.request = nil
+                throw .store(failure)
             }
         }
         progress.request = nil
@@ -215,8 +218,12 @@ package struct StateMachine: ~Copyable {
             return try begin(TxnWrite(txn, hadCapacity: hadCapacity, wantsReply: wantsReply))
         case .range(let range):
             // No current member proposes a range, so no client of this member waits for the response.
-            let response = try mapStoreError { () throws(MVCCError) in try view.range(range) }
-            return Reply(revision: response.revision, body: response.body)
+            do throws(MVCCError) {
+                let response = try view.range(range)
+                return Reply(revision: response.revision, body: response.body)
+            } catch {
+                throw error.isDamage ? .response(EtcdError(error)) : RequestFailure(error)
+            }
         case .compaction(let compact):
             let before = view
             if compact.physical { compaction = compact.revision }

@@ -92,6 +92,9 @@ struct TxnWrite: SlicedWrite {
     /// The checked deletes without an upper bound delete all keys from this one on; nil if there are none.
     private var deletedFrom: Bytes?
     private var operations = TxnOperations()
+    /// The keys whose value or lease is kept. Their rows are read before the first change, because nothing can be undone after it.
+    private var keptKeys: [Bytes] = []
+    private var keptRows: [Bytes: Bytes] = [:]
     /// The delete that is being carried out.
     private var deletion: RangeDeletion?
 
@@ -116,6 +119,7 @@ struct TxnWrite: SlicedWrite {
             if missingKeys.count == Self.loadedRowsMax { break }
             guard let operation = cursor?.next() else {
                 if !missingKeys.isEmpty { break }
+                for key in keptKeys { keptRows[key] = try mapStoreError { () throws(MVCCError) in try view.pair(key) } }
                 cursor?.restart(request)
                 // The other members need the response only for a line in their log. Freeing a large one would take milliseconds.
                 cursor?.keepsNestedResponses = reads.isWanted || operationCount <= state.limits.responseOperationsMax
@@ -128,6 +132,7 @@ struct TxnWrite: SlicedWrite {
             case .range(let range): try mapStoreError { () throws(MVCCError) in try view.checkWithinTxn(range) }
             case .put(let put):
                 try state.check(put)
+                if put.ignoreValue || put.ignoreLease { keptKeys.append(put.key) }
                 if state.needsJob(put) { missingKeys.append(put.key) }
                 // No other delete can come before a put of the same key; see `WriteOverlap`.
                 let isDeleted = deletedFrom.map { $0 <= put.key } ?? false
@@ -189,7 +194,7 @@ struct TxnWrite: SlicedWrite {
             let unread = RangeResponse(header: ResponseHeader(revision: state.store.readRevision))
             cursor?.respond(.range(try reads.run(range, on: state.view) ?? unread))
         case .put(let put):
-            var response = try state.put(put, &reads)
+            var response = try state.put(put, &reads, kept: keptRows.isEmpty ? nil : keptRows[put.key])
             response.header = ResponseHeader(revision: state.store.readRevision)
             cursor?.respond(.put(response))
         case .deleteRange(let delete): deletion = try RangeDeletion(delete, &reads, on: state.view)

@@ -34,10 +34,11 @@ struct BackupSnapshotCopier: ~Copyable {
         return BackupMark(time: time, index: meta.consistentIndex, revision: revision)
     }
 
-    /// Copies the next part of the database. After the last one, reads the copy in parts to check it.
+    /// Checks the next part of the database, or then copies one. After the last one, reads the copy in parts to check it.
     /// - Returns: whether the snapshot is complete and checked.
     mutating func copyPart() throws -> Bool {
         if offset >= sizeBytes { return try writer.checkNext() }
+        guard try database.checkPart() else { return false }
         let start = offset
         let part: [UInt8] = try database.read { DatabaseImage(of: $0).read(from: start, count: Self.partBytes) }
         try writer.append(Bytes(part))

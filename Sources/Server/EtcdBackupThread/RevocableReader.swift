@@ -2,6 +2,7 @@
 
 package import EtcdBBolt
 package import EtcdBase
+package import EtcdMVCC
 import Synchronization
 
 /// A reader of the database that another thread can take away. Until then, the database cannot use its old pages again, and its file
@@ -11,7 +12,9 @@ package final class RevocableReader: Sendable {
     private static let pauseMax = Duration.seconds(60)
 
     private struct State {
-        var reader: ReadTransaction?
+        var reader: ReadTransaction? { didSet { check = nil } }
+        /// Nil if nothing is left to check.
+        var check: StoreCheck?
         /// How often the reader was used.
         var uses = 0
         /// The value of `uses` at the last check, and the time of the first check that found it.
@@ -24,13 +27,15 @@ package final class RevocableReader: Sendable {
     private let databaseBytesMax: UInt64
     private let state: Mutex<State>
 
-    /// - Parameter quotaBytes: the quota of the database; 0 for none.
-    package init(_ reader: ReadTransaction, quotaBytes: UInt64, now: Instant) {
+    /// - Parameters:
+    ///   - check: compares the state of `reader` with its checksums.
+    ///   - quotaBytes: the quota of the database; 0 for none.
+    package init(_ reader: ReadTransaction, check: StoreCheck? = nil, quotaBytes: UInt64, now: Instant) {
         let size = reader.sizeBytes
         sizeBytes = size
         // Half of the room below the quota remains for the writes after the copy.
         databaseBytesMax = size + (quotaBytes > size ? (quotaBytes - size) / 2 : size)
-        state = Mutex(State(reader: reader, seen: (0, now)))
+        state = Mutex(State(reader: reader, check: check, seen: (0, now)))
     }
 
     /// - Throws: `BackupInterruption.tooSlow` after the reader was taken away.
@@ -41,6 +46,18 @@ package final class RevocableReader: Sendable {
         }
         guard let reader else { throw BackupInterruption.tooSlow }
         return try body(reader)
+    }
+
+    /// Checks the next part of the database.
+    /// - Returns: whether all of it is checked.
+    /// - Throws: `BackupInterruption.corrupt` if it is damaged.
+    func checkPart() throws -> Bool {
+        guard var check = state.withLock({ $0.check }) else { return true }
+        try read { _ in
+            do throws(MVCCError) { try check.checkPart(isLastOfState: false) {} } catch { throw BackupInterruption.corrupt }
+        }
+        state.withLock { $0.check = check.isFinished || $0.reader == nil ? nil : check }
+        return check.isFinished
     }
 
     /// To be called when the whole database is copied.

@@ -63,8 +63,10 @@ extension MemberHost {
         let promise = eventLoop.makePromise(of: RevocableReader.self)
         // The timeout has no effect if the promise already has its value.
         eventLoop.scheduleTask(in: Self.databaseTimeout) { promise.fail(BackupInterruption.databaseBusy) }
-        readDatabase { [self] reader in
-            let revocable = RevocableReader(reader, quotaBytes: state.quota.policy.bytes, now: Self.now())
+        readDatabase { [self] _ in
+            // The file may have a newer state by now, and a check needs the one that fits the key index.
+            let check = state.replica.apply.storeCheck
+            let revocable = RevocableReader(check.reader, check: check, quotaBytes: state.quota.policy.bytes, now: Self.now())
             checkProgress(of: revocable)
             promise.succeed(revocable)
         }

@@ -2,6 +2,7 @@
 
 import EtcdAuth
 import EtcdBBolt
+import EtcdBackend
 import EtcdBase
 import EtcdGoCompatibility
 import EtcdMVCC
@@ -70,15 +71,18 @@ extension MemberHost {
             logger.error(
                 "sent no snapshot, because the database has a problem",
                 [.string("remote-peer-id", hexadecimal(target)), .error(problem), repair])
-        case .damagedSnapshotSent(let target):
-            logger.error(
-                "sent a snapshot of the damaged database, because no other member can lead",
-                [.string("remote-peer-id", hexadecimal(target)), repair])
+        case .damageFound(let problem): logger.error("the database file is damaged", [.error(problem), repair])
+        case .damagedRows(let rows):
+            for row in rows {
+                let (key, revision) = (row.key.description.excerpt(), row.rowKey.revision.main)
+                logger.error("a key is damaged in the database file", [.string("key", key), .int("revision", revision), repair])
+            }
         case .compactionHashed(let hash): write(hash)
         case .compacted(let report): write(report)
         case .membershipChangeRefused(let change): logger.write(change, localID: memberID)
         case .corruptionChanged(let corruption):
-            if corruption != nil { threads.keyIndexFile?.discard() }
+            // If the checksums have found the cause, they are right, and a start without them would accept the damage.
+            if corruption != nil, services.databaseProblem == nil { threads.keyIndexFile?.discard() }
             peerComponents?.selfCheck.corruptionChanged(corruption)
         case .invalidToken(let token): logger.writeInvalidToken(token)
         case .loginRefused(let user, let error): logger.writeRefusedLogin(user, error)

@@ -304,7 +304,7 @@ final class MemberHost {
         do throws(FileError) {
             _ = try writer.saveKeyIndex(of: state.replica.apply)
         } catch {
-            logger.warn("failed to write the key index, so the next start reads the whole database", [.error(error)])
+            logger.warn("failed to write the key index, so the next start takes longer", [.error(error)])
         }
     }
 }

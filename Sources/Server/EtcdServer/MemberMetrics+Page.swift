@@ -56,6 +56,7 @@ extension MemberMetrics {
         page.gauge("etcd_server_is_leader", raft.role == .leader ? 1 : 0)
         page.gauge("etcd_server_is_learner", member.membership.isLocalLearner ? 1 : 0)
         page.gauge("etcd_server_is_corrupt", member.isCorrupt ? 1 : 0)
+        page.gauge("etcd_server_unconfirmed_rows", member.unconfirmedRows)
         page.counter("etcd_server_leader_changes_seen_total", member.leaderChanges)
         page.counter("etcd_server_learner_promote_successes", promotions)
         page.family(

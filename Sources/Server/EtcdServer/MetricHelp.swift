@@ -142,6 +142,8 @@ enum MetricHelp {
             "The total number of pending read indexes not in sync with leader's or timed out read index requests.",
         "etcd_server_snapshot_apply_in_progress_total": "1 if the server is applying the incoming snapshot. 0 if none.",
         "etcd_server_swift_etcd_version": "Which release of swift-etcd is running. 1 for 'swift_etcd_version' label with current version.",
+        "etcd_server_unconfirmed_rows":
+            "The number of rows whose checksums were made from the database file, and not yet compared with a majority.",
         "etcd_server_version": "Which version is running. 1 for 'server_version' label with current version.",
         "etcd_snap_db_fsync_duration_seconds": "The latency distributions of fsyncing .snap.db file",
         "etcd_snap_db_save_total_duration_seconds": "The total latency distributions of v3 snapshot save",

@@ -27,6 +27,7 @@ struct MetricsPageData: Sendable {
     let membership: Membership
     let alarms: AlarmSet
     let isCorrupt: Bool
+    let unconfirmedRows: Int
     let authRevision: UInt64
     let walDirectory: String
     let stalledFor: Duration
@@ -63,6 +64,7 @@ struct MetricsPageData: Sendable {
         membership = member.membership
         alarms = member.alarms
         isCorrupt = member.hasDamagedData
+        unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount
         authRevision = member.state.authRevision
         walDirectory = member.configuration.effectiveWALDirectory
         stalledFor = member.stalledFor

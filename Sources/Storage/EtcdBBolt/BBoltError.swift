@@ -11,6 +11,8 @@ package enum BBoltError: Error, Sendable, Equatable {
     case noValidMeta(path: String, reason: String)
     /// A page is damaged. `offset` is its position in the file, in bytes.
     case corrupt(path: String, page: UInt64, offset: Int, reason: String)
+    /// The pages are well-formed, but their contents are not those that were written.
+    case changed(path: String, reason: String)
     /// An earlier write or sync has failed, so the file accepts no more writes.
     case earlierWriteFailed(path: String)
     /// The free pages are too scattered for moving others, so the file would grow instead of shrink.
@@ -35,6 +37,7 @@ extension BBoltError: CustomStringConvertible {
         case .locked(let path): "\(path): timeout: the file is locked by another process"
         case .noValidMeta(let path, let reason): "\(path): invalid database: \(reason)"
         case .corrupt(let path, let page, let offset, let reason): "\(path): page \(page) at offset \(offset): \(reason)"
+        case .changed(let path, let reason): "\(path): \(reason)"
         case .earlierWriteFailed(let path): "\(path): not written to any more after an earlier write failed"
         case .noRoomToShrink(let path): "\(path): the free pages are too scattered to shrink the file"
         case .memoryLock(let path, let reason): "\(path): mlock error: \(reason)"

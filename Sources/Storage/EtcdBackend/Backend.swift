@@ -48,8 +48,9 @@ package struct Backend: ~Copyable {
     }
 
     /// Adds a row to bucket `key`. Rows must be added in the order of their revisions.
-    package mutating func putRevision(_ key: RevisionKey, value: Bytes) {
-        rows.append(RevisionRow(key: key, value: value))
+    /// - Parameter checksum: the CRC-32C of the value, if the caller has it.
+    package mutating func putRevision(_ key: RevisionKey, value: Bytes, checksum: UInt32? = nil) {
+        rows.append(RevisionRow(key: key, checksum: checksum ?? CRC32C.checksum(value), value: value))
         rowBytes += value.count + Self.rowOverhead
         uncommittedBytes += value.count + Self.rowOverhead
     }
@@ -73,7 +74,7 @@ package struct Backend: ~Copyable {
     package var uncommittedBatches: Int { sealed.count }
 
     /// Closes the current batch and returns it for the backend writer; nil if there are no changes.
-    package mutating func seal() -> SealedBatch? {
+    package mutating func seal(lastRequest: @autoclosure () -> RequestMark? = nil) -> SealedBatch? {
         guard hasPendingChanges else { return nil }
         var taken: (rows: RowLog, removed: [RevisionKey], changes: [SmallChange]) = (RowLog(), [], [])
         swap(&taken.rows, &rows)
@@ -81,7 +82,7 @@ package struct Backend: ~Copyable {
         swap(&taken.changes, &changes)
         let batch = SealedBatch(
             number: nextNumber, rows: taken.rows, removed: taken.removed, changes: taken.changes, rowBytes: rowBytes,
-            consistentIndex: consistentIndex, term: consistentTerm)
+            consistentIndex: consistentIndex, term: consistentTerm, lastRequest: lastRequest())
         nextNumber += 1
         rowBytes = 0
         isIndexChanged = false
@@ -91,12 +92,12 @@ package struct Backend: ~Copyable {
     }
 
     /// Records that the batches up to `number` are in the file. `reader` reads the file in this state.
-    package mutating func committed(through number: BatchNumber, reader: ReadTransaction) {
+    package mutating func committed(through number: BatchNumber, reader: ReadTransaction, sums: BucketSums? = nil) {
         for batch in sealed where batch.number <= number { uncommittedBytes -= batch.rowBytes }
         sealed.removeAll { $0.number <= number }
         sealedWithRows.removeAll { $0.number <= number }
         self.reader = reader
-        keyBucket = KeyBucket(reader)
+        keyBucket = KeyBucket(reader, sums: sums)
     }
 
     // MARK: Reads

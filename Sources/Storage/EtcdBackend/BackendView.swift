@@ -8,8 +8,11 @@ final class KeyBucket: Sendable {
     let outcome: Result<ReadBucket?, BBoltError>
     /// Like `outcome`, but reads throw `notInMemory` instead of waiting for the disk.
     let outcomeWithoutWaiting: Result<ReadBucket?, BBoltError>
+    /// The checksums of the other buckets in this state. They are kept here, so that a view needs no reference more.
+    let sums: BucketSums?
 
-    init(_ reader: ReadTransaction) {
+    init(_ reader: ReadTransaction, sums: BucketSums? = nil) {
+        self.sums = sums
         do throws(BBoltError) {
             outcome = .success(try reader.bucket(Bucket.key.name))
         } catch {
@@ -28,6 +31,9 @@ package struct BackendView: Sendable {
     let keyBucket: KeyBucket
     /// Whether reads wait for pages that have to come from the disk. If not, they throw `notInMemory`.
     package var waitsForDisk = true
+
+    /// The checksums of the other buckets in the state of `reader`; nil before the first commit.
+    package var sums: BucketSums? { keyBucket.sums }
 
     /// Bucket `key` in the file.
     func storedRows() throws(BBoltError) -> ReadBucket? {

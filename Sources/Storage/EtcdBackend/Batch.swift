@@ -6,6 +6,8 @@ package import EtcdBase
 /// A row of bucket `key`, before it is in the file.
 package struct RevisionRow: Sendable {
     package var key: RevisionKey
+    /// The CRC-32C of `value`. It fills a gap.
+    package var checksum: UInt32
     /// The encoded `KeyValue`. For a tombstone it contains only the key.
     package var value: Bytes
 }
@@ -20,6 +22,17 @@ package struct SmallChange: Sendable {
         self.bucket = bucket
         self.key = key
         self.value = value
+    }
+}
+
+/// Identifies an entry with data. Each request has an identifier of its own, so two entries never have the same data.
+package struct RequestMark: Sendable, Equatable {
+    package let index: LogIndex
+    package let checksum: UInt32
+
+    package init(index: LogIndex, checksum: UInt32) {
+        self.index = index
+        self.checksum = checksum
     }
 }
 
@@ -39,10 +52,12 @@ package final class SealedBatch: Sendable {
     /// The index of the last entry that is applied when this batch is in the file. 0 leaves the stored index unchanged.
     package let consistentIndex: LogIndex
     package let term: Term
+    /// The last applied entry with data; nil if it is unknown.
+    package let lastRequest: RequestMark?
 
     init(
         number: BatchNumber, rows: RowLog, removed: [RevisionKey], changes: [SmallChange], rowBytes: Int, consistentIndex: LogIndex,
-        term: Term
+        term: Term, lastRequest: RequestMark? = nil
     ) {
         self.number = number
         self.rows = rows
@@ -51,6 +66,7 @@ package final class SealedBatch: Sendable {
         self.rowBytes = rowBytes
         self.consistentIndex = consistentIndex
         self.term = term
+        self.lastRequest = lastRequest
     }
 }
 

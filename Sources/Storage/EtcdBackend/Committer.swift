@@ -11,6 +11,7 @@ package struct CommitResult: Sendable {
     package var consistentIndex: LogIndex
     package var reader: ReadTransaction
     package var statistics: DatabaseStatistics
+    package var sums: BucketSums
 }
 
 package struct Committer: ~Copyable {
@@ -21,6 +22,7 @@ package struct Committer: ~Copyable {
     /// The last batch that is in the file; 0 if none was committed since it was opened.
     package private(set) var lastBatch: BatchNumber = 0
     private var lastIndex: LogIndex = 0
+    private var sums: BucketSums
     /// Whether the file was opened in the state that `init` got the free pages of.
     package let isUnchanged: Bool
     /// Reads the state in which the file was opened, if its free pages must still be searched; see `addFreePages`.
@@ -30,12 +32,20 @@ package struct Committer: ~Copyable {
     /// - Parameters:
     ///   - freePages: see `Database.open`.
     ///   - deferredSearchBytes: see `Database.open`.
+    ///   - expected: the sums of an earlier process. The file must match them if it is still in their state.
     package init(
         path: String, fileSystem: any FileSystem, options: DatabaseOptions = DatabaseOptions(), freePages: FreePages? = nil,
-        deferredSearchBytes: Range<UInt64> = 0..<0
+        deferredSearchBytes: Range<UInt64> = 0..<0, expected: BucketSums? = nil
     ) throws(BBoltError) {
         let database = try Database.open(
             path, fileSystem: fileSystem, options: options, freePages: freePages, deferredSearchBytes: deferredSearchBytes)
+        do throws(BBoltError) {
+            // This comes first, because a bucket with a damaged name would be created anew.
+            try expected?.check(database.beginRead())
+        } catch {
+            database.close()
+            throw error
+        }
         let unsearchedState = database.lacksFreePages ? database.beginRead() : nil
         let names = try database.beginRead().bucketNames()
         let lacksBuckets = Bucket.allCases.contains { !names.contains($0.name) }
@@ -45,12 +55,14 @@ package struct Committer: ~Copyable {
             try transaction.commit()
         }
         let lastIndex = try StoredMeta(database.beginRead()).consistentIndex
+        let sums = try BucketSums(database.beginRead())
         // The compiler does not support an error after the first of these assignments.
         self.database = database
         self.path = path
         self.fileSystem = fileSystem
         self.options = options
         self.lastIndex = lastIndex
+        self.sums = sums
         self.unsearchedState = unsearchedState
         isUnchanged = database.hadFreePages && !lacksBuckets
     }
@@ -82,15 +94,18 @@ package struct Committer: ~Copyable {
     ) throws(BBoltError) -> CommitResult {
         if let last = batches.last {
             let transaction = try database.beginWrite()
-            try write(batches, to: transaction)
+            var sums = sums
+            try write(batches, to: transaction, &sums)
             if last.consistentIndex > 0 {
                 let meta = try transaction.createBucketIfMissing(Bucket.meta.name)
-                try meta.put(MetaKey.consistentIndex, storedNumber(last.consistentIndex))
-                try meta.put(MetaKey.term, storedNumber(last.term))
+                for (key, number) in [(MetaKey.consistentIndex, last.consistentIndex), (MetaKey.term, last.term)] {
+                    try sums.write(SmallChange(bucket: .meta, key: key, value: storedNumber(number)), to: meta)
+                }
                 lastIndex = last.consistentIndex
             }
             try transaction.commit(movesPages: Self.areSmall(batches), reached: reached)
             lastBatch = last.number
+            self.sums = sums
         }
         return result()
     }
@@ -112,12 +127,15 @@ package struct Committer: ~Copyable {
         return result()
     }
 
-    private func result() -> CommitResult {
-        CommitResult(
-            through: lastBatch, consistentIndex: lastIndex, reader: database.beginRead(), statistics: database.statistics)
+    /// The current state of the file.
+    package func result() -> CommitResult {
+        let reader = database.beginRead()
+        var sums = sums
+        sums.stateID = reader.stateID
+        return CommitResult(through: lastBatch, consistentIndex: lastIndex, reader: reader, statistics: database.statistics, sums: sums)
     }
 
-    private func write(_ batches: [SealedBatch], to transaction: WriteTransaction) throws(BBoltError) {
+    private func write(_ batches: [SealedBatch], to transaction: WriteTransaction, _ sums: inout BucketSums) throws(BBoltError) {
         if batches.contains(where: { !$0.rows.isEmpty || !$0.removed.isEmpty }) {
             let keys = try transaction.createBucketIfMissing(Bucket.key.name)
             // Revisions only increase, so full pages never change again. They can be filled almost completely.
@@ -144,14 +162,7 @@ package struct Committer: ~Copyable {
             }
         }
         for batch in batches {
-            for change in batch.changes {
-                let bucket = try transaction.createBucketIfMissing(change.bucket.name)
-                if let value = change.value {
-                    try bucket.put(change.key, value)
-                } else {
-                    try bucket.delete(change.key)
-                }
-            }
+            for change in batch.changes { try sums.write(change, to: try transaction.createBucketIfMissing(change.bucket.name)) }
         }
     }
 

@@ -43,7 +43,7 @@ package struct RowLog: Sendable {
     }
 
     /// Calls `body` with each row in order, until `body` returns false. Returns false if `body` did.
-    func forEach<E: Error>(_ body: (RevisionRow) throws(E) -> Bool) throws(E) -> Bool {
+    package func forEach<E: Error>(_ body: (RevisionRow) throws(E) -> Bool) throws(E) -> Bool {
         for piece in pieces {
             for row in piece where !(try body(row)) { return false }
         }

@@ -10,7 +10,7 @@ package enum MVCCError: Error, Sendable, Equatable {
     case futureRevision
     /// The database file cannot be read.
     case backend(BBoltError)
-    /// A row that the index refers to is missing in the database file, or malformed.
+    /// A row that the index refers to is missing in the database file, malformed, or does not match its checksum.
     case corruptRow(Revision)
     /// The read examines more than its `ReadCost` allows.
     case costExceeded
@@ -19,6 +19,14 @@ package enum MVCCError: Error, Sendable, Equatable {
 
     init(_ error: BBoltError) {
         if case .notInMemory = error { self = .notInMemory } else { self = .backend(error) }
+    }
+
+    /// Whether the file has other contents than were written.
+    package var isDamage: Bool {
+        switch self {
+        case .corruptRow, .backend(.corrupt), .backend(.changed): true
+        default: false
+        }
     }
 }
 

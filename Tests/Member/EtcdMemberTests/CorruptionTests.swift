@@ -221,12 +221,12 @@ struct CorruptionTests {
         try sendSnapshot(host)
         #expect(host.snapshots.count == 1 && host.jobKinds == [] && host.state?.replica.sending.needsLog == false)
 
-        // After a minute, no other member has become the leader.
+        // That also holds if no other member becomes the leader.
         for _ in 0..<4 {
             host.time += 20_000_000_000
             try sendSnapshot(host)
         }
-        #expect(host.snapshots.count > 1)
+        #expect(host.snapshots.count == 1)
     }
 
     @Test("the end of a snapshot's check is reported to Raft, although another leader's snapshot has replaced the database")

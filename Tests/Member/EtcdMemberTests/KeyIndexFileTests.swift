@@ -93,9 +93,9 @@ struct KeyIndexFileTests {
         #expect(checkpoint == nil)
         while next.state?.replica.apply.isCompacting == true { try next.run([.compactionSlice]) }
         try next.run([.seal])
-        // The file is older than the compaction, which could have removed a newer key together with its tombstone.
+        // The file is older than the compaction, but its journal has the later rows.
         let third = try HostedMember(next.disk.copy())
-        #expect(!third.hasOlderKeyIndex && !third.hasStoredKeyIndex && !third.hasIgnoredKeyIndex)
+        #expect(third.hasOlderKeyIndex && !third.hasIgnoredKeyIndex)
         try Self.expectRightKeys(third)
         try Self.save(third)
         let fourth = try HostedMember(third.disk.copy())
@@ -189,10 +189,10 @@ struct KeyIndexFileTests {
         try Self.expectRightKeys(next)
     }
 
-    @Test("a damaged file is reported and removed, and the member reads its database")
+    @Test("a damaged file is reported and replaced, and the member reads its database")
     func damage() throws {
         let disk = try Self.stoppedMember()
-        let size = try #require(try disk.status(Self.path)).sizeBytes
+        let size = UInt64(Self.blocks(try disk.contents(of: Self.path)).journal)
         var random = SeededRandom(seed: 2)
         for round in 0..<12 {
             let damaged = disk.copy()
@@ -206,7 +206,7 @@ struct KeyIndexFileTests {
             }
             let host = try HostedMember(damaged)
             #expect(host.hasIgnoredKeyIndex && !host.hasStoredKeyIndex, "byte \(offset) of \(size)")
-            #expect(try !damaged.exists(Self.path))
+            #expect(try !HostedMember(damaged.copy()).hasIgnoredKeyIndex)
             try Self.expectRightKeys(host, "byte \(offset) of \(size)")
         }
     }
@@ -220,30 +220,31 @@ struct KeyIndexFileTests {
         let newDisk = host.disk.copy()
         let (old, new) = (try disk.contents(of: Self.path), try newDisk.contents(of: Self.path))
         let file = try newDisk.open(Self.path, .createOrTruncate)
-        try file.write(Bytes(new.prefix(Self.lastBlock(new)).array + old.dropFirst(Self.lastBlock(old)).array), at: 0)
+        try file.write(Bytes(new.prefix(Self.blocks(new).keys).array + old.dropFirst(Self.blocks(old).keys).array), at: 0)
         file.close()
         let next = try HostedMember(newDisk)
         #expect(next.hasIgnoredKeyIndex && !next.hasStoredKeyIndex)
         try Self.expectRightKeys(next)
     }
 
-    /// The position of the last block, which has the keys.
-    private static func lastBlock(_ file: Bytes) -> Int {
-        var position = 16
-        while true {
+    /// The positions of the third block, which has the keys, and of the journal after it.
+    private static func blocks(_ file: Bytes) -> (keys: Int, journal: Int) {
+        var positions = [16]
+        for _ in 0..<3 {
+            let position = positions[positions.count - 1]
             let length = file[position..<position + 4].withUnsafeBytes { Int(UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self))) }
-            if position + 8 + length >= file.count { return position }
-            position += 8 + length
+            positions.append(position + 8 + length)
         }
+        return (positions[2], positions[3])
     }
 
-    @Test("if the disk is full, no part of the file remains")
+    @Test("if the disk is full, the old file stays, and no part of the new one")
     func fullDisk() throws {
         let host = try HostedMember()
         try Self.put("key", on: host)
         try host.run([.seal])
         host.disk.plan(DiskFaults(capacityBytes: 0))
         #expect(throws: FileError.self) { try host.shutDown() }
-        #expect(try !host.disk.exists(Self.path))
+        #expect(try host.disk.list("d/member").filter { $0.hasPrefix("key-index") } == ["key-index"])
     }
 }

@@ -60,6 +60,9 @@ struct BackendWriterTests {
         _ = try restored.restore(result.reader, keys.get())
         let isEqual = restored.hasSameKeys(as: store)
         #expect(isEqual)
+        // The checksums of the old database are replaced.
+        let stored = try StoppedStore(result.reader, KeyIndexFile(disk, path: "snap/keys"), walDirectory: "wal")
+        #expect(stored?.view.contains("key") == true && stored?.unconfirmedRevisions == [1...2])
         writer.close()
     }
 

@@ -20,7 +20,8 @@ struct KeyIndexReaderTests {
         for number in 0..<20 { store.put(Bytes("key-\(number)"), value: "v", lease: 0, to: &backend) }
         _ = store.end()
         let lastRequest = RequestMark(index: 299, checksum: 7)
-        let checkpoint = KeyIndexCheckpoint(index: store.indexSnapshot, applied: 300, term: 2, lastRequest: lastRequest)
+        let index = store.indexSnapshot
+        let checkpoint = KeyIndexCheckpoint(first: FirstBlock(applied: 300, term: 2, lastRequest: lastRequest)) { index.encode(write: $0) }
         try KeyIndexFile(disk, path: "d").write(checkpoint, pause: {})
         return disk.copy()
     }
@@ -28,8 +29,9 @@ struct KeyIndexReaderTests {
     /// The number of blocks after the first one that can be read; nil if that is damaged.
     private static func blocks(_ disk: SimulatedDisk) -> Int? {
         guard let reader = KeyIndexFile(disk, path: "d").open() else { return nil }
-        var count = 0
-        while reader.next() != nil { count += 1 }
+        guard let file = try? disk.open("d", .read) else { return nil }
+        var (count, position) = (-1, BlockPosition())
+        while position.offset < reader.end.offset, position.read(file, isJournal: false) != nil { count += 1 }
         return count
     }
 

@@ -150,17 +150,17 @@ struct EncodedIndexTests {
         #expect(found.index.checkInvariants() == [])
     }
 
-    @Test("an old index is used only if no later compaction has examined newer revisions, because it would keep deleted keys")
+    @Test("an old index loses the keys that a later compaction has removed together with their tombstones")
     func compactions() throws {
         // Revision 4 is the newest of the index.
-        for revision in 2...6 as ClosedRange<Int64> {
+        for revision in 2...7 as ClosedRange<Int64> {
             let found = try Self.restoredAfter { store, backend in
                 Self.put("b", &store, &backend)
                 Self.delete("c", &store, &backend)
+                Self.put("b", &store, &backend)
                 try store.compact(revision, in: &backend)
             }
-            #expect((found != nil) == (revision <= 4), "compaction at \(revision)")
-            #expect(found?.index.liveCount ?? 2 == 2)
+            #expect(found?.index.liveCount == 2 && found?.attachments.map(\.key) == ["a"], "compaction at \(revision)")
         }
     }
 

@@ -15,8 +15,8 @@ struct StoreCheckTests {
         KeyValue(key: key, createRevision: created, modRevision: main, version: version, value: "v").encoded()
     }
 
-    private static func commit(_ backend: inout Backend, to committer: inout Committer) throws -> ReadTransaction {
-        try committer.commit(backend.seal().map { [$0] } ?? []).reader
+    private static func commit(_ backend: inout Backend, to committer: inout Committer) throws -> CommitResult {
+        try committer.commit(backend.seal().map { [$0] } ?? [])
     }
 
     /// Puts the keys a, b, c and a again at the revisions 2 to 5, deletes b at 6, and checks the file.

@@ -27,9 +27,10 @@ indirect enum JobContinuation {
     case backendHash(revision: Int64, any ResponseWriter)
     case snapshotPiece(begun: Instant, any ResponseWriter)
     case prefixUsage(depth: Int, begun: Instant)
-    case databaseCheck(hostToken: UInt64, pause: @Sendable () -> Void)
-    /// - Parameter replacements: how often the database had been replaced when the check began.
-    case snapshotCheck(OutgoingSnapshot, replacements: Int)
+    /// - Parameter replacements: how often the database had been replaced when the job began.
+    case databaseCheck(hostToken: UInt64, pause: @Sendable () -> Void, replacements: Int)
+    case damagedRows(replacements: Int)
+    case copyCheck(DatabaseCopy)
     case keyIndex(hostToken: UInt64)
     case freePages(hostToken: UInt64)
 }
@@ -38,6 +39,7 @@ indirect enum JobContinuation {
 enum FlushContinuation {
     case backendHash(revision: Int64, any ResponseWriter)
     case snapshot(any ResponseWriter)
+    case keyIndex(Job, hostToken: UInt64)
     case host(token: UInt64)
 }
 
@@ -89,14 +91,14 @@ extension MemberServices {
             }
         case .prefixUsage(let depth, let begun):
             if case .prefixUsage(let outcome) = result { return usage.computed(depth, begun: begun, outcome) }
-        case .databaseCheck(let token, let pause):
+        case .databaseCheck(let token, let pause, let replacements):
             if case .databaseChecked(let outcome) = result {
-                return maintenance.databaseCheck.partChecked(outcome, hostToken: token, pause: pause)
+                return maintenance.databaseCheck.partChecked(outcome, hostToken: token, pause: pause, replacements: replacements)
             }
-        case .snapshotCheck(let snapshot, let replacements):
-            if case .databaseChecked(let outcome) = result {
-                return maintenance.databaseCheck.partChecked(of: snapshot, replacements: replacements, outcome)
-            }
+        case .damagedRows(let replacements):
+            if case .damagedRows(let rows) = result { return maintenance.databaseCheck.found(rows, replacements: replacements) }
+        case .copyCheck(let copy):
+            if case .databaseChecked(let outcome) = result { return maintenance.databaseCheck.partChecked(before: copy, outcome) }
         case .keyIndex(let token):
             if case .keyIndexSaved(let problem) = result { return member.respond(toHost: token, .finished(problem: problem)) }
         case .freePages(let token): if case .freePages(let outcome) = result { return freePagesFound(outcome, hostToken: token) }
@@ -108,7 +110,8 @@ extension MemberServices {
         switch continuation {
         case .backendHash(let revision, let writer):
             shared.jobs.run(.backendHash(reader), for: writer.caller, then: .backendHash(revision: revision, writer))
-        case .snapshot(let writer): maintenance.beginSnapshot(of: reader, writer)
+        case .snapshot(let writer): maintenance.databaseCheck.run(member.replica.apply.storeCheck, before: .client(writer))
+        case .keyIndex(let job, let token): shared.jobs.run(job, then: .keyIndex(hostToken: token))
         case .host(let token): member.respond(toHost: token, .database(reader))
         }
     }

@@ -1,115 +1,163 @@
-// Checks the member's database file: slowly after the start, and before a follower gets a snapshot of it.
+// Checks the member's database file: slowly in the background, and before anything copies it. All reads of the store report their
+// damage here, too.
 //
-// Damage is reported, but doesn't stop reads: all members can have damaged files, and a damaged page need not contain any key that
-// a client reads. A read that needs the page fails, and clients repeat it at another member. Damaged snapshots are not sent as long as
-// another member may take over the leadership. The follower would have the same damage, and could form a majority with this member,
-// against the sound ones.
+// Damage is reported, but doesn't stop reads: all members can have damaged files, and the checksums keep wrong rows from clients. A read
+// that needs such a row fails, and clients repeat it at another member. A damaged file is never copied. A follower would have the same
+// damage without knowing it, and could form a majority with this member, against the sound ones.
 
+import EtcdAuth
 import EtcdBBolt
 import EtcdBase
-import EtcdMVCC
+package import EtcdMVCC
 import EtcdMessages
 import EtcdRaftMessages
 import EtcdReplica
 import EtcdStateMachine
 
+/// A copy of the whole database file, which waits for a check.
+enum DatabaseCopy {
+    case follower(OutgoingSnapshot)
+    case client(any ResponseWriter)
+    /// The number identifies the request.
+    case defragmentation(UInt64)
+}
+
 final class DatabaseCheck {
+    /// So many damaged rows are named. `etcdutl repair-keys` names all.
+    static let namedRowsMax = 20
+    private static let remedy =
+        "Replace this member with `etcdctl member replace`, or without a sound member stop it and use `etcdutl repair-keys`"
+
     private let member: MemberState
     private let jobs: WorkerJobs
-    /// How often a leader's snapshot has replaced the database since the start. Problems of the old one no longer matter.
+    private unowned let maintenance: MaintenanceService
+    /// How often another member's database has replaced this one since the start. Problems of the old one no longer matter.
     private var replacements = 0
-    /// The problem that a check has found.
-    private(set) var problem: String?
+    /// Damage that no read of the store has found.
+    private var otherDamage: MVCCError?
+    private var isReported = false
+    /// The members for which a refused snapshot was logged.
+    private var refused: Set<MemberID> = []
+    /// The first damaged rows, as soon as they are known.
+    private(set) var damagedRows: [DamagedRow] = []
     /// Snapshots for other members that the host can send.
     var checkedSnapshots: [OutgoingSnapshot] = []
-    /// The times of the first and the last refused snapshot in a row.
-    private var refusals: (first: Instant, last: Instant)?
-    /// For how long a leader refuses to send damaged snapshots. It hands its leadership over within ten seconds, if another member can
-    /// lead.
-    private static let refusalTime = Duration.seconds(60)
-    /// The problem and its remedy.
-    var report: String? { problem.map { "the database file is damaged: \($0). Replace this member with `etcdctl member replace`" } }
 
-    init(_ member: MemberState, _ jobs: WorkerJobs) {
+    init(_ member: MemberState, _ jobs: WorkerJobs, _ maintenance: MaintenanceService) {
+        self.maintenance = maintenance
         self.member = member
         self.jobs = jobs
     }
 
-    /// Checks the file after the start, in parts. Each part uses the newest state, so that the file can reuse free pages before the
-    /// check ends.
+    // MARK: Findings
+
+    private var damage: MVCCError? { otherDamage ?? member.replica.apply.state.store.damage }
+    /// The first problem that was found. It names no key, because everybody may read it.
+    var problem: String? { damage.map { EtcdError($0).message } }
+    /// The problem and its remedy.
+    var report: String? { report(naming: []) }
+    /// The same with the damaged keys, unless some users must not know them.
+    var reportWithKeys: String? { report(naming: member.replica.apply.state.auth.isEnabled ? [] : damagedRows) }
+
+    private func report(naming rows: [DamagedRow]) -> String? {
+        guard let problem else { return nil }
+        let names = rows.map { RequestText.excerpt($0.key) { $0.description.debugDescription } }
+        let keys = names.isEmpty ? "" : ". Damaged keys: " + names.joined(separator: ", ")
+        let stop = member.replica.apply.stoppedAt.map { ". Nothing is applied from entry \($0) on, whose effect depends on the damage" }
+        return "the database file is damaged: \(problem)\(keys)\(stop ?? ""). \(Self.remedy)"
+    }
+
+    /// Records damage that another task has found in the file of the start.
+    func found(_ error: BBoltError) {
+        if replacements == 0, damage == nil { otherDamage = .backend(error) }
+    }
+
+    /// Reports new damage, and begins to search for the damaged keys. To be called with every tick.
+    func tick() {
+        guard !isReported, let problem else { return }
+        isReported = true
+        member.record(.damageFound(problem: problem))
+        jobs.run(.findDamagedRows(member.view), then: .damagedRows(replacements: replacements))
+    }
+
+    func found(_ rows: [DamagedRow], replacements: Int) {
+        guard replacements == self.replacements, !rows.isEmpty else { return }
+        damagedRows = rows
+        member.record(.damagedRows(rows))
+    }
+
+    func storeReplaced() {
+        replacements += 1
+        (otherDamage, isReported, refused, damagedRows) = (nil, false, [], [])
+        member.replica.apply.state.store.forgetDamage()
+    }
+
+    // MARK: The slow pass
+
+    /// Checks the file in parts. Each part uses the newest state, so that the file can reuse free pages before the check ends.
     /// - Parameters:
     ///   - last: the check with its progress; nil at the start of the file.
     ///   - hostToken: identifies the host's request. Its response has the first problem, or none if the whole file is sound.
     ///   - pause: called on the thread of the check after each megabyte.
     func run(after last: StoreCheck? = nil, hostToken: UInt64, pause: @escaping @Sendable () -> Void) {
-        // The file of a leader's snapshot needs no check.
-        if replacements > 0 { return }
         let check = StoreCheck(member.view, hasCompactedRows: member.replica.apply.hasCompactedRows, after: last)
-        jobs.run(.checkDatabase(check, pause: pause), then: .databaseCheck(hostToken: hostToken, pause: pause))
+        jobs.run(.checkDatabase(check, pause: pause), then: .databaseCheck(hostToken: hostToken, pause: pause, replacements: replacements))
     }
 
-    func partChecked(_ outcome: Result<StoreCheck, MVCCError>, hostToken: UInt64, pause: @escaping @Sendable () -> Void) {
-        guard replacements == 0 else { return }
+    func partChecked(_ outcome: Result<StoreCheck, MVCCError>, hostToken: UInt64, pause: @escaping @Sendable () -> Void, replacements: Int)
+    {
+        guard replacements == self.replacements else { return }
         switch outcome {
         case .success(let check) where check.isFinished: member.respond(toHost: hostToken, .finished(problem: nil))
         case .success(let check): run(after: check, hostToken: hostToken, pause: pause)
-        case .failure(let error): member.respond(toHost: hostToken, .finished(problem: record(error)))
+        case .failure(let error): member.respond(toHost: hostToken, .finished(problem: EtcdError(error).message))
         }
     }
+
+    // MARK: Copies
 
     /// Checks the database of a snapshot for a follower, and passes the snapshot to the host only if it is sound.
-    /// - Parameter replacements: the value of this property when the check began; nil at the start.
-    func run(on snapshot: OutgoingSnapshot, replacements: Int? = nil) {
-        if problem != nil { return refuse(snapshot) }
-        jobs.run(
-            .checkDatabase(snapshot.check, pause: nil), then: .snapshotCheck(snapshot, replacements: replacements ?? self.replacements))
+    func run(on snapshot: OutgoingSnapshot) { run(snapshot.check, before: .follower(snapshot)) }
+
+    /// Checks the next part of a state of the file, or refuses the copy.
+    func run(_ check: StoreCheck, before copy: DatabaseCopy) {
+        if let damage { return refuse(copy, damage) }
+        jobs.run(.checkDatabase(check, pause: nil), then: .copyCheck(copy))
     }
 
-    func partChecked(of snapshot: OutgoingSnapshot, replacements: Int, _ outcome: Result<StoreCheck, MVCCError>) {
-        switch outcome {
-        case .success(let check) where check.isFinished: checkedSnapshots.append(snapshot)
-        case .success(let check):
-            var rest = snapshot
-            rest.check = check
-            run(on: rest, replacements: replacements)
-        case .failure(let error):
-            if replacements == self.replacements { member.record(.snapshotRefused(to: snapshot.message.to, record(error))) }
-            refuse(snapshot)
+    func partChecked(before copy: DatabaseCopy, _ outcome: Result<StoreCheck, MVCCError>) {
+        switch (outcome, copy) {
+        case (_, .client(let writer)) where !writer.isOpen: break
+        case (.failure(let error), _): refuse(copy, error)
+        case (.success(let check), _) where !check.isFinished: run(check, before: copy)
+        case (.success, .follower(let snapshot)): checkedSnapshots.append(snapshot)
+        case (.success(let check), .client(let writer)): maintenance.beginSnapshot(of: check.reader, writer)
+        case (.success, .defragmentation(let token)):
+            member.replica.apply.seal()
+            member.replica.collectApplied()
+            member.replica.outbox.commit.append(.defragment(token))
         }
     }
 
-    /// Sends no damaged snapshot, unless this member still leads after a minute. Then there may be no majority without the follower,
-    /// and thus no way to replace a member.
-    private func refuse(_ snapshot: OutgoingSnapshot) {
-        let now = member.now
-        let first = refusals.map { now < $0.last + Self.refusalTime ? $0.first : now } ?? now
-        refusals = (first, now)
-        if now >= first + Self.refusalTime {
-            member.record(.damagedSnapshotSent(to: snapshot.message.to))
-            return checkedSnapshots.append(snapshot)
+    private func refuse(_ copy: DatabaseCopy, _ error: MVCCError) {
+        let problem = EtcdError(error).message
+        let text = "the database file is damaged: \(problem). \(Self.remedy)"
+        switch copy {
+        case .follower(let snapshot):
+            // Raft asks again after each heartbeat.
+            if refused.insert(snapshot.message.to).inserted { member.record(.snapshotRefused(to: snapshot.message.to, problem)) }
+            member.replica.reportSnapshot(snapshot.message.to, success: false, now: member.now)
+        case .client(let writer): writer.finish(EtcdError(code: .unavailable, message: text))
+        case .defragmentation(let token):
+            member.record(.defragmentationFailed(.changed(path: member.replica.apply.storeCheck.reader.path, reason: problem)))
+            maintenance.defragmented(token, EtcdError(code: .dataLoss, message: text))
         }
-        member.replica.reportSnapshot(snapshot.message.to, success: false, now: member.now)
-    }
-
-    /// - Returns: the description of the problem.
-    private func record(_ error: MVCCError) -> String {
-        let found = EtcdError(error).message
-        problem = problem ?? found
-        return found
-    }
-
-    /// Records damage that another task has found before the check.
-    func found(_ error: BBoltError) {
-        if replacements == 0 { _ = record(.backend(error)) }
-    }
-
-    func storeReplaced() {
-        replacements += 1
-        (problem, refusals) = (nil, nil)
     }
 }
 
 extension MemberServices {
-    /// The problem that the check has found in the database file; nil if there is none, as far as is known.
+    /// The first problem that was found in the database file; nil if there is none, as far as is known.
     package var databaseProblem: String? { maintenance.databaseCheck.problem }
+    /// The first damaged rows, a moment after the problem was found.
+    package var damagedKeys: [DamagedRow] { maintenance.databaseCheck.damagedRows }
 }

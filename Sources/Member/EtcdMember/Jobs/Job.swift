@@ -29,6 +29,8 @@ package enum Job: Sendable {
     /// Checks the next part of the database file.
     /// - Parameter pause: called after each megabyte. Nil if somebody waits for the result; all parts then use the same state.
     case checkDatabase(StoreCheck, pause: (@Sendable () -> Void)?)
+    /// Finds the first damaged rows, with their keys.
+    case findDamagedRows(StoreView)
     /// Searches the free pages of the database.
     /// - Parameter pause: called after each few megabytes.
     case searchFreePages(ReadTransaction, pause: @Sendable () -> Void)
@@ -52,7 +54,7 @@ package enum Job: Sendable {
 
     package var kind: JobKind {
         switch self {
-        case .hashKV, .backendHash, .prefixUsage: .hash
+        case .hashKV, .backendHash, .prefixUsage, .findDamagedRows: .hash
         case .checkDatabase(_, .some), .searchFreePages, .saveKeyIndex: .check
         case .hashPassword, .checkPassword, .signToken: .password
         case .verifyToken: .token
@@ -83,7 +85,7 @@ package enum JobKind: CaseIterable, Sendable {
     case smallRead
     /// Reads the whole store, which may take minutes.
     case hash
-    /// Reads the whole database file after the start, or saves the key index, so slowly that other threads don't notice.
+    /// Reads the whole database file once a day, or saves the key index, so slowly that other threads don't notice.
     case check
     /// Hashes or compares a password, or signs a token. A password takes a tenth of a second of processor time, and anybody can
     /// send one without being logged in.
@@ -108,6 +110,7 @@ package enum JobResult: Sendable {
     case backendHash(Result<UInt32, BBoltError>)
     /// The check with its progress.
     case databaseChecked(Result<StoreCheck, MVCCError>)
+    case damagedRows([DamagedRow])
     case freePages(Result<[Range<UInt64>], BBoltError>)
     /// The problem if the file cannot be written; nil if it was.
     case keyIndexSaved(String?)
@@ -169,6 +172,7 @@ extension Job {
                     try check.checkPart(isLastOfState: pause != nil, pause: pause ?? {})
                     return check
                 })
+        case .findDamagedRows(let view): return .damagedRows(view.damagedRows(limit: DatabaseCheck.namedRowsMax))
         case .searchFreePages(let database, let pause):
             return .freePages(result { () throws(BBoltError) in try database.unusedPages(pause: pause) })
         case .saveKeyIndex(let checkpoint, let file, let pause):

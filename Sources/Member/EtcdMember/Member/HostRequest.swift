@@ -23,7 +23,7 @@ package enum HostRequest: Sendable {
     case hash(StoreView, revision: Int64)
     /// Finds the user to whom a token was given. A job verifies a new signed token. The response is `user`.
     case findUser(token: String)
-    /// Saves the key index, so that a start after a crash only has to read newer rows of the database. The response is `finished`.
+    /// Saves the key index when the database has its entries, so that the journal of its file begins anew. The response is `finished`.
     case saveKeyIndex(KeyIndexCheckpoint, to: KeyIndexFile, pause: @Sendable () -> Void)
     /// Searches the free pages in `BootstrappedMember.unsearchedDatabase`. Until then, each commit makes the file larger. The response
     /// is `finished`.
@@ -52,7 +52,7 @@ extension MemberServices {
         case .hash(let view, let revision): hasher.hash(view, at: revision, then: .host(token: token))
         case .findUser(let userToken): findUser(ofToken: userToken, for: .host(token: token))
         case .saveKeyIndex(let checkpoint, let file, let pause):
-            shared.jobs.run(.saveKeyIndex(checkpoint, to: file, pause: pause), then: .keyIndex(hostToken: token))
+            shared.jobs.flush(then: .keyIndex(.saveKeyIndex(checkpoint, to: file, pause: pause), hostToken: token))
         case .searchFreePages(let database, let pause):
             shared.jobs.run(.searchFreePages(database, pause: pause), then: .freePages(hostToken: token))
         case .checkDatabase(let pause): maintenance.databaseCheck.run(hostToken: token, pause: pause)

@@ -124,6 +124,7 @@ package struct Member: ~Copyable {
             state.connections = connections
             state.replica.tick(now: state.now)
             recordStall()
+            services.maintenance.databaseCheck.tick()
             services.expire(now: state.now)
         case .seal: if state.replica.apply.hasUnsealedChanges { state.replica.apply.seal() }
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
@@ -214,13 +215,11 @@ package struct Member: ~Copyable {
         effects.jobs = out.jobs
     }
 
-    /// Defragments the database file.
+    /// Defragments the database file, if it is sound.
     /// - Parameter token: identifies the request; 0 if no client waits for the end of the defragmentation.
     private func defragment(_ token: UInt64) {
         state.record(.defragmentationBegins)
-        state.replica.apply.seal()
-        state.replica.collectApplied()
-        state.replica.outbox.commit.append(.defragment(token))
+        services.maintenance.databaseCheck.run(state.replica.apply.storeCheck, before: .defragmentation(token))
     }
 
     /// Passes results from Raft and the store to the host. Keeps the results for watchers and callers until the next step.

@@ -126,8 +126,10 @@ package enum MemberNotice: Sendable {
     case shrinkingFailed(BBoltError)
     /// A snapshot was not sent to this member, because the database is damaged.
     case snapshotRefused(to: MemberID, String)
-    /// A snapshot of the damaged database was sent to this member, because no other member can lead.
-    case damagedSnapshotSent(to: MemberID)
+    /// The first damage in the database file.
+    case damageFound(problem: String)
+    /// The first rows that it affects.
+    case damagedRows([DamagedRow])
     case compactionHashed(HashKVResult)
     case compacted(CompactionReport)
     case membershipChangeRefused(RefusedMembershipChange)

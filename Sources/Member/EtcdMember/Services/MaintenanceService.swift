@@ -35,7 +35,7 @@ final class MaintenanceService {
     /// Clients that wait for the end of a defragmentation, by its token.
     private var defragmentations: [UInt64: any ResponseWriter] = [:]
     private var snapshotReaders = SnapshotReaders()
-    let databaseCheck: DatabaseCheck
+    private(set) lazy var databaseCheck = DatabaseCheck(member, jobs, self)
 
     init(_ shared: SharedComponents, _ hasher: KeyHasher, _ health: HealthService) {
         member = shared.member
@@ -45,7 +45,6 @@ final class MaintenanceService {
         forwarder = shared.forwarder
         recorder = shared.recorder
         jobs = shared.jobs
-        databaseCheck = DatabaseCheck(shared.member, shared.jobs)
         self.hasher = hasher
         self.health = health
     }
@@ -93,7 +92,7 @@ final class MaintenanceService {
         for alarm in member.alarms.members { writer.explicit(8, alarm.text) }
         if member.quota.refusesWrites { writer.explicit(8, QuotaMonitor.refusalText) }
         if let corruption = member.corruption { writer.explicit(8, corruption.description) }
-        if let report = databaseCheck.report { writer.explicit(8, report) }
+        if let report = databaseCheck.reportWithKeys { writer.explicit(8, report) }
         writer.field(9, Int64(statistics.sizeInUseBytes))
         writer.field(10, membership.isLocalLearner)
         writer.field(11, member.storageVersion?.description ?? "")

@@ -108,6 +108,8 @@ package struct Applier: ~Copyable {
     private var pauses = (begun: Instant(nanoseconds: 0), nanoseconds: UInt64(0), count: UInt64(0))
     /// Set while a leader's snapshot is about to replace the state.
     package private(set) var isReplaced = false
+    /// The entry whose effect a damaged row decides. Nothing is applied from it on, until the state is replaced.
+    package private(set) var stoppedAt: LogIndex?
     private var flushWaiters: [(token: UInt64, batch: BatchNumber)] = []
     private var lastBatch: BatchNumber = 0
     private var committedBatch: BatchNumber = 0
@@ -184,15 +186,28 @@ package struct Applier: ~Copyable {
         return .applied(applied.configurationChange, keys: applied.keys)
     }
 
-    /// Whether the database writes so much more slowly than the log that further writes have to wait.
-    package var isDatabaseBehind: Bool { state.backend.uncommittedBytes > uncommittedBytesMax }
+    /// Like `apply`, for a member: damage only ends the applying, because the member can still vote, and be repaired.
+    mutating func applyUnlessDamaged(_ entry: Entry, now: Instant) throws(StateMachineFailure) -> ApplyOutcome {
+        do throws(StateMachineFailure) {
+            return try apply(entry, now: now)
+        } catch {
+            guard case .store(let cause) = error, cause.isDamage else { throw error }
+            stoppedAt = entry.index
+            return .unfinished
+        }
+    }
+
+    /// Whether further writes have to wait, because the database writes much more slowly than the log, or nothing is applied.
+    package var isDatabaseBehind: Bool { state.backend.uncommittedBytes > uncommittedBytesMax || stoppedAt != nil }
 
     /// Closes the open batch and passes it to the backend writer.
     package mutating func seal() {
         // If the state is about to be replaced, its changes must not be written into the new database. The changes of an unfinished
         // entry must not be written without the rest. The changes of earlier entries need not wait, because they were sealed before
         // the unfinished entry began to write.
-        guard !isReplaced, !state.isWriting, let batch = state.backend.seal() else { return }
+        guard !isReplaced, !state.isWriting else { return }
+        let last = state.lastRequest
+        guard let batch = state.backend.seal(lastRequest: last.map(RequestMark.init)) else { return }
         lastBatch = batch.number
         outbox.batches.append(batch)
     }
@@ -220,13 +235,14 @@ package struct Applier: ~Copyable {
     /// Whether an entry or a compaction is unfinished. The database may then have rows that are no longer in the key index.
     package var hasCompactedRows: Bool { state.isUnfinished || state.store.isCompacting || state.backend.hasUncommittedRemovals }
 
+    /// A check of the file in its current state.
+    package var storeCheck: StoreCheck { StoreCheck(state.view, hasCompactedRows: hasCompactedRows) }
+
     /// The key index for `KeyIndexFile.write`. Nil while a compaction or an entry is unfinished, or a leader's snapshot is about to
     /// replace the state.
     package var keyIndexCheckpoint: KeyIndexCheckpoint? {
         guard !isReplaced, !hasCompactedRows else { return nil }
-        return KeyIndexCheckpoint(
-            index: state.store.indexSnapshot, applied: appliedIndex, term: state.backend.consistentTerm,
-            lastRequest: state.lastRequest.map(RequestMark.init))
+        return KeyIndexCheckpoint(first: FirstBlock(state), encode: state.indexEncoder)
     }
 
     /// Whether there are changes that `seal` would pass on.
@@ -256,6 +272,7 @@ package struct Applier: ~Copyable {
         successor.databaseSizeBytes = result.statistics.sizeBytes
         state = successor
         isReplaced = !isLast
+        stoppedAt = nil
         lastBatch = 0
         committedBatch = 0
         finishedCompaction = nil
@@ -272,7 +289,7 @@ package struct Applier: ~Copyable {
         // The result is ignored, because it belongs to the last batches of the old state.
         if isReplaced { return }
         committedBatch = max(committedBatch, result.through)
-        state.backend.committed(through: result.through, reader: result.reader)
+        state.backend.committed(through: result.through, reader: result.reader, sums: result.sums)
         state.databaseSizeBytes = result.statistics.sizeBytes
         respondToCompactions()
         respondToFlushes()

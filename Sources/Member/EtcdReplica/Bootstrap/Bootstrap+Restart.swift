@@ -15,13 +15,14 @@ import EtcdWireFormat
 
 extension Bootstrap {
     func restart(forcing: Bool) throws(BootstrapError) -> BootstrappedMember {
-        let keyIndex = keyIndexFile.open()
+        keyIndexFile.removeUnfinished()
+        var keyIndex = keyIndexFile.open()
         let scanned = try mapLogError("failed to read WAL") { () throws(WALError) in
             try WriteAheadLog.scan(fileSystem, settings.walDirectory, checksummed: keyIndex?.lastRequest?.index)
         }
         if let newest = scanned.committedSnapshots.last { try adoptReceivedDatabase(newest) }
-        if keyIndex == nil, keyIndexFile.exists { ignoreKeyIndex() }
-        let committer = try openBackend(keyIndex?.freePages)
+        if !keyIndexFile.exists { keyIndex = nil } else if keyIndex == nil { ignoreKeyIndex() }
+        let committer = try openBackend(keyIndex)
         let meta = try storedMeta(committer.beginRead())
         let identity = try identity(scanned)
         let snapshot = try startingSnapshot(scanned, meta)
@@ -34,11 +35,7 @@ extension Bootstrap {
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
         if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
 
-        let isUsable = keyIndex?.precedes(meta, scanned, isUnchanged: committer.isUnchanged) == true
-        if keyIndex != nil, !isUsable { keyIndexFile.remove() }
-        var state = try loadState(
-            committer.beginRead(), localID: identity.memberID, clusterID: identity.clusterID, keyIndex: isUsable ? keyIndex : nil,
-            isComplete: committer.isUnchanged)
+        var state = try loadState(committer.beginRead(), identity, &keyIndex, scanned, isUnchanged: committer.isUnchanged)
         try complete(&state, snapshot, contents, meta)
         let position = SnapshotMetadata(confState: state.membership.confState, index: snapshot.index, term: snapshot.term)
         var plan = RestartPlan(
@@ -57,7 +54,32 @@ extension Bootstrap {
         // The databases from leaders that are left will never be installed, because Raft has forgotten their snapshots. They may
         // fill the disk, so that the member could not receive another one.
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
+        continueKeyIndex(keyIndex, state, committer)
         return assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
+    }
+
+    /// - Parameter keyIndex: becomes nil if it is useless.
+    private func loadState(
+        _ reader: ReadTransaction, _ identity: LogMetadata, _ keyIndex: inout KeyIndexReader?, _ log: WALContents, isUnchanged: Bool
+    ) throws(BootstrapError) -> StateMachine {
+        try loadState(reader, localID: identity.memberID, clusterID: identity.clusterID) { (store, reader) throws(MVCCError) in
+            guard let stored = keyIndex else { return nil }
+            if let attachments = try stored.restore(&store, reader, log: log, isUnchanged: isUnchanged) {
+                record(.restoredKeyIndex(path: settings.keyIndexPath, isComplete: isUnchanged))
+                return attachments
+            }
+            if stored.isDamaged { ignoreKeyIndex() } else { keyIndexFile.remove() }
+            keyIndex = nil
+            return nil
+        }
+    }
+
+    /// Appends to the file from which the state was loaded, if it has every row. Otherwise begins a new one.
+    private func continueKeyIndex(_ keyIndex: KeyIndexReader?, _ state: borrowing StateMachine, _ committer: borrowing Committer) {
+        let result = committer.result()
+        let mayLackRows = !committer.isUnchanged && state.store.unconfirmedRevision == state.latestRevision
+        if let keyIndex, keyIndex.sums == result.sums, !mayLackRows, (try? keyIndexFile.resume(keyIndex)) != nil { return }
+        beginKeyIndex(state, result)
     }
 
     /// Adds what only the WAL knows to the state from the database.

@@ -142,6 +142,7 @@ package struct Bootstrap {
         do throws(FileError) {
             guard try snapshots.hasDatabase(index: newest.index) else { return }
             if try storedIndex() < newest.index {
+                try keyIndexFile.forget(through: newest.index)
                 try snapshots.adoptDatabase(index: newest.index, as: settings.databasePath)
             }
         } catch {
@@ -160,15 +161,20 @@ package struct Bootstrap {
         return index
     }
 
-    /// - Parameter freePages: see `Database.open`.
-    func openBackend(_ freePages: FreePages? = nil) throws(BootstrapError) -> Committer {
+    /// - Parameter keyIndex: has the free pages, and the checksums of the small buckets.
+    func openBackend(_ keyIndex: KeyIndexReader? = nil) throws(BootstrapError) -> Committer {
         do throws(BBoltError) {
             let committer = try Committer(
-                path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, freePages: freePages,
-                deferredSearchBytes: settings.deferredSearchBytes)
+                path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, freePages: keyIndex?.freePages,
+                deferredSearchBytes: settings.deferredSearchBytes, expected: keyIndex?.sums)
             record(.openedBackend(path: settings.databasePath))
             return committer
         } catch {
+            if case .changed = error {
+                throw BootstrapError(
+                    "failed to open backend: \(error). The file is damaged: replace the member, or restore a backup. To start with the "
+                        + "data as they are, remove \(settings.keyIndexPath)")
+            }
             throw BootstrapError("failed to open backend: \(error)")
         }
     }
@@ -270,15 +276,15 @@ package struct Bootstrap {
         keyIndexFile.remove()
         let state = try loadState(committer.beginRead(), localID: localID, clusterID: clusterID)
         record(.storeRestored(revision: state.store.currentRevision))
+        beginKeyIndex(state, committer.result())
         let raft = try startRaft(storage, localID: localID, applied: 0)
         return assemble(committer, log, raft, state, snapshot: storage.snapshot.metadata, applied: 0, wasInitialized: false)
     }
 
-    /// - Parameters:
-    ///   - keyIndex: the stored key index, if it belongs to this state of the database or an earlier one.
-    ///   - isComplete: whether the database has not changed since the key index was stored.
+    /// - Parameter restoreKeyIndex: fills the store from the key index file. If it returns nil, all rows are read.
     func loadState(
-        _ reader: ReadTransaction, localID: MemberID, clusterID: ClusterID, keyIndex: KeyIndexReader? = nil, isComplete: Bool = false
+        _ reader: ReadTransaction, localID: MemberID, clusterID: ClusterID,
+        restoreKeyIndex: (inout Store, ReadTransaction) throws(MVCCError) -> [LeaseAttachment]? = { _, _ in nil }
     ) throws(BootstrapError) -> StateMachine {
         var limits = StateMachineLimits(
             quotaBytes: settings.quotaBytes, learnersMax: settings.learnersMax,
@@ -289,18 +295,17 @@ package struct Bootstrap {
             return try StateMachine.load(
                 reader, clusterID: clusterID, localID: localID, minimumTTL: settings.minimumLeaseTTL, limits: limits
             ) { (store: inout Store, reader: ReadTransaction) throws(MVCCError) -> [LeaseAttachment] in
-                guard let keyIndex else { return try store.restore(reader) }
-                if let attachments = try store.restore(reader, isComplete: isComplete, index: { keyIndex.next() }) {
-                    record(.restoredKeyIndex(path: settings.keyIndexPath, isComplete: isComplete))
-                    return attachments
-                }
-                // An index that cannot be completed, because a compaction has removed newer rows, is not damaged.
-                if isComplete || keyIndex.isDamaged { ignoreKeyIndex() }
+                if let attachments = try restoreKeyIndex(&store, reader) { return attachments }
                 return try store.restore(reader)
             }
         } catch {
             throw BootstrapError("failed to recover from \(settings.databasePath): \(error)")
         }
+    }
+
+    /// Writes a new key index file, to which the commits are appended. After an error, `DatabaseUpkeep` tries again and reports it.
+    func beginKeyIndex(_ state: borrowing StateMachine, _ result: CommitResult) {
+        try? keyIndexFile.begin(FirstBlock(state), result) { state.encodeIndex(write: $0) }
     }
 
     /// Removes the damaged or incomplete file with the key index, so that only one start reports it.

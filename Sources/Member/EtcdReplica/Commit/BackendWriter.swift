@@ -86,16 +86,18 @@ package struct BackendWriter: ~Copyable {
             switch request {
             case .commit(let batch): batches.append(batch)
             case .defragment(let id):
-                if !batches.isEmpty { replies.append(.committed(try committer.commit(batches, reached: reached))) }
+                if !batches.isEmpty { replies.append(.committed(try commit(batches, reached))) }
                 batches = []
                 do throws(BBoltError) {
-                    replies.append(.defragmented(id, try committer.defragment()))
+                    let result = try committer.defragment()
+                    keyIndexFile.append([], result)
+                    replies.append(.defragmented(id, result))
                 } catch {
                     // The old file is unchanged and stays in use.
                     replies.append(.defragmentationFailed(id, error))
                 }
             case .pin(let token):
-                let result = try committer.commit(batches, reached: reached)
+                let result = try commit(batches, reached)
                 if !batches.isEmpty { replies.append(.committed(result)) }
                 batches = []
                 replies.append(.pinned(token, result))
@@ -104,26 +106,42 @@ package struct BackendWriter: ~Copyable {
                 batches = []
                 try adopt(snapshot.metadata.index)
                 let result = try committer.commit([])
-                replies.append(.installed(snapshot, result, Result { () throws(MVCCError) in try StoredKeys(result.reader) }))
+                let keys = Result { () throws(MVCCError) in try StoredKeys(result.reader) }
+                beginKeyIndex(keys, result)
+                replies.append(.installed(snapshot, result, keys))
             case .shrink:
                 // Commits with changes also shrink the file. A commit without changes is therefore only useful if there are no
                 // other requests.
                 guard requests.count == 1 else { continue }
                 do throws(BBoltError) {
-                    replies.append(.committed(try committer.shrink(reached: reached)))
+                    let result = try committer.shrink(reached: reached)
+                    keyIndexFile.append([], result)
+                    replies.append(.committed(result))
                 } catch {
                     replies.append(.shrinkingFailed(error))
                 }
             case .addFreePages(let pages): replies.append(.committed(committer.addFreePages(pages)))
             }
         }
-        if !batches.isEmpty { replies.append(.committed(try committer.commit(batches, reached: reached))) }
+        if !batches.isEmpty { replies.append(.committed(try commit(batches, reached))) }
         return replies
+    }
+
+    private mutating func commit(_ batches: [SealedBatch], _ reached: (CommitPhase) -> Void) throws(BBoltError) -> CommitResult {
+        let result = try committer.commit(batches, reached: reached)
+        keyIndexFile.append(batches, result)
+        return result
+    }
+
+    /// Writes the key index of a received database. After an error, `DatabaseUpkeep` tries again and reports it.
+    private func beginKeyIndex(_ keys: Result<StoredKeys, MVCCError>, _ result: CommitResult) {
+        if let keys = try? keys.get() { try? keyIndexFile.begin(keys, result) }
     }
 
     private mutating func adopt(_ index: LogIndex) throws(BBoltError) {
         let files = SnapshotFiles(fileSystem, directory: parentDirectory(of: path))
         do throws(FileError) {
+            try keyIndexFile.forget(through: index)
             try files.adoptDatabase(index: index, as: path)
             // Databases that were received for older snapshots are no longer needed. Errors are ignored, because another thread may be
             // removing them, too.
@@ -144,7 +162,7 @@ package struct BackendWriter: ~Copyable {
         guard applier.isStored(through: committer.lastBatch) else { return false }
         // With `unsafeNoSync`, the file would otherwise be durable before the database that it describes.
         do throws(BBoltError) { try committer.synchronize() } catch { return false }
-        try keyIndexFile.writeLast(applier.state, try? committer.freePages())
+        try keyIndexFile.writeLast(applier.state, committer.result(), try? committer.freePages())
         return true
     }
 

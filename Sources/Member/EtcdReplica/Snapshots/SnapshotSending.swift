@@ -2,6 +2,7 @@
 // that state, and message and database are sent together.
 
 package import EtcdBBolt
+import EtcdBackend
 import EtcdBase
 package import EtcdMVCC
 package import EtcdRaftMessages
@@ -48,10 +49,10 @@ struct SnapshotSending: Sendable {
         return token
     }
 
-    mutating func pinned(_ token: UInt64, _ reader: ReadTransaction) -> OutgoingSnapshot? {
+    mutating func pinned(_ token: UInt64, _ result: CommitResult) -> OutgoingSnapshot? {
         guard let position = waiting.firstIndex(where: { $0.token == token }) else { return nil }
-        var snapshot = OutgoingSnapshot(message: waiting[position].message, reader: reader, check: waiting[position].check)
-        snapshot.check.use(reader)
+        var snapshot = OutgoingSnapshot(message: waiting[position].message, reader: result.reader, check: waiting[position].check)
+        snapshot.check.use(result)
         waiting.remove(at: position)
         handedOut.append(snapshot.message.to)
         return snapshot

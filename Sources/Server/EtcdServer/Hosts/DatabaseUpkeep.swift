@@ -1,4 +1,4 @@
-// Keeps starts fast: saves the key index while the member runs, so that a start after a crash reads only newer rows of the database.
+// Keeps starts fast: saves the key index while the member runs, so that the journal that a start after a crash reads is short.
 // After such a start, it searches the free pages, which only a stopped member stores.
 
 import EtcdBBolt
@@ -36,10 +36,9 @@ final class DatabaseUpkeep {
     func run() {
         if let database = unsearched.take() { searchFreePages(database) }
         let (view, now) = (member.view, MemberHost.now())
-        guard !isSaving, member.state.corruption == nil,
-            schedule.isDue(view, databaseBytes: member.statistics.sizeBytes, now: now)
+        guard !isSaving, member.state.corruption == nil, schedule.isDue(journalBytes: file.journalBytes, keyCount: view.keyCount, now: now)
         else { return }
-        guard hasSpace(keyCount: view.keyCount) else { return schedule.failed(now: now) }
+        guard hasSpace(keyCount: view.keyCount) else { return schedule.ended(now: now) }
         // There is none while a compaction is under way.
         guard let checkpoint = member.state.replica.apply.keyIndexCheckpoint else { return }
         let pace = BackgroundPace(until: member.threads.isStopping)
@@ -47,9 +46,9 @@ final class DatabaseUpkeep {
         member.run(.saveKeyIndex(checkpoint, to: file, pause: { pace.pause() })) { [weak self] problem in
             guard let self else { return }
             isSaving = false
-            guard let problem else { return schedule.saved(view, now: MemberHost.now()) }
-            schedule.failed(now: MemberHost.now())
-            member.logger.warn("failed to save the key index, so a start after a crash reads the whole database", [.error(problem)])
+            schedule.ended(now: MemberHost.now())
+            guard let problem else { return }
+            member.logger.warn("failed to save the key index, so a start after a crash takes longer", [.error(problem)])
         }
     }
 
@@ -76,37 +75,24 @@ struct KeyIndexSchedule {
     /// The shortest time between two saved files. Saving needs processor time and memory in proportion to the number of keys, and each
     /// key that is changed meanwhile costs the member a copy of a small part of the index.
     private static let pauseMin = Duration.seconds(300)
-    /// The first file is saved earlier, so that a member that crashes often doesn't read its whole database each time.
+    /// The first file is saved earlier, so that the journal of a member that crashes often does not grow forever.
     private static let firstPause = Duration.seconds(60)
-    /// A start reads a smaller database as a whole in about a second.
-    private static let databaseBytesMin: UInt64 = 256 << 20
+    /// A start reads a shorter journal in a few milliseconds.
+    private static let journalBytesMin: UInt64 = 1 << 20
+    /// With keys of ordinary length, such a journal has changed a tenth of them.
+    private static let journalBytesPerKey: UInt64 = 6
 
     private var nextTime: Instant
-    /// The newest revision in the file; 0 if it is unknown.
-    private var savedRevision: Int64 = 0
 
     init(now: Instant) {
         nextTime = now + Self.firstPause
     }
 
-    func isDue(_ view: StoreView, databaseBytes: UInt64, now: Instant) -> Bool {
-        isDue(
-            revision: view.latestRevision, compactRevision: view.compactRevision, keyCount: view.keyCount, databaseBytes: databaseBytes,
-            now: now)
+    /// - Parameter journalBytes: see `KeyIndexFile.journalBytes`.
+    func isDue(journalBytes: UInt64?, keyCount: Int, now: Instant) -> Bool {
+        now >= nextTime && journalBytes ?? .max > max(Self.journalBytesMin, UInt64(keyCount) * Self.journalBytesPerKey)
     }
 
-    func isDue(revision: Int64, compactRevision: Int64, keyCount: Int, databaseBytes: UInt64, now: Instant) -> Bool {
-        guard now >= nextTime, databaseBytes >= Self.databaseBytesMin else { return false }
-        // After a compaction at a newer revision, the file is useless. Otherwise a start has to read the rows that are newer.
-        return compactRevision > savedRevision || revision - savedRevision > Int64(keyCount / 100)
-    }
-
-    mutating func saved(_ view: StoreView, now: Instant) { saved(revision: view.latestRevision, now: now) }
-
-    mutating func saved(revision: Int64, now: Instant) {
-        savedRevision = revision
-        nextTime = now + Self.pauseMin
-    }
-
-    mutating func failed(now: Instant) { nextTime = now + Self.pauseMin }
+    /// To be called after each attempt.
+    mutating func ended(now: Instant) { nextTime = now + Self.pauseMin }
 }

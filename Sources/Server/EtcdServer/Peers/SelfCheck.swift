@@ -1,5 +1,5 @@
 // Checks this member's own data, without any flag: compares them with those of the other voters after each compaction and each skipped
-// entry, and checks the database file once after the start. A member whose data differ from those of a majority stops serving reads,
+// entry, and checks the database file after the start and daily. A member whose data differ from those of a majority stops serving reads,
 // and damage in the file is only reported. Unlike `CorruptionMonitor`, which has etcd's checks, this raises no alarm.
 
 import Dispatch
@@ -29,7 +29,9 @@ final class SelfCheck {
     private let note: CorruptionNote
     private var comparison: CompactionComparison
     private var skipComparison = SkipComparison()
-    private var hasCheckedDatabase = false
+    /// Rows that nobody reads would otherwise be found damaged only when they are needed.
+    private static let databaseCheckInterval = Duration.seconds(24 * 3600)
+    private var nextDatabaseCheck = Instant(nanoseconds: 0)
     /// The time from which on this member hands leadership over again.
     private var nextHandOver = Instant(nanoseconds: 0)
     /// The next leader may be corrupt, too, and hand leadership back. The pauses limit how often this happens.
@@ -54,7 +56,7 @@ final class SelfCheck {
     private var newestHash: HashKVResult? { member.services.compactionHashes.hashes.last }
 
     func run() {
-        if !hasCheckedDatabase { checkDatabase() }
+        if MemberHost.now() >= nextDatabaseCheck { checkDatabase() }
         if member.hasDamagedData { giveUpLeadership() }
         compareAfterSkip()
         let voters = member.membership.voters
@@ -138,12 +140,11 @@ final class SelfCheck {
     /// to a minute, writes cannot reuse the pages that they free.
     private func checkDatabase() {
         guard !member.state.quota.isNearlyReached, member.alarms.members.isEmpty else { return }
-        hasCheckedDatabase = true
+        nextDatabaseCheck = MemberHost.now() + Self.databaseCheckInterval
         let pace = BackgroundPace(until: member.threads.isStopping)
         member.run(.checkDatabase(pause: { pace.pause() })) { [weak self] problem in
             guard let self, let problem else { return }
-            member.logger.error(
-                "the check after the start has found a problem in the database", [localID, .error(problem), member.repair])
+            member.logger.error("the regular check has found a problem in the database", [localID, .error(problem), member.repair])
         }
     }
 

@@ -3,49 +3,76 @@
 //
 // Invariants: marks ascend strictly. A tombstone never directly follows a tombstone.
 
+import EtcdBackend
 import EtcdBase
 
-/// One change of a key: its revision, and whether it deleted the key.
+/// One change of a key: its revision, whether it deleted the key, and the checksum of its row. It has 16 bytes.
 struct RevisionMark: Sendable, Equatable {
     var main: Int64
-    var sub: UInt32
-    var isTombstone: Bool
+    /// Twice the sub revision, plus 1 for a tombstone.
+    private(set) var subAndKind: UInt32
+    /// The CRC-32C of the row's value.
+    private(set) var checksum: UInt32
 
-    init(_ revision: Revision, isTombstone: Bool) {
+    init(_ revision: Revision, isTombstone: Bool, checksum: UInt32 = 0) {
         main = revision.main
-        sub = UInt32(truncatingIfNeeded: revision.sub)
-        self.isTombstone = isTombstone
+        subAndKind = UInt32(truncatingIfNeeded: revision.sub) << 1 | (isTombstone ? 1 : 0)
+        self.checksum = checksum
     }
 
-    var revision: Revision { Revision(main: main, sub: Int64(sub)) }
+    /// The mark of a row in the file.
+    init(_ key: RevisionKey, row: UnsafeRawBufferPointer) {
+        self.init(key.revision, isTombstone: key.isTombstone, checksum: Self.checksum(row))
+    }
+
+    var isTombstone: Bool { subAndKind & 1 == 1 }
+    var revision: Revision { Revision(main: main, sub: Int64(subAndKind >> 1)) }
+    var rowKey: RevisionKey { RevisionKey(revision, isTombstone: isTombstone) }
+
+    func matches(_ row: UnsafeRawBufferPointer) -> Bool { Self.checksum(row) == checksum }
+
+    private static func checksum(_ row: UnsafeRawBufferPointer) -> UInt32 {
+        var crc = CRC32C()
+        crc.update(row)
+        return crc.value
+    }
 }
 
+/// It has 40 bytes, and each key has one.
 struct KeyHistory: Sendable, Equatable {
+    /// A key that is put a million times a second reaches this version after four years.
+    static let versionMax: Int64 = 1 << 47 - 1
+
     private(set) var latest: RevisionMark
-    /// Whether the key is attached to a lease. False after a tombstone. Stored here, this needs no additional memory, because the
-    /// next property needs an aligned address.
-    private(set) var hasLease: Bool
-    /// The size of the row of `latest`, so that the size of a response is known without reading it. It also fills a gap. 0 if the row
-    /// is too large for this number, or was written before the index was loaded.
-    private(set) var rowBytes: UInt16 = 0
     /// The main revision that created the key in its current generation (since it last did not exist). 0 after a tombstone.
     private(set) var createRevision: Int64
-    /// The number of puts in the current generation. 0 after a tombstone.
-    private(set) var version: Int64
+    /// `version` in the upper 47 bits, then `hasLease`, and `rowBytes` in the lowest 16.
+    private var packed: UInt64
     /// The changes before `latest`, ascending.
     private(set) var older: RevisionList
 
-    /// Creates the history of a key that is put for the first time.
-    init(put revision: Revision, hasLease: Bool = false) {
-        self.init(restoring: revision, createRevision: revision.main, version: 1, hasLease: hasLease)
+    /// The number of puts in the current generation. 0 after a tombstone.
+    var version: Int64 { Int64(packed >> 17) }
+    /// Whether the key is attached to a lease. False after a tombstone.
+    var hasLease: Bool { packed >> 16 & 1 == 1 }
+    /// The size of the row of `latest`, so that the size of a response is known without reading it. 0 if the row is too large for this
+    /// number, or was written before the index was loaded.
+    var rowBytes: UInt16 { UInt16(truncatingIfNeeded: packed) }
+
+    private static func pack(version: Int64, hasLease: Bool) -> UInt64 {
+        UInt64(min(max(version, 0), versionMax)) << 17 | (hasLease ? 1 << 16 : 0)
     }
 
-    /// Creates the history of a key from a row of the backend.
-    init(restoring revision: Revision, createRevision: Int64, version: Int64, hasLease: Bool) {
-        latest = RevisionMark(revision, isTombstone: false)
-        self.hasLease = hasLease
+    /// Creates the history of a key that is put for the first time.
+    init(put revision: Revision, hasLease: Bool = false) {
+        self.init(RevisionMark(revision, isTombstone: false), createRevision: revision.main, version: 1, hasLease: hasLease)
+    }
+
+    /// Creates the history of a key with one change. The numbers of a tombstone are 0.
+    init(_ mark: RevisionMark, createRevision: Int64 = 0, version: Int64 = 0, hasLease: Bool = false) {
+        latest = mark
         self.createRevision = createRevision
-        self.version = version
+        packed = Self.pack(version: version, hasLease: hasLease)
         older = RevisionList()
     }
 
@@ -55,65 +82,67 @@ struct KeyHistory: Sendable, Equatable {
             let next = position + 1 < older.count ? older[position + 1] : latest
             guard mark.revision < next.revision, !mark.isTombstone || !next.isTombstone else { return nil }
         }
+        self.init(latest, createRevision: createRevision, version: version, hasLease: hasLease)
         self.older = RevisionList(older)
-        self.latest = latest
-        self.hasLease = hasLease
-        self.createRevision = createRevision
-        self.version = version
     }
 
     /// Creates the history of a key of which only a tombstone is left.
-    init(tombstone revision: Revision) {
-        latest = RevisionMark(revision, isTombstone: true)
-        hasLease = false
-        createRevision = 0
-        version = 0
-        older = RevisionList()
-    }
+    init(tombstone revision: Revision) { self.init(RevisionMark(revision, isTombstone: true)) }
 
     var isLive: Bool { !latest.isTombstone }
 
     mutating func put(_ revision: Revision, hasLease: Bool = false) {
-        restorePut(revision, createRevision: isLive ? createRevision : revision.main, version: isLive ? version + 1 : 1, hasLease: hasLease)
+        append(
+            RevisionMark(revision, isTombstone: false), createRevision: isLive ? createRevision : revision.main,
+            version: isLive ? version + 1 : 1, hasLease: hasLease)
     }
 
-    /// To be called after each put.
-    mutating func setRowBytes(_ bytes: Int) { rowBytes = UInt16(exactly: bytes) ?? 0 }
+    /// To be called after each put, whose row depends on the history.
+    mutating func setRow(bytes: Int, checksum: UInt32) {
+        packed = packed & ~0xFFFF | UInt64(UInt16(exactly: bytes) ?? 0)
+        latest = RevisionMark(latest.revision, isTombstone: latest.isTombstone, checksum: checksum)
+    }
 
-    mutating func restorePut(_ revision: Revision, createRevision: Int64, version: Int64, hasLease: Bool) {
-        self.hasLease = hasLease
-        rowBytes = 0
+    mutating func delete(_ revision: Revision, checksum: UInt32 = 0) {
+        append(RevisionMark(revision, isTombstone: true, checksum: checksum))
+    }
+
+    /// Adds a change. The numbers of a tombstone are 0.
+    mutating func append(_ mark: RevisionMark, createRevision: Int64 = 0, version: Int64 = 0, hasLease: Bool = false) {
+        if mark.isTombstone, latest.isTombstone { return }
         older.append(latest)
-        latest = RevisionMark(revision, isTombstone: false)
+        latest = mark
         self.createRevision = createRevision
-        self.version = version
+        packed = Self.pack(version: version, hasLease: hasLease)
     }
 
-    mutating func delete(_ revision: Revision) {
-        if latest.isTombstone { return }
-        older.append(latest)
-        latest = RevisionMark(revision, isTombstone: true)
-        hasLease = false
-        createRevision = 0
-        version = 0
+    /// Drops the oldest changes, as long as `isGone` holds for them.
+    /// - Returns: whether any is left.
+    mutating func dropOldest(while isGone: (RevisionMark) -> Bool) -> Bool {
+        let count = older.prefix(while: isGone).count
+        if count > 0 { older.removeFirst(count) }
+        return !older.isEmpty || !isGone(latest)
     }
 
-    /// The revision of the key that a read at main revision `main` returns; nil if the key did not exist then.
-    func revision(at main: Int64) -> Revision? {
-        if latest.main <= main { return latest.isTombstone ? nil : latest.revision }
+    /// The change of the key that a read at main revision `main` returns; nil if the key did not exist then.
+    func mark(at main: Int64) -> RevisionMark? {
+        if latest.main <= main { return latest.isTombstone ? nil : latest }
         let count = olderCount(through: main)
         guard count > 0, !older[count - 1].isTombstone else { return nil }
-        return older[count - 1].revision
+        return older[count - 1]
     }
 
-    func contains(_ mark: RevisionMark) -> Bool {
-        if latest == mark { return true }
-        var index = olderCount(through: mark.main)
-        while index > 0, older[index - 1].main == mark.main {
+    func revision(at main: Int64) -> Revision? { mark(at: main)?.revision }
+
+    /// The change that has this row; nil if there is none.
+    func mark(of row: RevisionKey) -> RevisionMark? {
+        if latest.rowKey == row { return latest }
+        var index = olderCount(through: row.revision.main)
+        while index > 0, older[index - 1].main == row.revision.main {
             index -= 1
-            if older[index] == mark { return true }
+            if older[index].rowKey == row { return older[index] }
         }
-        return false
+        return nil
     }
 
     /// Calls `body` with each change, oldest first.
@@ -167,6 +196,10 @@ struct KeyHistory: Sendable, Equatable {
         guard let mark = kept(at: main).mark, !mark.isTombstone else { return nil }
         return mark.revision
     }
+
+    /// Whether the file must have the row of this change, however far a compaction at `main` has come. Some versions of etcd remove a
+    /// tombstone at the compact revision from the file, and others keep it.
+    func needsRow(_ mark: RevisionMark, compactedAt main: Int64) -> Bool { mark.main > main || keptRevision(at: main) == mark.revision }
 
     /// The create revision and version of the key at `revision`; nil if `revision` is not in the current generation, because they
     /// are only known there.

@@ -7,6 +7,9 @@ package struct KeyIndex: Sendable {
     private(set) var root = IndexNode.emptyLeaf()
     /// The number of keys, including deleted ones that are not compacted yet.
     package private(set) var count = 0
+    /// The last change of each revision that has several, in ascending order. Without it, a scan of the file would not notice that the
+    /// last rows of a revision are missing.
+    var revisionEnds = RevisionList()
 
     package init() {}
 

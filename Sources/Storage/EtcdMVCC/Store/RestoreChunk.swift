@@ -2,7 +2,6 @@
 // which keys are random. A chunk sorts its rows by key, so that it visits the leaves of the index in order and finds them in
 // the processor's caches.
 
-import EtcdBackend
 import EtcdBase
 
 struct RestoreChunk {
@@ -15,7 +14,7 @@ struct RestoreChunk {
     private struct Row {
         var start: Int
         var length: Int
-        var revision: RevisionKey
+        var mark: RevisionMark
         var createRevision: Int64
         var version: Int64
         var hasLease: Bool
@@ -31,12 +30,12 @@ struct RestoreChunk {
 
     var isFull: Bool { rows.count >= rowsMax || keys.count >= Self.keyBytesMax }
 
-    mutating func append(_ revision: RevisionKey, _ pair: StoredPair) {
+    mutating func append(_ row: IndexRow) {
         rows.append(
             Row(
-                start: keys.count, length: pair.key.count, revision: revision, createRevision: pair.createRevision,
-                version: pair.version, hasLease: pair.lease != 0))
-        keys.append(contentsOf: pair.key)
+                start: keys.count, length: row.key.count, mark: row.mark, createRevision: row.createRevision, version: row.version,
+                hasLease: row.lease != 0))
+        keys.append(contentsOf: row.key)
     }
 
     /// Adds the rows to the index and empties the chunk.
@@ -48,20 +47,14 @@ struct RestoreChunk {
             // Rows of the same key stay in the order of their revisions.
             rows.sort { left, right in
                 let order = compareBytes(key(left), key(right))
-                return order != 0 ? order < 0 : left.revision < right.revision
+                return order != 0 ? order < 0 : left.mark.revision < right.mark.revision
             }
             for row in rows {
-                let revision = row.revision.revision
                 index.update(key(row)) { history in
-                    switch (history == nil, row.revision.isTombstone) {
-                    case (true, true): history = KeyHistory(tombstone: revision)
-                    case (true, false):
-                        history = KeyHistory(
-                            restoring: revision, createRevision: row.createRevision, version: row.version, hasLease: row.hasLease)
-                    case (false, true): history?.delete(revision)
-                    case (false, false):
-                        history?.restorePut(
-                            revision, createRevision: row.createRevision, version: row.version, hasLease: row.hasLease)
+                    if history == nil {
+                        history = KeyHistory(row.mark, createRevision: row.createRevision, version: row.version, hasLease: row.hasLease)
+                    } else {
+                        history?.append(row.mark, createRevision: row.createRevision, version: row.version, hasLease: row.hasLease)
                     }
                 }
             }

@@ -20,6 +20,7 @@ extension Store {
         if revision <= compactRevision { throw .compacted }
         if revision > currentRevision { throw .futureRevision }
         compactRevision = revision
+        index.revisionEnds.removeFirst(index.endCount(before: revision))
         backend.put(.meta, key: MetaKey.scheduledCompactRevision, value: RevisionKey(Revision(main: revision)).bytes)
         // An unfinished compaction becomes part of this one. The index is scanned again from its start at the higher revision.
         // Rows that have already left the index must still be removed from the file.
@@ -49,13 +50,18 @@ extension Store {
         work.addedRows = 0
         if !work.isIndexDone {
             let (start, revision) = (work.next, work.revision)
-            let progress = index.compact(from: start, at: revision, slice) { work.rows.append($0) }
+            var unconfirmed = unconfirmed
+            let progress = index.compact(from: start, at: revision, slice) { mark in
+                work.rows.append(mark)
+                unconfirmed.add(-1, at: mark.main)
+            }
+            self.unconfirmed = unconfirmed
             if case .more(let next) = progress { work.next = next } else { work.isIndexDone = true }
         }
         if work.isIndexDone {
             let rows = work.rows.take(rowsMax)
             compactedRows += UInt64(rows.count)
-            for row in rows { backend.removeRevision(RevisionKey(row.revision, isTombstone: row.isTombstone)) }
+            for row in rows { backend.removeRevision(row.rowKey) }
         }
         guard work.isIndexDone, work.rows.isEmpty else {
             removal = work

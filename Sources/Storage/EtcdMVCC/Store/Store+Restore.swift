@@ -15,13 +15,19 @@ package struct StoredKeys: Sendable {
     fileprivate var index = KeyIndex()
     fileprivate let newest: Int64
     fileprivate let leases: [LeaseAttachment]
+    fileprivate let unconfirmed: UnconfirmedRows
 
-    package init(_ reader: ReadTransaction) throws(MVCCError) {
-        try self.init(reader, rowsPerChunk: RestoreChunk.rowsMaxDefault)
+    /// - Parameter unconfirmed: the revisions whose rows the caller has not compared with confirmed checksums; nil for all.
+    package init(_ reader: ReadTransaction, unconfirmed: [ClosedRange<Int64>]? = nil) throws(MVCCError) {
+        try self.init(reader, rowsPerChunk: RestoreChunk.rowsMaxDefault, unconfirmed: unconfirmed)
     }
 
-    init(_ reader: ReadTransaction, rowsPerChunk: Int) throws(MVCCError) {
-        (newest, leases) = try index.addRows(of: reader, after: nil, rowsPerChunk: rowsPerChunk)
+    init(_ reader: ReadTransaction, rowsPerChunk: Int, unconfirmed: [ClosedRange<Int64>]? = nil) throws(MVCCError) {
+        var loader = RowLoader(rowsPerChunk: rowsPerChunk)
+        try loader.addRows(of: reader, after: nil, to: &index)
+        leases = loader.finish(&index)
+        newest = loader.newest
+        self.unconfirmed = index.finishLoading(unconfirmed: unconfirmed ?? (newest > 0 ? [1...newest] : []))
     }
 }
 
@@ -36,7 +42,7 @@ extension Store {
     package mutating func restore(_ reader: ReadTransaction, _ keys: StoredKeys) throws(MVCCError) -> [LeaseAttachment] {
         let meta = try onBackend { () throws(BBoltError) in try StoredMeta(reader) }
         let (finished, scheduled) = (meta.finishedCompactRevision, meta.scheduledCompactRevision)
-        index = keys.index
+        (index, unconfirmed) = (keys.index, keys.unconfirmed)
         restored(
             currentRevision: max(1, keys.newest, finished, scheduled), compactRevision: try Self.compactRevision(in: reader, meta))
         if scheduled > finished { removal = Removal(revision: scheduled) }
@@ -55,49 +61,86 @@ extension Store {
     }
 }
 
-extension KeyIndex {
+/// What the key index keeps of a row. The key's bytes belong to the row or to a block.
+struct IndexRow {
+    var key: UnsafeRawBufferPointer
+    var mark: RevisionMark
+    /// These numbers are 0 for a tombstone.
+    var createRevision: Int64 = 0
+    var version: Int64 = 0
+    var lease: LeaseID = 0
+}
+
+extension IndexRow {
+    init(_ mark: RevisionMark, _ pair: StoredPair) {
+        self.init(key: pair.key, mark: mark)
+        if !mark.isTombstone { (createRevision, version, lease) = (pair.createRevision, pair.version, pair.lease) }
+    }
+}
+
+/// Adds rows to an index, in the order of their revisions.
+struct RowLoader {
+    /// The highest main revision of the added rows; 0 without rows.
+    private(set) var newest: Int64 = 0
+    private var chunk: RestoreChunk
+    private var leases: [Bytes: LeaseID] = [:]
+
+    init(rowsPerChunk: Int = RestoreChunk.rowsMaxDefault) { chunk = RestoreChunk(rowsMax: rowsPerChunk) }
+
+    mutating func add(_ row: IndexRow, to index: inout KeyIndex) {
+        newest = max(newest, row.mark.main)
+        chunk.append(row)
+        if chunk.isFull { chunk.drain(into: &index) }
+        if row.lease != 0 || !leases.isEmpty { leases[Bytes(copying: row.key)] = row.lease == 0 ? nil : row.lease }
+    }
+
+    /// Adds rows of the database, and makes their checksums.
+    /// - Parameter revision: only rows with a higher main revision are added; nil for all rows.
+    mutating func addRows(of reader: ReadTransaction, after revision: Int64?, to index: inout KeyIndex) throws(MVCCError) {
+        try reader.forEachRow(after: revision) { (mark, value) throws(MVCCError) in
+            // `etcdutl snapshot restore --bump-revision` leaves an empty row. etcd treats its empty key like any other key in
+            // compactions and hashes, and no range contains it. All other puts repeat their revision.
+            guard let pair = StoredPair(value), mark.isTombstone || value.isEmpty || pair.modRevision == mark.main else {
+                throw .corruptRow(mark.revision)
+            }
+            add(IndexRow(mark, pair), to: &index)
+            return true
+        }
+    }
+
+    /// - Returns: which keys the rows attach to leases.
+    mutating func finish(_ index: inout KeyIndex) -> [LeaseAttachment] {
+        chunk.drain(into: &index)
+        return leases.keys.sorted().compactMap { key in leases[key].map { LeaseAttachment(key: key, lease: $0) } }
+    }
+}
+
+extension ReadTransaction {
     /// The number of rows after which the file's resident pages are dropped. Otherwise a restart would need memory for the
     /// whole file.
     private static let rowsBetweenDrops = 1 << 16
 
-    /// Adds rows of the database.
-    /// - Parameter revision: only rows with a higher main revision are added; nil for all rows.
-    /// - Returns: the highest main revision of the added rows (0 without rows), and which keys they attach to leases.
-    mutating func addRows(
-        of reader: ReadTransaction, after revision: Int64?, rowsPerChunk: Int = RestoreChunk.rowsMaxDefault
-    ) throws(MVCCError) -> (newest: Int64, leases: [LeaseAttachment]) {
-        var newest: Int64 = 0
-        var rows = 0
-        var chunk = RestoreChunk(rowsMax: rowsPerChunk)
-        var leases: [Bytes: LeaseID] = [:]
-        guard let bucket = try onBackend({ () throws(BBoltError) in try reader.bucket(Bucket.key.name) }) else { return (0, []) }
+    /// Calls `body` with rows in order, until it returns false.
+    /// - Parameter revision: the rows up to this main revision are left out; nil for none.
+    /// - Throws: also if a row has no revision, or is out of order. An index without that row would hide its loss.
+    func forEachRow(
+        after revision: Int64?, _ body: (RevisionMark, UnsafeRawBufferPointer) throws(MVCCError) -> Bool
+    ) throws(MVCCError) {
+        guard var cursor = try onBackend({ () throws(BBoltError) in try bucket(Bucket.key.name) })?.cursor() else { return }
         // Opening the file may have read all of its pages into memory.
-        reader.dropResidentPages()
-        var cursor = bucket.cursor()
-        var found = try onBackend { () throws(BBoltError) in
-            guard let revision else { return try cursor.first() }
-            return try cursor.seek(RevisionKey(Revision(main: revision + 1)).bytes)
-        }
+        dropResidentPages()
+        defer { dropResidentPages() }
+        var (rows, next) = (0, Revision(main: revision.map { $0 + 1 } ?? 0))
+        var found = try onBackend { () throws(BBoltError) in try revision == nil ? cursor.first() : cursor.seek(RevisionKey(next).bytes) }
         while found {
-            if let rowKey = RevisionKey(cursor.key) {
-                newest = max(newest, rowKey.revision.main)
-                guard let pair = StoredPair(cursor.value) else { throw .corruptRow(rowKey.revision) }
-                // `etcdutl snapshot restore --bump-revision` leaves a row with an empty key. etcd treats it like any other key
-                // in compactions and hashes, and no range contains it.
-                chunk.append(rowKey, pair)
-                if chunk.isFull { chunk.drain(into: &self) }
-                if !rowKey.isTombstone && pair.lease != 0 {
-                    leases[Bytes(copying: pair.key)] = pair.lease
-                } else if !leases.isEmpty {
-                    leases[Bytes(copying: pair.key)] = nil
-                }
-            }
+            guard let key = RevisionKey(cursor.key), key.revision >= next else { throw .corruptRow(next) }
+            let mark = RevisionMark(key, row: cursor.value)
+            guard mark.rowKey == key else { throw .corruptRow(key.revision) }
+            guard try body(mark, cursor.value) else { return }
+            next = Revision(main: key.revision.main, sub: key.revision.sub + 1)
             rows += 1
-            if rows % Self.rowsBetweenDrops == 0 { reader.dropResidentPages() }
+            if rows % Self.rowsBetweenDrops == 0 { dropResidentPages() }
             found = try onBackend { () throws(BBoltError) in try cursor.next() }
         }
-        chunk.drain(into: &self)
-        reader.dropResidentPages()
-        return (newest, leases.keys.sorted().compactMap { key in leases[key].map { LeaseAttachment(key: key, lease: $0) } })
     }
 }

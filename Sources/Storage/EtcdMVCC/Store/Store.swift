@@ -29,6 +29,8 @@ package struct Store: ~Copyable {
     var removal: Removal?
     /// The number of rows that compactions have removed since the process started.
     package internal(set) var compactedRows: UInt64 = 0
+    var unconfirmed = UnconfirmedRows()
+    var damageLog = DamageLog()
     private var changes: [StoreChange] = []
     private var isInTransaction = false
     /// The lowest and the highest key that the last transaction changed. Only recorded if many changes were expected;
@@ -79,6 +81,7 @@ package struct Store: ~Copyable {
         if changes.isEmpty { return [] }
         currentRevision += 1
         removal?.addedRows += changes.count
+        if changes.count > 1, let last = changes.last { index.revisionEnds.append(RevisionMark(last.revision, isTombstone: last.isDelete)) }
         var taken: [StoreChange] = []
         swap(&taken, &changes)
         return taken
@@ -103,7 +106,7 @@ package struct Store: ~Copyable {
     {
         precondition(isInTransaction)
         let revision = Revision(main: nextRevision, sub: Int64(changes.count))
-        var row = Bytes()
+        var (row, checksum) = (Bytes(), UInt32(0))
         index.update(key) { history in
             guard accepts(history) else { return }
             if history == nil {
@@ -114,10 +117,11 @@ package struct Store: ~Copyable {
             row = Self.encode(
                 key: key, value: value, createRevision: history?.createRevision ?? 0, modRevision: revision.main,
                 version: history?.version ?? 0, lease: lease)
-            history?.setRowBytes(row.count)
+            checksum = CRC32C.checksum(row)
+            history?.setRow(bytes: row.count, checksum: checksum)
         }
         if row.isEmpty { return false }
-        backend.putRevision(RevisionKey(revision), value: row)
+        backend.putRevision(RevisionKey(revision), value: row, checksum: checksum)
         changes.append(StoreChange(key: key, revision: revision, isDelete: false, valueBytes: UInt32(value.count), row: row))
         if hasManyChanges { recordChange(of: key...key) }
         return true
@@ -136,16 +140,22 @@ package struct Store: ~Copyable {
         if hasManyChanges, let first = keys.first, let last = keys.last { recordChange(of: first...last) }
         for key in keys {
             let revision = Revision(main: nextRevision, sub: Int64(changes.count))
-            index.update(key) { $0?.delete(revision) }
-            var writer = WireWriter(capacity: key.count + 4)
-            writer.field(1, key)
-            let row = writer.bytes
-            backend.putRevision(RevisionKey(revision, isTombstone: true), value: row)
+            let row = Self.tombstone(of: key)
+            let checksum = CRC32C.checksum(row)
+            index.update(key) { $0?.delete(revision, checksum: checksum) }
+            backend.putRevision(RevisionKey(revision, isTombstone: true), value: row, checksum: checksum)
             // The row of a tombstone ends with the key. The change uses this part of the row instead of a copy, because
             // there may be a million changes.
             changes.append(StoreChange(key: row[row.count - key.count..<row.count], revision: revision, isDelete: true, row: row))
         }
         return keys
+    }
+
+    /// The row that deletes a key.
+    static func tombstone(of key: Bytes) -> Bytes {
+        var writer = WireWriter(capacity: key.count + 4)
+        writer.field(1, key)
+        return writer.bytes
     }
 
     /// Encodes an `mvccpb.KeyValue`, with its fields in ascending order.
@@ -168,8 +178,8 @@ package struct Store: ~Copyable {
     /// and rows that it affects.
     package func currentView(_ backend: borrowing Backend) -> StoreView {
         StoreView(
-            index: index, rows: backend.currentView, currentRevision: readRevision, latestRevision: currentRevision,
-            compactRevision: compactRevision)
+            index: index, rows: backend.currentView, damageLog: damageLog, currentRevision: readRevision,
+            latestRevision: currentRevision, compactRevision: compactRevision)
     }
 
     // MARK: Start

@@ -4,7 +4,6 @@
 // fast, and can pause. The index knows revisions and versions, and the scan of a range stops at the first key that decides the
 // result. Rows are only read for values and leases, and are not copied.
 
-import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 package import EtcdMessages
@@ -34,9 +33,8 @@ extension StoreView {
     /// call compares at least one key if `cost` allows any.
     package func holds(_ scan: inout CompareScan, cost: inout ReadCost) throws(MVCCError) -> Bool {
         let compare = scan.compare
-        let needsRows = !compare.needsOnlyIndex
         var reader: RowReader?
-        if needsRows { reader = try onBackend { () throws(BBoltError) in try rows.rowReader() } }
+        if !compare.needsOnlyIndex { reader = try rowReader() }
         var (isEmpty, holds) = (scan.isEmpty, true)
         var next: Bytes?
         var failure: MVCCError?
@@ -45,24 +43,25 @@ extension StoreView {
                 next = Bytes(copying: key)
                 return false
             }
-            guard let mark = history.revision(at: currentRevision) else { return true }
+            guard let mark = history.mark(at: currentRevision) else { return true }
             isEmpty = false
-            if !needsRows {
+            guard var rows = reader.take() else {
                 holds = compare.accepts(createRevision: history.createRevision, modRevision: mark.main, version: history.version)
                 return holds
             }
             var pair: Bool?
-            do throws(BBoltError) {
-                _ = try reader?.withValue(at: mark) { row in
+            defer { reader = rows }
+            do throws(MVCCError) {
+                try withRow(mark, from: &rows) { row in
                     cost.countRow(row.count)
                     pair = StoredPair(row).map { compare.accepts($0) }
                 }
             } catch {
-                failure = MVCCError(error)
+                failure = error
                 return false
             }
             guard let pair else {
-                failure = .corruptRow(mark)
+                failure = damageLog.record(.corruptRow(mark.revision))
                 return false
             }
             holds = pair

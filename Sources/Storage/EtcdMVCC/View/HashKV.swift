@@ -9,6 +9,9 @@
 //
 // The hash that a compaction computes differs in one point: the exception always applies. A compaction keeps at least the rows at
 // its own revision, and here tombstones count, too.
+//
+// The hash is that of the rows as they are in the file, so that other members see a difference. If they don't match their checksums,
+// this member records its own damage. Comparing two sums needs no search in the index for each row.
 
 import EtcdBBolt
 import EtcdBackend
@@ -45,7 +48,10 @@ package struct HashKVScan: Sendable {
     private let upTo: Int64
     private let compactRevision: Int64
     private let kept: CompactedRows
+    private let damageLog: DamageLog
     private var crc = CRC32C()
+    /// The sum of the checksums of the included rows in the index, minus that of the rows that were read.
+    private var balance: UInt32 = 0
     private var next = RevisionKey(Revision(main: 0))
 
     /// - Parameters:
@@ -58,14 +64,22 @@ package struct HashKVScan: Sendable {
         compactRevision = view.compactRevision
         rows = view.rows
         kept = CompactedRows(view.index, hashRevision: upTo, compactRevision: view.compactRevision, isCompaction: isCompaction)
+        damageLog = view.damageLog
         crc.update("key")
+        view.index.forEachHistory { history in
+            history.forEachMark { if $0.main <= upTo, isIncluded($0.rowKey) { balance &+= $0.summand } }
+        }
+    }
+
+    private func isIncluded(_ key: RevisionKey) -> Bool {
+        key.revision.main > compactRevision || kept.contains(key)
     }
 
     /// Continues with about `rowsMax` rows.
     /// - Returns: the result when all rows are read, or else nil.
     package mutating func step(rowsMax: Int) throws(MVCCError) -> HashKVResult? {
-        var (left, crc, stoppedAt) = (rowsMax, crc, RevisionKey?.none)
-        try onBackend { () throws(BBoltError) in
+        var (left, crc, balance, stoppedAt) = (rowsMax, crc, balance, RevisionKey?.none)
+        do throws(BBoltError) {
             try rows.forEachRow(from: next) { key, keyBytes, value in
                 if key.revision.main > upTo { return false }
                 if left == 0 {
@@ -73,20 +87,28 @@ package struct HashKVScan: Sendable {
                     return false
                 }
                 left -= 1
-                if key.revision.main <= compactRevision {
-                    if key.isTombstone && key.revision.main == compactRevision { return true }
-                    if !kept.contains(key) { return true }
-                }
+                guard isIncluded(key) else { return true }
+                balance &-= RevisionMark(key, row: value).summand
                 crc.update(keyBytes)
                 crc.update(value)
                 return true
             }
+        } catch {
+            throw damageLog.record(MVCCError(error))
         }
-        self.crc = crc
-        guard let stoppedAt else { return HashKVResult(hash: crc.value, compactRevision: compactRevision, revision: upTo) }
+        (self.crc, self.balance) = (crc, balance)
+        guard let stoppedAt else {
+            if balance != 0 { damageLog.record(.backend(.changed(path: rows.reader.path, reason: "rows do not match the key index"))) }
+            return HashKVResult(hash: crc.value, compactRevision: compactRevision, revision: upTo)
+        }
         next = stoppedAt
         return nil
     }
+}
+
+extension RevisionMark {
+    /// The checksum, made to depend on the row's key, too.
+    fileprivate var summand: UInt32 { checksum ^ UInt32(truncatingIfNeeded: main) ^ subAndKind.byteSwapped }
 }
 
 /// The rows at or below the compact revision that the hash includes.

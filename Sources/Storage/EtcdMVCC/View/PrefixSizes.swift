@@ -100,7 +100,7 @@ extension StoreView {
         let stride = max(1, index.liveCount / Self.sampledRowsMax)
         var sums = PrefixSums(depth: depth)
         var (firstRows, position) = (0, 0)
-        var reader = try onBackend { () throws(BBoltError) in try rows.rowReader() }
+        var reader = try rowReader()
         var failure: MVCCError?
         index.forEach(KeyRange(key: [0], end: [0]), skipsDead: true) { key, history in
             guard let revision = history.revision(at: latestRevision) else { return true }
@@ -110,7 +110,7 @@ extension StoreView {
             do throws(BBoltError) {
                 _ = try reader.withValue(at: revision) { sums.add(bytes: $0.count * (isFirst ? 1 : stride)) }
             } catch {
-                failure = MVCCError(error)
+                failure = damageLog.record(MVCCError(error))
             }
             return failure == nil
         }

@@ -63,20 +63,16 @@ extension StoreView {
             request.sortOrder == .none, request.sortTarget == .key
         else { return nil }
         let revision = try resolve(request.revision)
-        guard let mark = index.history(of: request.key)?.revision(at: revision) else {
+        guard let mark = index.history(of: request.key)?.mark(at: revision) else {
             return RangeResult(body: head.begin(revision: currentRevision, capacity: 0).bytes, revision: currentRevision, pairCount: 0)
         }
-        var response: Bytes?
-        let isFound = try onBackend { () throws(BBoltError) in
-            try rows.withValue(at: mark) { row in
-                var encoder = RangeResponseEncoder(
-                    header: nil,
-                    into: head.begin(revision: currentRevision, capacity: row.count + Self.rowOverhead + Self.responseOverhead))
-                encoder.append(encoded: row)
-                response = encoder.finish(more: false, count: 1).bytes
-            }
+        var response = Bytes()
+        try withRow(mark) { row in
+            var encoder = RangeResponseEncoder(
+                header: nil, into: head.begin(revision: currentRevision, capacity: row.count + Self.rowOverhead + Self.responseOverhead))
+            encoder.append(encoded: row)
+            response = encoder.finish(more: false, count: 1).bytes
         }
-        guard isFound, let response else { throw .corruptRow(mark) }
         return RangeResult(body: response, revision: currentRevision, pairCount: 1)
     }
 
@@ -120,10 +116,10 @@ extension StoreView {
         }
         try cost.check()
         for mark in unknown {
-            let isFound = try onBackend { () throws(BBoltError) in
+            let isFound = try reading { () throws(BBoltError) in
                 try rows.withValue(at: mark) { bytes += $0.count + Self.rowOverhead }
             }
-            guard isFound else { throw .corruptRow(mark) }
+            guard isFound else { throw damageLog.record(.corruptRow(mark)) }
         }
         return bytes
     }
@@ -143,27 +139,23 @@ extension StoreView {
 
     /// Creates a response in the order of keys. The rows are copied without decoding, because a row is an encoded `KeyValue`.
     private func stream(
-        _ found: [Revision], _ request: RangeRequest, _ count: Int, _ head: MessageHead?, _ cost: inout ReadCost
+        _ found: [RevisionMark], _ request: RangeRequest, _ count: Int, _ head: MessageHead?, _ cost: inout ReadCost
     ) throws(MVCCError) -> RangeResult {
         let shown = request.limit > 0 ? min(found.count, Int(clamping: request.limit)) : found.count
         var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: Self.responseOverhead))
-        var reader = try onBackend { () throws(BBoltError) in try rows.rowReader() }
-        for (position, revision) in found[..<shown].enumerated() {
-            let isFound = try onBackend { () throws(BBoltError) in
-                try reader.withValue(at: revision) { row in
-                    // Rows of a range usually have similar sizes. Capacity based on the first row makes it rare that the
-                    // response has to grow.
-                    if position == 0 {
-                        encoder = RangeResponseEncoder(
-                            header: nil, into: begin(head, capacity: Self.capacity(for: shown, rowsOf: row.count)))
-                    }
-                    cost.countRow(row.count + Self.rowOverhead)
-                    if cost.isExceeded { return }
-                    encoder.reserve(row.count + Self.rowOverhead, after: position, of: shown)
-                    encoder.append(encoded: row)
+        var reader = try rowReader()
+        for (position, mark) in found[..<shown].enumerated() {
+            try withRow(mark, from: &reader) { row in
+                // Rows of a range usually have similar sizes. Capacity based on the first row makes it rare that the response has to
+                // grow.
+                if position == 0 {
+                    encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: Self.capacity(for: shown, rowsOf: row.count)))
                 }
+                cost.countRow(row.count + Self.rowOverhead)
+                if cost.isExceeded { return }
+                encoder.reserve(row.count + Self.rowOverhead, after: position, of: shown)
+                encoder.append(encoded: row)
             }
-            if !isFound { throw .corruptRow(revision) }
             try cost.check()
         }
         return finish(&encoder, shown, more: found.count > shown, count: count)
@@ -216,19 +208,17 @@ extension StoreView {
 
     /// Reads and filters all rows, and returns the first ones in the requested order.
     private func select(
-        _ found: [Revision], _ request: RangeRequest, _ count: Int, _ head: MessageHead?, _ cost: inout ReadCost
+        _ found: [RevisionMark], _ request: RangeRequest, _ count: Int, _ head: MessageHead?, _ cost: inout ReadCost
     ) throws(MVCCError) -> RangeResult {
         var selection = PairSelection(request)
-        var reader = try onBackend { () throws(BBoltError) in try rows.rowReader() }
-        for revision in found {
+        var reader = try rowReader()
+        for mark in found {
             var isPair = false
-            _ = try onBackend { () throws(BBoltError) in
-                try reader.withValue(at: revision) { row in
-                    cost.countExaminedRow(row.count)
-                    isPair = selection.offer(row)
-                }
+            try withRow(mark, from: &reader) { row in
+                cost.countExaminedRow(row.count)
+                isPair = selection.offer(row)
             }
-            if !isPair { throw .corruptRow(revision) }
+            if !isPair { throw damageLog.record(.corruptRow(mark.revision)) }
             try cost.check()
             if selection.bytes > ReadCost.messageBytesMax { throw .costExceeded }
         }

@@ -1,11 +1,11 @@
 // Checks the database file against the key index in memory. The pages of the file have no checksums. The index shows what the pages
-// alone cannot show: rows that are missing because the disk has lost a write, and rows that now belong to another key.
+// alone cannot show: rows that are missing because the disk has lost a write, and rows that have changed.
 //
-// Every row of the file must be in the index, with the same key, create revision and version. If the file has as many rows as the
+// Every row of the file must be in the index, with the same checksum. If the file has as many rows as the
 // index, none is missing. This needs no lookup in the file for each key, which would read it in random order.
 
 package import EtcdBBolt
-import EtcdBackend
+package import EtcdBackend
 import EtcdBase
 
 /// A check of the whole file in parts. Each part can use a newer state of the store, so that the file can reuse free pages before
@@ -40,9 +40,12 @@ package struct StoreCheck: Sendable {
         }
     }
 
+    /// The state of the file that the next part checks.
+    package var reader: ReadTransaction { state.reader }
+
     /// Reads another state of the file, which has all changes of the view.
-    package mutating func use(_ reader: ReadTransaction) {
-        state.reader = reader
+    package mutating func use(_ result: CommitResult) {
+        (state.reader, state.sums) = (result.reader, result.sums)
         state.firstUnwritten = nil
     }
 
@@ -50,8 +53,12 @@ package struct StoreCheck: Sendable {
     /// - Parameters:
     ///   - isLastOfState: whether the next part will use another state.
     ///   - pause: called after each few milliseconds.
-    /// - Throws: the first problem.
+    /// - Throws: the first problem, which the store then reports as its damage.
     package mutating func checkPart(isLastOfState: Bool, pause: () -> Void) throws(MVCCError) {
+        do throws(MVCCError) { try check(isLastOfState: isLastOfState, pause: pause) } catch { throw state.damageLog.record(error) }
+    }
+
+    private mutating func check(isLastOfState: Bool, pause: () -> Void) throws(MVCCError) {
         var slices = 0
         while !isFinished, slices < slicesMax {
             if slices > 0 { pause() }
@@ -61,6 +68,7 @@ package struct StoreCheck: Sendable {
         // Without this, the process's memory would contain the whole file at the end of the check.
         if slices > 1 { state.reader.dropResidentPages() }
         if isLastOfState || isFinished { try countRows(pause: pause) }
+        if isFinished { try onBackend { [state] () throws(BBoltError) in try state.sums?.check(state.reader) } }
     }
 
     private mutating func checkSlice() throws(MVCCError) {
@@ -106,6 +114,8 @@ package struct StoreCheck: Sendable {
 /// The state of file and index in which a part is checked.
 private struct State: Sendable {
     var reader: ReadTransaction
+    var sums: BucketSums?
+    let damageLog: DamageLog
     let index: KeyIndex
     let compactRevision: Int64
     let hasCompactedRows: Bool
@@ -114,6 +124,8 @@ private struct State: Sendable {
 
     init(_ view: StoreView, hasCompactedRows: Bool) {
         reader = view.rows.reader
+        sums = view.rows.sums
+        damageLog = view.damageLog
         index = view.index
         compactRevision = view.compactRevision
         self.hasCompactedRows = hasCompactedRows
@@ -127,7 +139,7 @@ private struct State: Sendable {
     /// crash, it is completed from an older state, and the compaction continues.
     func expects(_ mark: RevisionMark, of history: KeyHistory) -> Bool {
         if ignores(mark) { return false }
-        return !hasCompactedRows || mark.main > compactRevision || history.keptRevision(at: compactRevision) == mark.revision
+        return !hasCompactedRows || history.needsRow(mark, compactedAt: compactRevision)
     }
 
     enum Comparison {
@@ -136,15 +148,13 @@ private struct State: Sendable {
 
     /// Compares a row of the file with the index.
     func compare(_ row: RevisionKey, _ value: UnsafeRawBufferPointer) -> Comparison {
-        let mark = RevisionMark(row.revision, isTombstone: row.isTombstone)
-        if ignores(mark) { return .ignored }
-        // The mark of a damaged revision can be that of another one, because it has only a part of the sub revision.
-        guard let pair = StoredPair(value), mark.revision == row.revision else { return .different }
-        guard let history = IndexNode.find(index.root, pair.key, { $0 }), history.contains(mark), expects(mark, of: history) else {
-            return hasCompactedRows && mark.main <= compactRevision ? .ignored : .different
+        let history = StoredPair(value).flatMap { IndexNode.find(index.root, $0.key) { $0 } }
+        guard let history, let mark = history.mark(of: row) else {
+            let main = row.revision.main
+            return (hasCompactedRows && main <= compactRevision) || (row.isTombstone && main < compactRevision) ? .ignored : .different
         }
-        guard let details = history.details(at: row.revision) else { return .same }
-        return details == (pair.createRevision, pair.version) ? .same : .different
+        guard mark.matches(value) else { return .different }
+        return expects(mark, of: history) ? .same : .ignored
     }
 
     /// The first of these revisions, in the order of keys, whose row is not in the file.
@@ -154,7 +164,7 @@ private struct State: Sendable {
         index.forEachHistory { history in
             history.forEachMark { mark in
                 guard missing == nil, revisions.contains(mark.revision), expects(mark, of: history) else { return }
-                let key = RevisionKey(mark.revision, isTombstone: mark.isTombstone).bytes
+                let key = mark.rowKey.bytes
                 if (try? bucket?.get(key)) == nil { missing = mark.revision }
             }
         }

@@ -7,6 +7,7 @@ package import EtcdBase
 package struct StoreView: Sendable {
     let index: KeyIndex
     var rows: BackendView
+    let damageLog: DamageLog
     /// The revision of a read that does not specify one. Inside a transaction this includes its own changes.
     package let currentRevision: Int64
     /// The revision of the last completed transaction.
@@ -25,8 +26,8 @@ package struct StoreView: Sendable {
 
     /// The encoded `KeyValue` of a key; nil if the key does not exist now.
     package func pair(_ key: Bytes) throws(MVCCError) -> Bytes? {
-        guard let revision = index.history(of: key)?.revision(at: currentRevision) else { return nil }
-        return try row(revision)
+        guard let mark = index.history(of: key)?.mark(at: currentRevision) else { return nil }
+        return try row(mark)
     }
 
     /// The number of keys in `range` that exist now, computed without visiting each key.
@@ -46,15 +47,6 @@ package struct StoreView: Sendable {
         index.history(of: key)?.revision(at: currentRevision) != nil
     }
 
-    func row(_ revision: Revision) throws(MVCCError) -> Bytes {
-        var value: Bytes?
-        _ = try onBackend { () throws(BBoltError) in
-            try rows.withValue(at: revision) { value = Bytes(copying: $0) }
-        }
-        guard let value else { throw .corruptRow(revision) }
-        return value
-    }
-
     /// The revision that a request refers to: 0 and negative numbers mean the newest. Throws if it is compacted or in the
     /// future.
     package func resolve(_ revision: Int64) throws(MVCCError) -> Int64 {
@@ -68,12 +60,12 @@ package struct StoreView: Sendable {
     /// - Parameter countsAll: false if the total is not needed. Counting beyond the limit may require a long scan.
     func revisions(
         _ range: KeyRange, at revision: Int64, limit: Int, countsAll: Bool, cost: inout ReadCost
-    ) throws(MVCCError) -> (found: [Revision], count: Int) {
-        var found: [Revision] = []
+    ) throws(MVCCError) -> (found: [RevisionMark], count: Int) {
+        var found: [RevisionMark] = []
         var isCutOff = false
         index.forEach(range) { _, history in
             guard cost.countKey() else { return false }
-            guard let mark = history.revision(at: revision) else { return true }
+            guard let mark = history.mark(at: revision) else { return true }
             if limit > 0 && found.count == limit {
                 isCutOff = true
                 return false

@@ -45,7 +45,7 @@ extension StoreView {
     /// The encoded pair of a key before `revision`; nil if the key did not exist or that revision is compacted.
     package func pair(_ key: Bytes, before revision: Int64) throws(MVCCError) -> Bytes? {
         let before = revision - 1
-        guard before >= compactRevision, before > 0, let mark = index.history(of: key)?.revision(at: before) else { return nil }
+        guard before >= compactRevision, before > 0, let mark = index.history(of: key)?.mark(at: before) else { return nil }
         return try row(mark)
     }
 }

@@ -80,7 +80,8 @@ extension StoreView {
         var (bytes, stoppedAt): (Int, Int64?) = (0, nil)
         var failure: MVCCError?
         if !table.isEmpty, first <= latestRevision {
-            try onBackend { () throws(BBoltError) in
+            var sequence = RowSequence(self, from: first)
+            try reading { () throws(BBoltError) in
                 try rows.forEachRow(from: RevisionKey(Revision(main: first))) { key, _, row in
                     let main = key.revision.main
                     if main > latestRevision { return false }
@@ -88,8 +89,12 @@ extension StoreView {
                     guard cost.countKey(), !cost.isExceeded else { return false }
                     if bytes > Self.scanBytesMax, stoppedAt == nil { stoppedAt = main + 1 }
                     if let stoppedAt, main >= stoppedAt { return false }
-                    guard let pair = StoredPair(row) else {
-                        failure = .corruptRow(key.revision)
+                    let pair: StoredPair
+                    do throws(MVCCError) {
+                        guard let accepted = try sequence.accept(key, row, &cost) else { return true }
+                        pair = accepted
+                    } catch {
+                        failure = error
                         return false
                     }
                     let (isDelete, isCreate) = (key.isTombstone, pair.version == 1)
@@ -126,9 +131,10 @@ extension StoreView {
                     return failure == nil
                 }
             }
+            if let failure { throw failure }
+            try cost.check()
+            try sequence.end(before: Revision(main: stoppedAt ?? latestRevision + 1), &cost)
         }
-        if let failure { throw failure }
-        try cost.check()
         return watchers.map { watcher in
             if watcher.request.from < compactRevision { return HistoryPart(next: watcher.request.from, isCompacted: true) }
             let next = max(watcher.next ?? stoppedAt ?? (latestRevision + 1), watcher.request.from)

@@ -1,0 +1,25 @@
+// Where all reads of a store report damage. They run on many threads, and some of their callers ignore errors.
+
+import Synchronization
+
+/// The first damage that was found in a store's file. The store and all its views share it.
+final class DamageLog: Sendable {
+    private let error = Mutex<MVCCError?>(nil)
+
+    var first: MVCCError? { error.withLock { $0 } }
+
+    /// Keeps the error if it shows damage, and returns it.
+    @discardableResult
+    func record(_ found: MVCCError) -> MVCCError {
+        if found.isDamage { error.withLock { $0 = $0 ?? found } }
+        return found
+    }
+}
+
+extension Store {
+    /// The first damage that a read or a check has found in the file, on any thread; nil if there is none, as far as is known.
+    package var damage: MVCCError? { damageLog.first }
+
+    /// Forgets the damage, and whatever existing views will find.
+    package mutating func forgetDamage() { damageLog = DamageLog() }
+}

@@ -1,0 +1,186 @@
+// Restores a store from an encoded key index, its journal, and newer rows of the database.
+//
+// An index that differs from the database is not simply discarded, because checksums that are made anew would hide the damage. It is
+// only discarded if the database has another history.
+
+package import EtcdBBolt
+import EtcdBackend
+package import EtcdBase
+
+extension Store {
+    /// Fills this store, which must be empty.
+    /// - Parameters:
+    ///   - isComplete: whether the database still has the state of the encoded store. Otherwise it has a later state.
+    ///   - isContinued: whether the journal has all commits since then.
+    ///   - isSameHistory: whether the caller has proved that the entries behind the index are this member's. If not, all rows are read.
+    ///   - next: returns the next block of `encodeIndex`; nil if there is none.
+    ///   - journal: returns the next block of `encodeJournal`; nil if there is none.
+    /// - Returns: the keys that are attached to leases. Nil if the blocks are malformed, or do not belong to the database. The store is
+    ///   still empty then.
+    package mutating func restore(
+        _ reader: ReadTransaction, isComplete: Bool, isContinued: Bool = false, isSameHistory: Bool = true, index next: () -> Bytes?,
+        journal: () -> Bytes? = { nil }
+    ) throws(MVCCError) -> [LeaseAttachment]? {
+        let meta = try onBackend { () throws(BBoltError) in try StoredMeta(reader) }
+        let (finished, scheduled) = (meta.finishedCompactRevision, meta.scheduledCompactRevision)
+        let compactRevision = try Self.compactRevision(in: reader, meta)
+        // Rows that have left the index must also have left the database, if that may have come from another member since. Otherwise
+        // nobody would ever remove them.
+        guard let summary = next()?.withUnsafeBytes({ IndexSummary($0) }),
+            isComplete ? compactRevision == summary.compactRevision : isContinued || finished >= summary.compactRevision,
+            var decoded = DecodedIndex(summary, next), decoded.addJournal(journal)
+        else { return nil }
+        let known = decoded.revision
+        if isSameHistory, compactRevision <= known {
+            if decoded.hasOtherKeys(than: reader) { return nil }
+        } else {
+            let survey = RowSurvey(reader, of: decoded.index, through: known, compactRevision, unconfirmed: summary.unconfirmed)
+            if survey.showsOtherHistory(isSameLog: isSameHistory) { return nil }
+            // A later compaction may have removed a key together with its tombstone. Only the absence of its rows shows that.
+            if compactRevision > known { decoded.index = try survey.withoutAbsentRows(decoded.index) }
+        }
+        var newer = RowLoader()
+        if !isComplete { try newer.addRows(of: reader, after: known, to: &decoded.index) }
+        let attached = newer.finish(&decoded.index)
+        // Drops what compactions have removed from the database meanwhile.
+        if !isComplete { _ = decoded.index.compact(from: nil, at: finished, KeyIndex.Slice(keys: .max, rows: .max)) { _ in } }
+        guard let unchanged = decoded.attachments(reader) else { return nil }
+        let current = max(known, newer.newest, compactRevision)
+        index = decoded.index
+        unconfirmed = index.finishLoading(unconfirmed: summary.unconfirmed + (current > known ? [known + 1...current] : []))
+        restored(currentRevision: current, compactRevision: compactRevision)
+        if scheduled > finished {
+            // The compaction begins again with the first key. Rows that have already left the index would otherwise stay in the
+            // database forever.
+            var rows = DroppedRows()
+            for row in summary.unremoved { rows.append(row) }
+            removal = Removal(revision: scheduled, rows: rows)
+        }
+        return unchanged + attached
+    }
+
+    /// Whether both stores have the same revisions of the same keys, apart from those that unfinished compactions will remove. For
+    /// tests and the simulator.
+    package func hasSameKeys(as other: borrowing Store) -> Bool {
+        currentRevision == other.currentRevision && compactRevision == other.compactRevision
+            && Self.histories(index, removal) == Self.histories(other.index, other.removal)
+    }
+
+    private static func histories(_ index: KeyIndex, _ removal: Removal?) -> [Bytes: KeyHistory] {
+        var index = index
+        if let removal { _ = index.compact(from: nil, at: removal.revision, KeyIndex.Slice(keys: .max, rows: .max)) { _ in } }
+        var histories: [Bytes: KeyHistory] = [:]
+        index.forEachKey { key, history in
+            // A loaded index does not know the sizes of rows.
+            var history = history
+            history.setRow(bytes: 0, checksum: history.latest.checksum)
+            histories[Bytes(copying: key)] = history
+            return true
+        }
+        return histories
+    }
+}
+
+/// The key index in the blocks.
+private struct DecodedIndex {
+    /// A key that is attached to a lease, and its latest change.
+    private struct LeasedKey {
+        var key: Bytes
+        var mark: RevisionMark
+        /// Nil if leases are not stored.
+        var lease: LeaseID?
+    }
+
+    private static let samplesMax = 16
+
+    var index = KeyIndex()
+    /// The index has all changes up to this main revision.
+    private(set) var revision: Int64
+    private var leased: [LeasedKey] = []
+
+    init?(_ summary: IndexSummary, _ next: () -> Bytes?) {
+        revision = summary.currentRevision
+        while index.count < summary.keyCount {
+            guard let block = next(), block.withUnsafeBytes({ append($0, hasLeases: summary.hasLeases) }) else { return nil }
+        }
+        if index.count != summary.keyCount { return nil }
+    }
+
+    /// Adds the keys of a block. Returns false if the block is malformed, or has a key that the index has already.
+    private mutating func append(_ block: UnsafeRawBufferPointer, hasLeases: Bool) -> Bool {
+        var reader = BlockReader(block)
+        while !reader.isAtEnd {
+            guard let key = reader.key(), let (decoded, lease) = reader.history(), decoded.latest.main <= revision else { return false }
+            if lease != 0 { leased.append(LeasedKey(key: Bytes(copying: key), mark: decoded.latest, lease: hasLeases ? lease : nil)) }
+            var isNew = false
+            index.update(key) { history in
+                isNew = history == nil
+                if isNew { history = decoded }
+            }
+            if !isNew { return false }
+        }
+        return true
+    }
+
+    /// Adds the rows of the journal that follow the index without a gap. Returns false if a block is malformed.
+    mutating func addJournal(_ next: () -> Bytes?) -> Bool {
+        var loader = RowLoader()
+        var (first, hasGap) = (Revision(main: revision + 1), false)
+        while !hasGap, let block = next() {
+            let isSound = block.withUnsafeBytes { block in
+                var (reader, previous) = (BlockReader(block), Int64(0))
+                while !reader.isAtEnd, !hasGap {
+                    guard let row = reader.journalRow(after: previous) else { return false }
+                    previous = row.mark.main
+                    hasGap = row.mark.main > revision + 1
+                    if hasGap || row.mark.revision < first { continue }
+                    loader.add(row, to: &index)
+                    (revision, first) = (row.mark.main, Revision(main: row.mark.main, sub: row.mark.revision.sub + 1))
+                }
+                return true
+            }
+            if !isSound { return false }
+        }
+        for attachment in loader.finish(&index) {
+            guard let mark = index.history(of: attachment.key)?.latest else { continue }
+            leased.append(LeasedKey(key: attachment.key, mark: mark, lease: attachment.lease))
+        }
+        return true
+    }
+
+    /// The keys that are attached to leases, and that newer rows have not changed. Nil if a lease is neither stored nor readable.
+    func attachments(_ reader: ReadTransaction) -> [LeaseAttachment]? {
+        var attachments: [LeaseAttachment] = []
+        for one in leased where index.history(of: one.key)?.latest == one.mark {
+            var lease = one.lease
+            if lease == nil {
+                lease = reader.row(one.mark)?.withUnsafeBytes { one.mark.matches($0) ? StoredPair($0)?.lease : nil }
+            }
+            guard let lease else { return nil }
+            attachments.append(LeaseAttachment(key: one.key, lease: lease))
+        }
+        return attachments
+    }
+
+    /// Compares some keys with the database, which may have been replaced by another one beside the same log. A single other key, or
+    /// a row that cannot be read, is more likely damage.
+    func hasOtherKeys(than reader: ReadTransaction) -> Bool {
+        var (position, same, other) = (0, 0, 0)
+        let stride = max(1, index.count / Self.samplesMax)
+        index.forEachKey { key, history in
+            position += 1
+            guard position % stride == 0 else { return true }
+            reader.row(history.latest)?.withUnsafeBytes { row in
+                guard let pair = StoredPair(row), !pair.key.isEmpty else { return }
+                if compareBytes(pair.key, key) == 0 { same += 1 } else { other += 1 }
+            }
+            return true
+        }
+        return other > max(1, same)
+    }
+}
+
+extension ReadTransaction {
+    /// Nil if there is no such row, or it cannot be read.
+    fileprivate func row(_ mark: RevisionMark) -> Bytes? { try? bucket(Bucket.key.name)?.get(mark.rowKey.bytes) }
+}
