@@ -67,9 +67,8 @@ struct LayeringTests {
         Etcdutl EtcdutlMain EtcdListener
         """,
         "Synchronization": """
-        EtcdCertificates EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup
+        EtcdCertificates EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdMVCC
         EtcdProfiling EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
-        EtcdMVCC
         """,
     ].mapValues { Set($0.split { $0.isWhitespace }.map(String.init)) }
 

@@ -26,7 +26,8 @@ package struct BucketSums: Sendable, Equatable {
             values[bucket.rawValue] = 1
             var found = bucket == .key ? false : try cursor.first()
             while found {
-                values[bucket.rawValue] &+= Self.checksum(cursor.key, cursor.value)
+                // A lookup would not find a row that is flagged as a bucket.
+                if !cursor.isBucket { values[bucket.rawValue] &+= Self.checksum(cursor.key, cursor.value) }
                 found = try cursor.next()
             }
         }

@@ -63,7 +63,7 @@ final class KeyIndexReader {
         // Other entries can have the same index and term, if the directory was replaced with an older copy that has no such file. If the
         // log no longer has the entry, only the rows can tell.
         let isLogged = log?.entryChecksum.map { $0 == lastRequest?.checksum }
-        guard hasChecksums, first.applied <= applied, isUnchanged || isLogged != false else { return nil }
+        guard hasChecksums, first.applied <= applied, isLogged != false else { return nil }
         var position = start
         return try store.restore(
             reader, isComplete: isUnchanged, isContinued: journal.last?.applied ?? 0 >= applied,

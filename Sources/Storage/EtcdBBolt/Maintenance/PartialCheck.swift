@@ -54,7 +54,9 @@ extension ReadBucket {
             var isFound = cursor.isBucket
             if !isFound { isFound = try withValue(of: key) { _ in } }
             guard isAscending, isFound else { throw transaction.source.corruption(cursor.elementPage, "a key is in the wrong place") }
-            if let problem = problem(key, cursor.value) { throw transaction.source.corruption(cursor.elementPage, problem) }
+            // A nested bucket has no value, also if it is a row with a damaged flag.
+            let value = cursor.isBucket ? UnsafeRawBufferPointer(start: nil, count: 0) : cursor.value
+            if let problem = problem(key, value) { throw transaction.source.corruption(cursor.elementPage, problem) }
             previous = key
             hasElement = try cursor.next()
         }

@@ -83,7 +83,7 @@ struct RowSequence {
         let missing = try mark(&cost) {
             gap.contains($0.revision)
         } isNeeded: {
-            $1.needsRow($0, compactedAt: compacted)
+            $0.isTombstone || $1.needsRow($0, compactedAt: compacted)
         }
         if let missing { throw view.damageLog.record(.corruptRow(missing.revision)) }
     }

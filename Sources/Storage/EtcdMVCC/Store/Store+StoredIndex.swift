@@ -44,6 +44,7 @@ extension Store {
         let attached = newer.finish(&decoded.index)
         // Drops what compactions have removed from the database meanwhile.
         if !isComplete { _ = decoded.index.compact(from: nil, at: finished, KeyIndex.Slice(keys: .max, rows: .max)) { _ in } }
+        if !isComplete, !isContinued { decoded.dropTombstones(at: compactRevision, absentFrom: reader) }
         guard let unchanged = decoded.attachments(reader) else { return nil }
         let current = max(known, newer.newest, compactRevision)
         index = decoded.index
@@ -146,6 +147,20 @@ private struct DecodedIndex {
             leased.append(LeasedKey(key: attachment.key, mark: mark, lease: attachment.lease))
         }
         return true
+    }
+
+    /// Some versions of Go etcd remove the tombstones at the compact revision. Watchers would otherwise take that for damage.
+    mutating func dropTombstones(at main: Int64, absentFrom reader: ReadTransaction) {
+        let absent = Set(index.sortedMarks { mark, _ in mark.isTombstone && mark.main == main && reader.row(mark) == nil }.map(\.rowKey))
+        if absent.isEmpty { return }
+        var rest = KeyIndex()
+        index.forEachKey { key, history in
+            var (history, end) = (history, Revision?.none)
+            history.forEachMark { if absent.contains($0.rowKey) { end = $0.revision } }
+            if history.dropOldest(while: { mark in end.map { mark.revision <= $0 } ?? false }) { rest.update(key) { $0 = history } }
+            return true
+        }
+        index = rest
     }
 
     /// The keys that are attached to leases, and that newer rows have not changed. Nil if a lease is neither stored nor readable.
