@@ -167,6 +167,9 @@ def test_recover_applies_the_newest_log_to_another_database(files, tmp_path, dam
 def test_recover_spreads_no_changed_value(files, tmp_path):
     newest, other, behind = copies(files, tmp_path, "newest", "other", "behind")
     replace_bytes(newest, b"value-120-", b"value-920-")
+    assert 'damaged keys: "k120"' in utl("recover", f"--survivors={newest},{behind}", "--dry-run")
+    # Without checksums, only the other survivors can tell.
+    (newest / "member" / "key-index").unlink()
     member = harness.Member(tmp_path / "new")
     refusal = utl("recover", f"--survivors={newest},{behind}", *identity(member), code=1)
     assert f'{newest} and {behind} differ in the key "k120"' in refusal and not member.directory.exists()

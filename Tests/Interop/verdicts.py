@@ -14,7 +14,7 @@ import processes
 # Lost data, a wrongly granted call or a failed recovery would not show again each time. Tests in these files can be marked only with
 # `only`, which names the errors that say nothing about such faults.
 NEVER_BY_CHANCE = {
-    "test_auth", "test_backup", "test_crash_points", "test_data_directories", "test_disk", "test_faults", "test_key_index",
+    "test_auth", "test_backup", "test_crash_points", "test_damage", "test_data_directories", "test_disk", "test_faults", "test_key_index",
     "test_linearizability", "test_mixed_releases", "test_namespaces", "test_proxy_identities", "test_recovery", "test_released",
     "test_stopping",
 }

@@ -104,6 +104,7 @@ struct DataDirectory {
 
     var snapshots: String { join(path, "member/snap") }
     var database: String { join(path, "member/snap/db") }
+    var keyIndex: String { join(path, "member/key-index") }
 }
 
 /// Joins paths as Go does: without a doubled slash, and without `./` in front.

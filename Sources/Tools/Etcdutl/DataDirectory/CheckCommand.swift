@@ -57,7 +57,7 @@ enum CheckCommand {
             return [checks.database([bboltText(error)], sizeBytes: 0)]
         }
         let reader = file.database.beginRead()
-        var problems = [directory.corruptionNote].compactMap(\.self) + reader.damage()
+        var problems = [directory.corruptionNote].compactMap(\.self) + directory.damage(reader)
         if problems.isEmpty {
             do {
                 let findings = try Progress.show("checking the log and the history") { _ in try contents(directory, reader) }

@@ -30,7 +30,8 @@ struct DataDirectoryChecks {
     func database(_ problems: [String], sizeBytes: UInt64) -> CheckFinding {
         guard let first = problems.first else { return .passed("database", "sound, \(humanizedBytes(sizeBytes))") }
         let more = problems.count == 1 ? "" : ", and \(problems.count - 1) more errors"
-        return .failed("database", naming(first) + more, repair: replacement)
+        let alone = first.contains("; damaged keys: ") ? "; without a sound member: etcdutl repair-keys --data-dir=\(path)" : ""
+        return .failed("database", naming(first) + more, repair: replacement + alone)
     }
 
     /// Checks that the log contains all entries that the database has applied.

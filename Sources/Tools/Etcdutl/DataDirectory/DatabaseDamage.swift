@@ -1,12 +1,15 @@
 // Finds damage in a stopped member's database. Its pages have no checksums, so a changed value shows only in a comparison with
-// another member's database.
+// the key index file, or with another member's database.
 
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdMVCC
 import EtcdMessages
+import EtcdReplica
+import EtcdStateMachine
 
 extension ReadTransaction {
     /// The problems of the pages, or else the first problem of a row; empty if none was found.
@@ -60,9 +63,51 @@ extension ReadTransaction {
 }
 
 extension DataDirectory {
+    /// So many damaged keys are named in one line.
+    private static let namedRowsMax = 10
+
+    /// The problems of the member's database; empty if none was found. The first one names the damaged keys, if they are known.
+    func damage(_ reader: ReadTransaction) -> [String] {
+        let problems = reader.damage()
+        do {
+            // A database from a leader has no checksums here.
+            guard reader.path == database, let store = try store(reader), let problem = store.problem() else { return problems }
+            let rows = Progress.show("finding damaged keys") { _ in store.view.damagedRows(limit: Self.namedRowsMax + 1) }
+            let names = rows.prefix(Self.namedRowsMax).map(\.text) + (rows.count > Self.namedRowsMax ? ["and more"] : [])
+            return [(problems.first ?? problem) + (rows.isEmpty ? "" : "; damaged keys: " + names.joined(separator: ", "))]
+                + problems.dropFirst()
+        } catch {
+            return problems.isEmpty ? [(error as? MVCCError).map { EtcdError($0).message } ?? "\(error)"] : problems
+        }
+    }
+
+    /// The store with the checksums of the key index file; nil if it has none for this database.
+    func store(_ reader: ReadTransaction) throws -> StoppedStore? {
+        try Progress.show("reading the key index") { _ in try StoppedStore(reader, KeyIndexFile(disk, path: keyIndex), walDirectory: wal) }
+    }
+
     /// Why the member has found itself corrupt while it ran; nil if it has not.
     var corruptionNote: String? {
         let note = join(path, "member/corrupt")
         return (try? disk.exists(note)) == true ? "the member has found that its data differ from the majority's (\(note))" : nil
     }
+}
+
+extension StoppedStore {
+    /// The first difference between the database and the checksums; nil if there is none.
+    func problem() -> String? {
+        Progress.show("checking checksums") { _ in
+            var check = check
+            do throws(MVCCError) {
+                while !check.isFinished { try check.checkPart(isLastOfState: false) {} }
+                return nil
+            } catch {
+                return EtcdError(error).message
+            }
+        }
+    }
+}
+
+extension DamagedRow {
+    var text: String { "\(key.array.quoted) at revision \(rowKey.revision.main)" }
 }

@@ -30,7 +30,7 @@ enum DefragCommand {
             try Committer(path: directory.database, fileSystem: OwnerKeepingDisk())
         }
         // A copy has sound pages whatever it was made from, and would hide the damage from later checks.
-        if let damage = committer.beginRead().damage().first {
+        if let damage = directory.damage(committer.beginRead()).first {
             throw failure("\(directory.database) is damaged, and was not copied: \(damage). Replace the member, or restore a backup")
         }
         let before = committer.statistics

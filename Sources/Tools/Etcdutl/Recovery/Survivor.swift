@@ -52,7 +52,8 @@ struct Survivor {
                 summary.end = LogEnd(term: meta.term, index: meta.consistentIndex)
             }
             let reader = file.database.beginRead()
-            summary.databaseDamage = directory.corruptionNote ?? reader.damage().first ?? Self.alarm(reader, of: summary.memberID)
+            summary.databaseDamage =
+                directory.corruptionNote ?? directory.damage(reader).first ?? Self.alarm(reader, of: summary.memberID)
         }
         self.summary = summary
     }

@@ -1,0 +1,160 @@
+// repair-keys: repairs the database of a stopped member that has no sound member to copy from. The key index file says which rows the
+// database must have. The command copies the sound ones into a new file, and takes the others from a backup, or drops their keys.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBase
+import EtcdCommandLineKit
+import EtcdFileIO
+import EtcdMVCC
+import EtcdMembership
+import EtcdMessages
+import EtcdReplica
+import EtcdStateMachine
+
+enum RepairKeysCommand {
+    static let command = Command(
+        "repair-keys",
+        "--data-dir {data dir} [--from {backup}] [--drop]",
+        "Restores the damaged keys of a stopped member from a backup, or drops them",
+        flags: [
+            Flag("data-dir", nil, .string, "", "Required. The data directory of the stopped member"),
+            Flag("wal-dir", nil, .string, "", "The log's directory (default: member/wal in the data directory)"),
+            Flag("from", nil, .string, "", "A snapshot file, or the directory of a member's --backup-to"),
+            Flag("drop", nil, .bool, "", "Drop the keys that cannot be restored, and compact the history that has them"),
+            Flag("dry-run", nil, .bool, "", "Say what would be restored and dropped, but leave the database as it is"),
+            BackupCommands.keyFlag,
+        ]
+    ) { call in
+        try exactly(0, call)
+        try require(["data-dir"], call)
+        guard try OutputFormat(call) == .simple else { throw CommandExit(ExitCode.badFeature, "repair-keys has only the simple format") }
+        let directory = DataDirectory(call.string("data-dir"), wal: call.string("wal-dir"))
+        try requireFile(directory.database)
+        try exitOnError { try withLockedDirectory(directory.path) { try run(directory, call) } }
+    }
+
+    /// The size of the rows in one commit of the new file.
+    private static let commitBytes = 16 << 20
+    private static let otherWays = "Replace the member, or restore a backup"
+
+    private static func run(_ directory: DataDirectory, _ call: Invocation) throws {
+        let (file, store) = try open(directory, call)
+        defer { withExtendedLifetime(file) {} }
+        let reader = file.database.beginRead()
+        guard reader.damage().first ?? store.problem() != nil else { return Terminal.out("no damage found; nothing was changed\n") }
+        let damaged = Progress.show("finding damaged keys") { _ in store.view.damagedRows() }
+        // A start removes files with such names, if this command is interrupted.
+        var search = RowSearch(damaged, scratch: directory.database + ".tmp.backup")
+        if call.changed.contains("from") { try search.read(call.string("from"), call) }
+        let lost = search.missing
+        for row in damaged {
+            let fate = search.found[row.rowKey] != nil ? "can be restored" : row.replacedAt == nil ? "lost" : "an old value is lost"
+            Terminal.out("\(row.text): \(fate)\n")
+        }
+        if !lost.isEmpty { try checkDrop(lost.count, reader, call) }
+        let drop = KeyDrop(lost, store.view)
+        let outcome =
+            "\(search.found.count) rows restored, \(lost.count) dropped"
+            + (drop.compactRevision.map { ", history compacted at revision \($0)" } ?? "")
+        if call.bool("dry-run") { return Terminal.out("dry run: would end with \(outcome); nothing was changed\n") }
+        try replace(directory, reader, store, restored: search.found, drop)
+        Terminal.out("repaired \(directory.database): \(outcome)\n")
+    }
+
+    private static func open(_ directory: DataDirectory, _ call: Invocation) throws -> (SharedDatabase, StoppedStore) {
+        do {
+            let (file, path) = try directory.openStartingDatabase(call)
+            guard path == directory.database else { throw failure("the member has received a new database. Start it") }
+            guard let store = try directory.store(file.database.beginRead()) else {
+                throw failure("\(directory.keyIndex) has no checksums for this database, so the damaged keys are unknown. \(otherWays)")
+            }
+            return (file, store)
+        } catch BBoltError.locked {
+            throw failure("a member uses \(directory.path). Stop it first")
+        } catch let error where !(error is CommandExit) {
+            let reason = (error as? MVCCError).map { EtcdError($0).message } ?? "\(error)"
+            throw failure("\(directory.database) cannot be repaired key by key: \(reason). \(otherWays)")
+        }
+    }
+
+    private static func checkDrop(_ count: Int, _ reader: ReadTransaction, _ call: Invocation) throws {
+        guard call.bool("drop") else {
+            throw failure(
+                "\(count) rows are lost. Nothing was changed. Give a backup that has them with --from, or give them up with --drop")
+        }
+        guard try MembershipRows(reader).members.count <= 1 else {
+            throw failure(
+                "--drop would make this member differ from the others of its cluster. Nothing was changed. Replace it with `etcdctl member "
+                    + "replace`. If no other member is sound, start it once with --force-new-cluster, and repeat this command")
+        }
+    }
+
+    /// An interruption leaves the old database or the new one. Beside the old key index, dropped keys count as damaged again.
+    private static func replace(
+        _ directory: DataDirectory, _ reader: ReadTransaction, _ store: StoppedStore, restored: [RevisionKey: Bytes], _ drop: KeyDrop
+    ) throws {
+        let temporary = directory.database + ".tmp.repair"
+        try disk.removeTree(temporary)
+        defer { try? disk.removeTree(temporary) }
+        var options = DatabaseOptions()
+        options.noSync = true
+        var committer = try Committer(path: temporary, fileSystem: disk, options: options)
+        try copy(reader, store, restored: restored, drop, to: &committer)
+        try committer.synchronize()
+        let keys = try StoredKeys(committer.beginRead(), unconfirmed: store.unconfirmedRevisions)
+        let owned = OwnerKeepingDisk()
+        try owned.rename(temporary, to: directory.database)
+        try disk.syncDirectory(directory.snapshots)
+        try KeyIndexFile(owned, path: directory.keyIndex).begin(keys, committer.result(), lastRequest: store.lastRequest)
+        committer.close()
+    }
+
+    private static func copy(
+        _ reader: ReadTransaction, _ store: StoppedStore, restored: [RevisionKey: Bytes], _ drop: KeyDrop, to committer: inout Committer
+    ) throws {
+        var backend = try Backend(reader: committer.beginRead())
+        func commit() throws {
+            let result = try committer.commit(backend.seal().map { [$0] } ?? [])
+            backend.committed(through: result.through, reader: result.reader)
+        }
+        for bucket in Bucket.allCases where bucket != .key {
+            for (key, value) in try reader.rows(of: bucket) { backend.put(bucket, key: key, value: value) }
+        }
+        if let revision = drop.compactRevision {
+            backend.put(.meta, key: MetaKey.scheduledCompactRevision, value: RevisionKey(Revision(main: revision)).bytes)
+        }
+        try Progress.show("copying keys", total: reader.sizeBytes) { progress in
+            try store.view.forEachStoredRow { key, stored in
+                guard let value = stored.map({ Bytes(copying: $0) }) ?? restored[key] else {
+                    if drop.lost.contains(key) { return }
+                    throw failure("the row of revision \(key.revision.main) was damaged during the repair. Nothing was changed")
+                }
+                if !drop.includes(key, value) { backend.putRevision(key, value: value) }
+                progress.advance(by: value.count)
+                if backend.uncommittedBytes >= commitBytes { try commit() }
+            }
+        }
+        try commit()
+    }
+}
+
+/// What has to go with rows that are lost. No read may return an older value in their place, and no watcher may miss them.
+private struct KeyDrop {
+    let lost: Set<RevisionKey>
+    /// Nil if the history is compacted far enough.
+    let compactRevision: Int64?
+    /// For each key, its last lost row.
+    private let ends: [Bytes: Revision]
+
+    init(_ rows: [DamagedRow], _ view: StoreView) {
+        lost = Set(rows.map(\.rowKey))
+        ends = Dictionary(rows.map { ($0.key, $0.rowKey.revision) }, uniquingKeysWith: max)
+        compactRevision = rows.map { $0.replacedAt ?? view.latestRevision }.max().flatMap { $0 > view.compactRevision ? $0 : nil }
+    }
+
+    func includes(_ row: RevisionKey, _ value: Bytes) -> Bool {
+        guard !ends.isEmpty, let key = try? KeyValue(decoding: value).key, let end = ends[key] else { return false }
+        return row.revision <= end
+    }
+}

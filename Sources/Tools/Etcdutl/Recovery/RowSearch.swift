@@ -1,0 +1,87 @@
+// Searches backups for the values of damaged rows. A value counts only if it has the row's checksum, so any backup may be tried.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBackup
+import EtcdBase
+import EtcdCommandLineKit
+import EtcdFileIO
+import EtcdMVCC
+import EtcdReplica
+
+struct RowSearch {
+    private(set) var found: [RevisionKey: Bytes] = [:]
+    private(set) var missing: [DamagedRow]
+    private let scratch: String
+
+    /// - Parameter scratch: the path for a restored database, which is removed again.
+    init(_ rows: [DamagedRow], scratch: String) {
+        missing = rows
+        self.scratch = scratch
+        take(\.knownValue)
+    }
+
+    private mutating func take(_ value: (DamagedRow) -> Bytes?) {
+        for row in missing { if let value = value(row), row.matches(value) { found[row.rowKey] = value } }
+        missing.removeAll { [found] in found[$0.rowKey] != nil }
+    }
+
+    /// - Parameter path: a database file, or a directory of continuous backups.
+    mutating func read(_ path: String, _ call: Invocation) throws {
+        try requireFile(path)
+        guard (try? disk.list(path)) != nil else { return try read(database: path, call) }
+        let directory = try BackupCommands.directory(path, call)
+        var catalog = try directory.catalog()
+        let histories = directory.histories(in: catalog)
+        if histories.isEmpty { throw failure("\(path) has no backups") }
+        for history in histories {
+            // A restored state has most older rows, too. Only those that were compacted by then need an earlier one.
+            var last = history.lastRevision
+            while let revision = missing.map(\.rowKey.revision.main).filter({ $0 <= last }).max() {
+                last = revision - 1
+                do {
+                    // The oldest full snapshot has the rows before it that are not compacted.
+                    var plan: RestorePlan
+                    do throws(RestoreObstacle) {
+                        plan = try directory.checkedPlan(for: .revision(revision), in: history, &catalog).plan
+                    } catch {
+                        guard case .tooOld(let first) = error.reason else { throw error }
+                        last = 0
+                        plan = try directory.checkedPlan(for: .revision(first.revision), in: history, &catalog).plan
+                    }
+                    try read(plan, from: directory, call)
+                } catch let obstacle as RestoreObstacle {
+                    ConsoleLog.warn("cannot read a state of the backups", ["revision": .number(revision), "error": .text(obstacle.text)])
+                }
+            }
+        }
+    }
+
+    private mutating func read(_ plan: RestorePlan, from directory: BackupDirectory, _ call: Invocation) throws {
+        let path = scratch
+        defer { try? disk.removeTree(path) }
+        let file = try disk.open(path, .createOrTruncate)
+        do {
+            defer { file.close() }
+            var (snapshot, offset) = (try directory.snapshot(plan.snapshot), UInt64(0))
+            while let piece = try snapshot.next() {
+                try file.write(piece, at: offset)
+                offset += UInt64(piece.count)
+            }
+        }
+        var options = DatabaseOptions()
+        options.noSync = true
+        _ = try Progress.show("restoring the backup") { _ in
+            try BackupReplay(plan, from: directory, onto: path, fileSystem: disk, options: options)
+        }
+        try read(database: path, call)
+    }
+
+    private mutating func read(database path: String, _ call: Invocation) throws {
+        let file = try SharedDatabase(path, call)
+        defer { withExtendedLifetime(file) {} }
+        let rows = try file.database.beginRead().bucket(Bucket.key.name)
+        // The other file may have damage of its own.
+        take { try? rows?.get($0.rowKey.bytes) }
+    }
+}
