@@ -40,7 +40,11 @@ extension Store {
             if compactRevision > known { decoded.index = try survey.withoutAbsentRows(decoded.index) }
         }
         var newer = RowLoader()
-        if !isComplete { try newer.addRows(of: reader, after: known, to: &decoded.index) }
+        if !isComplete {
+            // If the journal's last row is missing, what seems to be newer is that row with a damaged revision.
+            let last = isContinued && compactRevision <= known ? decoded.index.sortedMarks { mark, _ in mark.main == known }.last : nil
+            if last.map({ reader.row($0) != nil }) ?? true { try newer.addRows(of: reader, after: known, to: &decoded.index) }
+        }
         let attached = newer.finish(&decoded.index)
         // Drops what compactions have removed from the database meanwhile.
         if !isComplete { _ = decoded.index.compact(from: nil, at: finished, KeyIndex.Slice(keys: .max, rows: .max)) { _ in } }
