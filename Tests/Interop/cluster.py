@@ -11,6 +11,8 @@ from processes import Faults
 CEILING = harness.ceiling()
 # Errors of requests while a cluster elects a leader.
 ELECTION = ("etcdserver: leader changed", "etcdserver: no leader", "etcdserver: request timed out", "context deadline exceeded")
+# For tests in which a member has to stay damaged.
+NO_REPAIR = ["--auto-repair=false"]
 # Flags for tests that wait for election timeouts. Those that a needless election could fail keep the defaults.
 QUICK_ELECTIONS = ["--heartbeat-interval", "50", "--election-timeout", "500"]
 

@@ -7,7 +7,7 @@ import urllib.request
 import pytest
 
 import harness
-from cluster import Cluster, retry
+from cluster import NO_REPAIR, Cluster, retry
 from harness import b64
 from test_tls import Authority
 
@@ -137,8 +137,12 @@ def test_a_cluster_works_with_peer_auto_tls(tmp_path):
 
 def corrupt(member):
     """Changes a value in the database file of a stopped member, so that it differs from the others. The member loses its checksums,
-    so that only a comparison can show the change."""
+    so that only a comparison can show the change, and it will not repair itself."""
     (member.directory / "member" / "key-index").unlink(missing_ok=True)
+    if member.kind == "ours":
+        member.extra += NO_REPAIR
+        # It may find out that it is corrupt before a test has seen that it is ready.
+        member.health = "/health?serializable=true"
     path = member.directory / "member" / "snap" / "db"
     content = path.read_bytes()
     assert b"sound-value" in content

@@ -15,7 +15,7 @@ import pytest
 import boltfile
 import harness
 import test_tls
-from cluster import Cluster, retry
+from cluster import NO_REPAIR, Cluster, retry
 from harness import b64
 from processes import Faults
 from test_cluster_care import corrupt
@@ -214,12 +214,13 @@ def test_damage_is_not_copied_and_a_member_keeps_its_address(tmp_path):
         def command(at, *words):
             return subprocess.run([CTL, "--endpoints", at.endpoint, *words], capture_output=True, text=True, timeout=120)
 
-        blame, file = f"{victim.name} has other keys than the majority", tmp_path / "saved.db"
+        # The member compares its keys after its start, and may have the result before etcdctl.
+        blame, file = re.compile(f"{victim.name} (has other keys than the majority|reports damage)"), tmp_path / "saved.db"
         refused = command(victim, "snapshot", "save", str(file))
-        assert refused.returncode != 0 and blame in refused.stderr and not file.exists()
+        assert refused.returncode != 0 and blame.search(refused.stderr) and not file.exists()
         assert command(sound, "snapshot", "save", str(file)).returncode == 0
         refused = command(sound, "member", "replace", other.name, "--peer-urls=http://127.0.0.1:1")
-        assert refused.returncode == 1 and blame in refused.stderr
+        assert refused.returncode == 1 and blame.search(refused.stderr)
 
         Faults.injected = True
         words = ["member", "replace", victim.name, f"--peer-urls={victim.peer_url}"]
@@ -307,6 +308,7 @@ def test_a_leader_with_a_damaged_database_can_be_replaced(tmp_path):
         cluster.wait_equal()
         victim.stop()
         boltfile.damage(victim.directory, b"k150")
+        victim.extra += NO_REPAIR
         victim.start()
         retry(lambda: cluster.move_leader(victim))
         # The check has a low priority.
@@ -329,6 +331,7 @@ def test_a_leader_sends_no_damaged_snapshot_before_its_first_check(tmp_path, kin
         size = int(cluster.status(victim)["dbSize"])
         victim.stop()
         boltfile.damage(victim.directory, b"k150")
+        victim.extra += NO_REPAIR
         # The check after the start waits while little of the quota is left.
         victim.extra += ["--quota-backend-bytes", str(size * 11 // 10)]
         victim.start()

@@ -16,22 +16,26 @@ extension Replica {
     /// Begins to send a snapshot to a follower. The snapshot has the index that is applied now, not the older index in Raft's
     /// message.
     mutating func beginSending(_ message: Message) {
+        if !beginTransfer(message) { consensus.reportSnapshot(message.to, success: false) }
+    }
+
+    /// Pins the database for a snapshot or a copy.
+    /// - Returns: false if this is not possible now.
+    mutating func beginTransfer(_ message: Message) -> Bool {
         let backend = (index: apply.state.backend.consistentIndex, term: apply.state.backend.consistentTerm)
-        guard installing.isEmpty, !isConfigurationBehind, backend.index >= message.snapshot?.metadata.index ?? 0,
+        guard installing.isEmpty, !hasStoppedApplying, !isConfigurationBehind, backend.index >= message.snapshot?.metadata.index ?? 0,
             let token = sending.begin(
                 message.with(
                     Snapshot(
                         data: apply.state.membership.v2Snapshot,
                         metadata: SnapshotMetadata(confState: confState, index: backend.index, term: backend.term))),
                 apply.storeCheck)
-        else {
-            consensus.reportSnapshot(message.to, success: false)
-            return
-        }
+        else { return false }
         consensus.keepsLog = true
         apply.seal()
         collectApplied()
         outbox.commit.append(.pin(token))
+        return true
     }
 
     /// Puts the snapshot that `token` stands for into the outbox, because the database is now pinned at the snapshot's index.
@@ -84,7 +88,7 @@ extension Replica {
         try apply.replace(result, keys, snapshot, isLast: installing.isEmpty)
         confState = snapshot.metadata.confState
         committedIndex = max(result.consistentIndex, snapshot.metadata.index)
-        outbox.snapshotInstalled = snapshot.metadata.index
+        databaseReplaced(at: snapshot.metadata.index)
         consensus.snapshotInstalled(snapshot)
         guard installing.isEmpty else { return }
         let responses = installResponses

@@ -39,7 +39,7 @@ package struct ReplicaOutbox: ~Copyable, Sendable {
     package var flushed: [(UInt64, ReadTransaction)] = []
     /// Snapshots to be sent to followers. The host reports the end of each, see `reportSnapshot`.
     package var snapshots: [OutgoingSnapshot] = []
-    /// The index of the leader's snapshot that has replaced the state; nil if there was none.
+    /// The index of the leader's snapshot or of the copy that has replaced the state; nil if there was none.
     package var snapshotInstalled: LogIndex?
     /// The member must stop, because its log is inconsistent with the cluster's.
     package var failure: RaftError?
@@ -77,6 +77,7 @@ package struct Replica: ~Copyable {
     var installing: [Snapshot] = []
     /// Messages that Raft gets when the snapshots in `installing` are installed.
     var installResponses: [Message] = []
+    package var repair = ReplicaRepair()
 
     /// While applying has stopped, the log takes entries up to this index however many wait.
     package var neededIndex: LogIndex = 0
@@ -109,7 +110,7 @@ package struct Replica: ~Copyable {
     package var isInstalling: Bool { !installing.isEmpty }
 
     /// Whether entries are left to be applied. The host should then handle what has arrived, and call `process` again.
-    package var hasMore: Bool { !waiting.isEmpty && installing.isEmpty && !apply.state.isWaitingForJob && apply.stoppedAt == nil }
+    package var hasMore: Bool { !waiting.isEmpty && installing.isEmpty && !apply.state.isWaitingForJob && !hasStoppedApplying }
 
     /// Call this after each heartbeat interval.
     package mutating func tick(now: Instant) {
@@ -123,7 +124,7 @@ package struct Replica: ~Copyable {
     }
 
     private var applying: StallMonitor.Applying {
-        if isInstalling { return .busy }
+        if isInstalling || hasStoppedApplying { return .busy }
         if apply.state.isWaitingForJob { return .waitingForJob }
         return apply.state.isUnfinished ? .busy : .ordinary
     }
@@ -156,7 +157,8 @@ package struct Replica: ~Copyable {
 
     /// Receives a message of another member. A message with a snapshot comes only when the snapshot's database is durable.
     package mutating func receive(_ message: Message) {
-        guard mayExchange(with: message.from), waitingLog.takes(message, stoppedAt: apply.stoppedAt, needed: neededIndex) else { return }
+        let stoppedAt = hasStoppedApplying ? apply.appliedIndex + 1 : nil
+        guard mayExchange(with: message.from), waitingLog.takes(message, stoppedAt: stoppedAt, needed: neededIndex) else { return }
         consensus.receive(message)
     }
 
@@ -184,6 +186,7 @@ package struct Replica: ~Copyable {
         takeConsensus()
         releaseReadIndexes()
         collectApplied()
+        if hasStoppedApplying { return }
         updateStorageVersion()
         considerSnapshot()
     }
@@ -241,6 +244,7 @@ package struct Replica: ~Copyable {
         if entries.count > 1, apply.outbox.replies.isEmpty { apply.outbox.replies.reserveCapacity(min(entries.count, budget)) }
         for (position, entry) in entries.enumerated() {
             if budget <= 0 { return position }
+            if entry.index <= repair.copiedIndex { continue }
             guard case .applied(let change, let keys) = try apply.applyUnlessDamaged(entry, now: now) else {
                 stall.sliceEnded()
                 budget = 0
@@ -293,9 +297,10 @@ package struct Replica: ~Copyable {
 
     /// Whether a leader's database had entries that Raft has not delivered yet. Raft's configuration may then be older than the
     /// state, so that the two cannot form a snapshot.
-    var isConfigurationBehind: Bool {
-        apply.appliedIndex >= waiting.first?.entries.first?.index ?? consensus.applied + 1
-    }
+    var isConfigurationBehind: Bool { apply.appliedIndex >= nextEntryIndex }
+
+    /// The first entry that Raft has delivered or will deliver, and that is not finished.
+    var nextEntryIndex: LogIndex { waiting.first?.entries.first?.index ?? consensus.applied + 1 }
 
     /// Lets the storage version follow the cluster version as soon as a snapshot replaces the entries before the change. Go etcd may
     /// not start with these:
@@ -329,7 +334,7 @@ package struct Replica: ~Copyable {
     /// Takes a snapshot at the applied index, even if there were fewer than `snapshotCount` entries since the last one.
     package mutating func triggerSnapshot() {
         let applied = apply.appliedIndex
-        guard installing.isEmpty, case .idle = snapshotProgress, applied > snapshotIndex, !isConfigurationBehind,
+        guard installing.isEmpty, case .idle = snapshotProgress, applied > snapshotIndex, !isConfigurationBehind, !hasStoppedApplying,
             let term = consensus.term(at: applied)
         else { return }
         outbox.snapshotTriggered = applied

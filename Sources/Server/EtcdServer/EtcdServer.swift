@@ -301,6 +301,7 @@ package final class EtcdServer {
         if gates.isEnabled(.leaseCheckpoint) {
             settings.leaseCheckpointInterval = configuration.storage.effectiveLeaseCheckpointInterval
         }
+        settings.repairsDatabase = configuration.storage.autoRepair
         settings.locksDatabaseMemory = configuration.storage.memoryLock
         // The search takes less than a second in smaller files. Larger files must not reach the quota because of it, and
         // defragmentation at the start needs to know the free space.

@@ -43,6 +43,8 @@ extension MemberHost {
 
     /// The position as soon as the member has applied everything that is committed now. After the timeout, the position without that.
     private func backupPosition() -> EventLoopFuture<MemberPosition> {
+        // The revision of the empty state must not get into a backup.
+        if lacksDatabase { return eventLoop.makeFailedFuture(BackupInterruption.databaseBusy) }
         let promise = eventLoop.makePromise(of: MemberPosition.self)
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         // The timeout has no effect if the promise already has its value.

@@ -81,9 +81,13 @@ extension MemberHost {
         case .compacted(let report): write(report)
         case .membershipChangeRefused(let change): logger.write(change, localID: memberID)
         case .corruptionChanged(let corruption):
-            // If the checksums have found the cause, they are right, and a start without them would accept the damage.
-            if corruption != nil, services.databaseProblem == nil { threads.keyIndexFile?.discard() }
+            // If the checksums have found the cause, they are right, and a start without them would accept the damage. If they confirm
+            // all rows, the majority may be wrong, and a start without them would give way to it.
+            if corruption != nil, services.databaseProblem == nil, state.hasUnconfirmedRows { threads.keyIndexFile?.discard() }
             peerComponents?.selfCheck.corruptionChanged(corruption)
+        case .keysAgreed(let hash):
+            logger.info("the keys of this member are those of a majority", [.int("revision", hash.revision), .uint("hash", hash.hash)])
+        case .repair(let event): write(event)
         case .invalidToken(let token): logger.writeInvalidToken(token)
         case .loginRefused(let user, let error): logger.writeRefusedLogin(user, error)
         case .wrongPassword(let user):

@@ -32,7 +32,7 @@ struct PeerComponents {
 
 extension Effects {
     fileprivate var concernPeers: Bool {
-        !messages.isEmpty || !forwardedRequests.isEmpty || !forwardedResponses.isEmpty || !snapshots.isEmpty
+        !messages.isEmpty || !forwardedRequests.isEmpty || !forwardedResponses.isEmpty || !snapshots.isEmpty || !queries.isEmpty
     }
 }
 
@@ -90,6 +90,7 @@ extension MemberHost {
         }
         for (token, request) in out.forwardedRequests { peers.forwarder.run(token, request) }
         for (token, response) in out.forwardedResponses { peers.routes.finish(token, response) }
+        for query in out.queries { send(query, peers) }
         for snapshot in out.snapshots {
             peers.transport.sendSnapshot(
                 snapshot.message, PinnedSnapshot(snapshot.database, pool: peers.pool, eventLoop: eventLoop))

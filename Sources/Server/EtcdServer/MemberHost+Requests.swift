@@ -28,6 +28,10 @@ extension MemberHost {
         request(.hash(view, revision: revision)) { if case .hash(let outcome) = $0 { finish(outcome) } }
     }
 
+    func sendCopy(_ wanted: CopyRequest, _ finish: @escaping (CopyAnswer) -> Void) {
+        request(.sendCopy(wanted)) { if case .copy(let answer) = $0 { finish(answer) } }
+    }
+
     /// - Parameter finish: gets nil if the token is invalid, or if the member has failed.
     func findUser(ofToken token: String, _ finish: @escaping (String?) -> Void) {
         if lifecycle.ignoresEvents { return finish(nil) }

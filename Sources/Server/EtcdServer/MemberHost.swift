@@ -87,6 +87,7 @@ final class MemberHost {
         if storage.compactionBatchLimitSetting > 0 {
             state.replica.apply.compactionRowsMax = Int(clamping: storage.compactionBatchLimitSetting)
         }
+        if lacksDatabase { logger.error("the database cannot be loaded, so this member serves no clients until it is repaired") }
         watchSlowRequests()
         startTimers()
         startClientLimits()
@@ -331,6 +332,8 @@ extension MemberHost {
     var versionReport: Bytes { state.versionReport }
     /// Whether this member knows that its keys differ from those of a majority, or that its database file is damaged.
     var hasDamagedData: Bool { state.corruption != nil || services.databaseProblem != nil }
+    /// Whether the database could not be loaded, so that the state is an empty one until it is repaired.
+    var lacksDatabase: Bool { state.replica.repair.loadProblem != nil }
     /// Tells the reader of a log line about damaged data what to do.
     var repair: LogField { .string("repair", "etcdctl member replace \(configuration.name) --peer-urls=URL") }
 }

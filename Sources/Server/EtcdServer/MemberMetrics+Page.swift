@@ -57,6 +57,9 @@ extension MemberMetrics {
         page.gauge("etcd_server_is_learner", member.membership.isLocalLearner ? 1 : 0)
         page.gauge("etcd_server_is_corrupt", member.isCorrupt ? 1 : 0)
         page.gauge("etcd_server_unconfirmed_rows", member.unconfirmedRows)
+        page.gauge("etcd_server_is_repairing", member.repair.isRunning ? 1 : 0)
+        page.counter("etcd_server_repairs_total", member.repair.repairs)
+        page.counter("etcd_server_repair_failures_total", member.repair.failures)
         page.counter("etcd_server_leader_changes_seen_total", member.leaderChanges)
         page.counter("etcd_server_learner_promote_successes", promotions)
         page.family(

@@ -36,6 +36,9 @@ extension MemberSettings {
             walDirectory: configuration.effectiveWALDirectory, clientLoops: ClientLoops.count, tokenKind: authenticator.kind,
             tokenLifetime: authenticator.tokenLifetime, trustsCertificates: authenticator.trustsCertificates,
             unixOffset: MemberHost.unixOffset)
+        repairsDatabase = configuration.storage.autoRepair
+        // Each comparison makes all voters read their whole database.
+        comparisonInterval = .seconds(3600)
         let isDecided = configuration.featureGates.isSet(.leaseCheckpoint)
         automaticCheckpointInterval = isDecided ? nil : configuration.storage.effectiveLeaseCheckpointInterval
     }

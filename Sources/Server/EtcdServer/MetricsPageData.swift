@@ -28,6 +28,7 @@ struct MetricsPageData: Sendable {
     let alarms: AlarmSet
     let isCorrupt: Bool
     let unconfirmedRows: Int
+    let repair: RepairStatus
     let authRevision: UInt64
     let walDirectory: String
     let stalledFor: Duration
@@ -65,6 +66,7 @@ struct MetricsPageData: Sendable {
         alarms = member.alarms
         isCorrupt = member.hasDamagedData
         unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount
+        repair = member.services.repairStatus
         authRevision = member.state.authRevision
         walDirectory = member.configuration.effectiveWALDirectory
         stalledFor = member.stalledFor

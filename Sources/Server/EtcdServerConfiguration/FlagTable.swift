@@ -86,6 +86,12 @@ enum FlagTable {
             "The NOSPACE alarm ends when the database has at most this percentage of its quota (0 means never)."
         ),
         .init(
+            "auto-repair",
+            .bool(\.storage.autoRepair),
+            .member,
+            "Replace a damaged database with a sound copy from another member. Not a flag of Go's etcd."
+        ),
+        .init(
             "auto-shrink-free-percent",
             .uint(\.storage.autoShrinkFreePercent),
             .member,

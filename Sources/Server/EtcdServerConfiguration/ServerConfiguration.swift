@@ -177,6 +177,8 @@ package struct StorageConfiguration: Sendable, Equatable {
     package var bootstrapDefragThresholdMegabytes: UInt64 = 0
     /// The percentage of the database file that must be free for it to shrink. 0 turns that off.
     package var autoShrinkFreePercent: UInt64 = 50
+    /// Whether a damaged database is replaced with another member's copy.
+    package var autoRepair = true
     package var memoryLock = false
     package var unsafeNoFsync = false
     /// How often the leader replicates the remaining time to live of leases, if the gate LeaseCheckpoint is on, or if it is not set

@@ -36,7 +36,7 @@ extension StatusPageData {
     /// The problems, the most severe first.
     var findings: [StatusFinding] {
         let all: [[StatusFinding]] = [
-            leaderFindings, diskFindings, alarmFindings, members.flatMap(reportedFindings), quotaFindings, contactFindings,
+            leaderFindings, diskFindings, alarmFindings, members.flatMap(reportedFindings), repairFindings, quotaFindings, contactFindings,
             progressFindings,
         ]
         return StatusFinding.Severity.allCases.flatMap { severity in all.joined().filter { $0.severity == severity } }
@@ -122,6 +122,15 @@ extension StatusPageData {
         let errors = (member.report?.errors ?? []).filter { error in
             !error.hasPrefix("memberID:") && !error.hasPrefix("alarm:") && error != EtcdError.noLeader.message
         }
+        // The damage needs no command while it is being repaired.
+        if errors.contains(where: { $0.hasPrefix(RepairStatus.runningText) }) {
+            return [
+                StatusFinding(
+                    severity: .warning, title: "\(member.name) is repairing itself",
+                    text: errors.map { "\($0)." }.joined(separator: " ") + " It goes on voting. To see when it has ended:",
+                    commands: ["etcdctl endpoint health --cluster"])
+            ]
+        }
         return errors.map { error in
             if error == QuotaMonitor.refusalText {
                 return StatusFinding(
@@ -132,6 +141,15 @@ extension StatusPageData {
             }
             return StatusFinding(
                 severity: .warning, title: "\(member.name) reports a problem", text: "\(error).", commands: [replacing(member)])
+        }
+    }
+
+    private var repairFindings: [StatusFinding] {
+        members.compactMap { member in
+            guard let outcome = member.report?.lastRepair else { return nil }
+            return StatusFinding(
+                severity: .notice, title: "\(member.name) has repaired itself", text: "\(outcome). Look for errors of its disk:",
+                commands: ["dmesg --ctime | tail"])
         }
     }
 

@@ -13,6 +13,8 @@ package struct StatusReport: Sendable, Equatable {
     package var appliedIndex: UInt64 = 0
     /// Alarms and problems, in the words of `etcdctl endpoint status`.
     var errors: [String] = []
+    /// What the last repair did; nil if there was none since the start.
+    var lastRepair: String?
 }
 
 extension StatusReport {
@@ -28,6 +30,7 @@ extension StatusReport {
             case 8: errors.append(try reader.string(field))
             case 9: sizeInUseBytes = UInt64(clamping: try reader.int64(field))
             case 12: quotaBytes = UInt64(clamping: try reader.int64(field))
+            case 1000: lastRepair = try reader.string(field)
             default: try reader.skip(field)
             }
         }

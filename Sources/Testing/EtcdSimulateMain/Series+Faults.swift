@@ -15,6 +15,7 @@ extension Series {
             Series("a leader whose disk hangs transfers leadership once, and the next leader renews leases", hangingDisk),
             Series("a single member renews leases while its disk hangs, because no other member can have taken over", hangingDiskOfOne),
             Series("clusters with authentication keep every promise under faults", authentication),
+            Series("a member with a damaged database gives no wrong answer, and repairs itself", damage),
             Series("some runs of the long search keep every promise", search),
         ]
     }
@@ -126,6 +127,14 @@ extension Series {
                 findings.expect("refusals", \.refusals, in: runs, atLeast: 51)
                 findings.expect("acknowledged writes", \.acknowledged, in: runs, atLeast: 1001)
             }
+        }
+    }
+
+    private static func damage(_ findings: inout Findings) {
+        for damage in DatabaseDamage.allCases {
+            let runs = (UInt64(500)..<506).map { findings.run(.damaged(damage, seed: $0)) }
+            findings.expect("damaged leaders with \(damage)", \.damagedLeaders, in: runs, atLeast: 1)
+            findings.expect("repairs of \(damage)", \.repairs, in: runs, atLeast: 1)
         }
     }
 

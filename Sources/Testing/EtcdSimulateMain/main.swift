@@ -10,6 +10,7 @@ var members: Int?
 var seconds: Int?
 var bug: PlantedBug?
 var scenario: Scenario?
+var damage: DatabaseDamage?
 var trace: (@Sendable (String) -> Void)?
 var arguments = CommandLine.arguments.dropFirst()
 
@@ -40,9 +41,16 @@ while let flag = arguments.popFirst() {
             exit(2)
         }
         scenario = named
+    case "--damage":
+        guard let named = arguments.popFirst().flatMap(DatabaseDamage.init) else {
+            print("--damage needs one of \(DatabaseDamage.allCases.map(\.rawValue).joined(separator: " "))")
+            exit(2)
+        }
+        damage = named
     case "--trace": trace = { print($0) }
     default:
-        print("usage: simulate --seed N [--seeds COUNT] [--members 3|5|7] [--time SECONDS] [--bug NAME] [--scenario NAME] [--trace]")
+        print("usage: simulate --seed N [--seeds COUNT] [--members 3|5|7] [--time SECONDS] [--bug NAME] [--scenario NAME]")
+        print("                [--damage NAME] [--trace]")
         exit(2)
     }
 }
@@ -56,7 +64,7 @@ func processorSeconds() -> Double {
 
 var failures: [UInt64] = []
 for seed in first..<first + seeds {
-    var one = scenario?.settings(seed: seed) ?? .varied(seed: seed)
+    var one = scenario?.settings(seed: seed) ?? damage.map { .damaged($0, seed: seed) } ?? .varied(seed: seed)
     one.members = members ?? one.members
     one.seconds = seconds ?? one.seconds
     if let bug {
@@ -71,7 +79,7 @@ for seed in first..<first + seeds {
             + "acknowledged \(counts.acknowledged) reads \(counts.reads) unknown \(counts.unknown) elections \(counts.elections) "
             + "crashes \(counts.crashes) stops \(counts.stops) with key index \(counts.startsWithKeyIndex)+\(counts.startsWithOlderKeyIndex) disk \(counts.diskErrors) snapshots \(counts.snapshotsSent)/\(counts.snapshotsInstalled) "
             + "members +\(counts.membershipChanges) -\(counts.removals) learners \(counts.learners) promoted \(counts.promotions) expired \(counts.leasesExpired) checkpoints \(counts.leaseCheckpoints) defragmented \(counts.defragmentations) shrunk \(counts.shrunkFiles) watched \(counts.watchEvents) progress \(counts.watchProgress) walks \(counts.catchUpScans) locks \(counts.locks) kept alive \(counts.keepAlives) by followers \(counts.followerKeepAlives) "
-            + "logins \(counts.logins) access changes \(counts.accessChanges) refused \(counts.refusals)"
+            + "logins \(counts.logins) access changes \(counts.accessChanges) refused \(counts.refusals) repaired \(counts.repairs)/\(counts.damages)"
     )
     if let violation = result.violation {
         failures.append(seed)

@@ -83,7 +83,8 @@ extension Simulation {
         }
         try checkers.responses.check(checkers.reference, isFinal: false)
         try checkers.watches.check(checkers.reference, isFinal: false)
-        if applied % Self.indexesPerDigest == 0, let digest = try digest(member) {
+        // A damaged member is compared only at the end. Until then, the checkers must not find its damage for it.
+        if applied % Self.indexesPerDigest == 0, !member.isVictim, let digest = try digest(member) {
             try checkers.equality.check(digest, at: applied, member.id)
         }
     }
@@ -146,6 +147,7 @@ extension Simulation {
                 throw Violation(checker: "state equality", text: "at the end \(member.name) holds \(digest), others \(last)")
             }
             last = digest
+            try checkRepaired(member)
         }
         // Checks first whether the checkers missed a committed entry. If so, the next checks would report all later writes as never
         // committed.

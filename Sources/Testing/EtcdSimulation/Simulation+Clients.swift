@@ -36,7 +36,9 @@ extension Simulation {
         for _ in 0..<20 { try send(.put(PutRequest(key: randomKey(), value: newValue(padding: 20_000))), of: member, isFlood: true) }
     }
 
-    private var servingMembers: [SimulatedMember] { members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now } }
+    private var servingMembers: [SimulatedMember] {
+        members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now && !$0.isInDoubt }
+    }
 
     func startOperation(of client: Int) throws(Violation) {
         if areClientsPaused { return }

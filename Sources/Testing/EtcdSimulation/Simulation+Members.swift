@@ -41,6 +41,7 @@ extension Simulation {
             snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: 1, minimumLeaseTTL: 2,
             seed: rng.next(), unsafeNoSync: false)
         result.existingCluster = member.existingCluster
+        result.repairsDatabase = settings.damage != nil
         result.logSegmentSizeBytes = 64 << 10
         result.databaseGrowStepBytes = 64 << 10
         // Half of all starts leave the search for free pages to the running member.
@@ -67,6 +68,7 @@ extension Simulation {
             services, name: member.name, clientURLs: ["http://\(member.name):2379"], walDirectory: "d/member/wal",
             tokenKind: settings.tokenKind, tokenLifetime: Self.tokenLifetime)
         result.automaticCheckpointInterval = Self.checkpointInterval
+        if settings.damage != nil { (result.repairsDatabase, result.comparisonInterval) = (true, .seconds(10)) }
         return result
     }
 
@@ -118,15 +120,20 @@ extension Simulation {
         record("\(member.name) starts \(hexadecimal(member.id)) life \(member.incarnation)")
         observed[member.id] = member.state?.appliedIndex ?? 0
         if wasInitialized { try checkRestart(member) }
-        if hasKeyIndex { try checkKeyIndex(member, isComplete: isKeyIndexComplete) }
+        if hasKeyIndex, !member.isVictim { try checkKeyIndex(member, isComplete: isKeyIndexComplete) }
         if let unsearchedDatabase { member.post(.request(DatabaseTask.search.rawValue, .searchFreePages(unsearchedDatabase, pause: {}))) }
-        member.post(.request(DatabaseTask.check.rawValue, .checkDatabase(pause: {})))
+        checkDatabase(member)
         let (slot, incarnation) = (member.slot, member.incarnation)
         scheduler.schedule(.tick(slot: slot, incarnation: incarnation), after: UInt64.random(in: 0...100_000_000, using: &rng))
         scheduler.schedule(.seal(slot: slot, incarnation: incarnation), after: .milliseconds(100))
         scheduler.schedule(.runPeriodicTasks(slot: slot, incarnation: incarnation), after: .milliseconds(500))
         scheduler.schedule(.compactionSlice(slot: slot, incarnation: incarnation), after: .milliseconds(10))
         scheduleIteration(member)
+    }
+
+    private func checkDatabase(_ member: SimulatedMember) {
+        member.nextDatabaseCheck = now + .milliseconds(2000)
+        member.post(.request(DatabaseTask.check.rawValue, .checkDatabase(pause: {})))
     }
 
     private func isDiskDown(_ member: SimulatedMember) -> Bool {
@@ -136,7 +143,7 @@ extension Simulation {
 
     private func checkRestart(_ member: SimulatedMember) throws(Violation) {
         guard let status = member.state?.raftStatus, let window = member.state?.replica.consensus.window,
-            let problems = member.state?.replica.apply.state.backend.fileReader.check()
+            let problems = member.isVictim ? [] : member.state?.replica.apply.state.backend.fileReader.check()
         else { return }
         try checkers.durability.restarted(
             member.id, term: status.term, vote: status.vote, lastIndex: window.last, problems: problems)
@@ -250,6 +257,8 @@ extension Simulation {
         scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
         recordConnections(of: member)
         member.post(.tick(connections: member.connections))
+        // This stands for the daily check, which finds the damage that no client reads.
+        if member.isVictim, now >= member.nextDatabaseCheck { checkDatabase(member) }
         scheduleIteration(member)
     }
 
@@ -321,7 +330,7 @@ extension Simulation {
             let unapplied = unobservedEntries(member)
             guard let effects = member.running?.handle(events, now: clock(member)) else { return }
             events = []
-            if let problem = member.running?.services.databaseProblem {
+            if !member.isVictim, let problem = member.running?.services.databaseProblem {
                 throw Violation(checker: "durability", text: "\(member.name) has a damaged database: \(problem)")
             }
             if settings.bug == .applyTwice { try applyAgain(member) }
@@ -359,6 +368,8 @@ extension Simulation {
         for (token, job) in effects.jobs { begin(job, token, of: member) }
         for (token, request) in effects.forwardedRequests { forward(request, token, from: member) }
         for (number, response) in effects.forwardedResponses { respond(number, response) }
+        for query in effects.queries { send(query, from: member) }
+        for case (let token, .copy(let copyAnswer)) in effects.hostResponses { answer(token, .copy(copyAnswer)) }
         for case (let token, .finished(let problem)) in effects.hostResponses {
             finished(DatabaseTask(rawValue: token), problem, of: member)
         }
@@ -378,6 +389,12 @@ extension Simulation {
         case .transferBegins(let target):
             counts.stallTransfers += 1
             record("\(member.name) transfers to \(hexadecimal(target)) because its disk hangs")
+        case .leadershipSettled where settings.damage != nil:
+            // Members compare their keys only in a cluster with a version.
+            member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))
+        case .repair(let event): try handle(event, of: member)
+        case .corruptionChanged(let corruption?):
+            guard member.isVictim else { throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption)") }
         case .quotaExceeded: counts.alarmsRaised += 1
         case .quota(.alarmEnds): counts.alarmsEnded += 1
         case .event(.memberRemoved(let id, _)):
@@ -385,6 +402,7 @@ extension Simulation {
             scheduler.schedule(.retire(slot: removed.slot), after: .milliseconds(2000))
         case .snapshotInstalled(let index):
             counts.snapshotsInstalled += 1
+            member.hasDamage = false
             member.replacedAt = member.state?.view.latestRevision ?? 0
             record("\(member.name) has installed the snapshot at \(index)")
         case .removed:

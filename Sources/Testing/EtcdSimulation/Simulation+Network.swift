@@ -89,6 +89,9 @@ extension Simulation {
 
     func post(_ snapshot: OutgoingSnapshot, from source: SimulatedMember) {
         counts.snapshotsSent += 1
+        if source.hasDamage, source.isInDoubt, RepairCopy(snapshot.message) == nil {
+            return report(source, snapshot.message.to, success: false)
+        }
         guard let target = member(snapshot.message.to), target.isRunning, !network.isCut(source.slot, target.slot) else {
             return report(source, snapshot.message.to, success: false)
         }
@@ -137,8 +140,7 @@ extension Simulation {
     private func receive(
         _ database: Bytes, _ message: Message, on target: SimulatedMember, number: UInt64
     ) throws(FileError) {
-        let index = message.snapshot?.metadata.index ?? 0
-        var receiver = try SnapshotReceiver(target.disk, directory: "d/member/snap", index: index, number: number)
+        var receiver = try SnapshotReceiver(target.disk, directory: "d/member/snap", for: message, number: number)
         try receiver.append(database)
         try receiver.finish()
     }

@@ -11,6 +11,7 @@
 //     Simulation+Watches            watch clients and the events that they get
 //     Simulation+Access             users, logins and permissions
 //     Simulation+Faults             random faults, and how they are healed
+//     Simulation+Damage             damaged databases, and the queries for hashes and copies
 //     Simulation+Overload           callers that compete for one resource
 //     Simulation+Scenarios          scripted faults that once showed a bug
 //     Simulation+Timeouts           scenarios about when a write ends
@@ -52,6 +53,7 @@ package final class Simulation {
     var watchClients: [SimulatedWatchClient] = []
     var watcherCount = 0
     var forwardedRequests: [UInt64: RequestInTransit] = [:]
+    var queries: [UInt64: QueryInTransit] = [:]
     /// The locks that clients own and the elections that they lead, by client.
     var heldLocks: [Int: (name: Bytes, release: ClientOperation.Kind)] = [:]
     /// The next requests of each contender, by client.
@@ -102,6 +104,7 @@ package final class Simulation {
         if settings.hangsLeaderDisk { scheduler.schedule(.hangLeaderDisk, after: .milliseconds(4000)) }
         if settings.replacesLeader { scheduler.schedule(.replaceLeader, after: .milliseconds(8000)) }
         if settings.hasFlood { scheduler.schedule(.flood, after: .milliseconds(2000)) }
+        if settings.damage != nil { scheduler.schedule(.damageDatabase, after: .milliseconds(3000)) }
         scheduler.schedule(.heal, at: faultsEnd)
         if let scenario = settings.scenario { try play(scenario) }
         if let resource = settings.overloaded { try overload(resource) }
@@ -164,6 +167,9 @@ package final class Simulation {
                 member.post(.closed(call))
                 scheduleIteration(member)
             }
+        case .queryArrives(let number): queryArrives(number)
+        case .queryEnds(let number): queryEnds(number)
+        case .damageDatabase: damageDatabase()
         case .fault: try fault()
         case .hangLeaderDisk: hangLeaderDisk()
         case .replaceLeader: try replaceLeader()

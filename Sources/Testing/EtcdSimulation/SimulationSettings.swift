@@ -110,6 +110,8 @@ package struct SimulationSettings: Sendable {
     package var checksReconfiguration = false
     /// The kind of token that clients get when they log in. `.none`: authentication is never enabled.
     package var tokenKind = TokenKind.none
+    /// What happens to the database of one member, up to twice. Members then compare their keys and repair themselves.
+    package var damage: DatabaseDamage?
     package var bug: PlantedBug?
     /// Called with every line of the trace.
     package var trace: (@Sendable (String) -> Void)?
@@ -124,6 +126,13 @@ package struct SimulationSettings: Sendable {
         (settings.seconds, settings.members, settings.clients) = (seconds, members, 3)
         (settings.servingSeconds, settings.catchUpSeconds) = (4, 2)
         (settings.faultPauseMax, settings.membershipShare) = (800, 10)
+        return settings
+    }
+
+    /// The settings of a short run in which a database is damaged. It ends late enough for the longest pauses of a repair.
+    package static func damaged(_ damage: DatabaseDamage, seed: UInt64) -> SimulationSettings {
+        var settings = short(seed: seed, seconds: 7)
+        (settings.damage, settings.catchUpSeconds) = (damage, 40)
         return settings
     }
 
@@ -147,6 +156,9 @@ package struct SimulationSettings: Sendable {
         if seed % 16 == 11 { (settings.hasContenders, settings.hasFaults, settings.tokenKind) = (true, seed % 32 != 11, .none) }
         if seed % 16 == 13 {
             (settings.overloaded, settings.hasFaults, settings.tokenKind) = (seed % 32 == 13 ? .log : .processor, false, .none)
+        }
+        if seed % 16 == 9 {
+            (settings.damage, settings.catchUpSeconds) = (DatabaseDamage.allCases.randomElement(using: &rng), 40)
         }
         // Among random faults, a replaced leader rarely survives until it can make a mistake.
         if seed % 16 == 15 {
@@ -236,6 +248,12 @@ package struct SimulationCounts: Sendable, Hashable {
     /// The number of NOSPACE alarms that members have raised. `alarmsEnded` counts those that have ended by themselves.
     package var alarmsRaised = 0
     package var alarmsEnded = 0
+    /// How often a database was damaged, and how often it was a leader's.
+    package var damages = 0
+    package var damagedLeaders = 0
+    /// Databases that a copy has replaced, and those among them that were kept.
+    package var repairs = 0
+    package var keptDatabases = 0
     package var diskErrors = 0
     package var partitions = 0
     package var transfers = 0

@@ -39,6 +39,8 @@ final class HostedMember {
     var jobKinds: [JobKind] = []
     /// The snapshots for other members, in order.
     private(set) var snapshots: [OutgoingSnapshot] = []
+    /// The questions to other members, in order.
+    var queries: [AddressedQuery] = []
     /// The number of watchers in each scan of the history on another thread, in order.
     private(set) var scanSizes: [Int] = []
     /// Whether the key index came from its file.
@@ -55,7 +57,7 @@ final class HostedMember {
     ///   - readMemoryBudget: the memory for unread responses and running large reads, in bytes.
     init(
         _ disk: SimulatedDisk = SimulatedDisk(seed: 1), quotaBytes: UInt64 = 0, requestBytesMax: Int = 1 << 20,
-        startMilliseconds: UInt64 = 1, readMemoryBudget: Int = 256 << 20, tokenKind: TokenKind = .simple
+        startMilliseconds: UInt64 = 1, readMemoryBudget: Int = 256 << 20, tokenKind: TokenKind = .simple, repairs: Bool = false
     ) throws {
         self.disk = disk
         try disk.createDirectory("d", mode: 0o700)
@@ -75,8 +77,9 @@ final class HostedMember {
             transactionOperationsMax: 128, requestTimeout: .seconds(7), quotaBytes: quotaBytes, electionTimeout: .seconds(1),
             watchProgressInterval: .seconds(600), startMilliseconds: startMilliseconds)
         services.readMemoryBudget = readMemoryBudget
-        let settings = MemberSettings(
+        var settings = MemberSettings(
             services, name: "a", clientURLs: ["http://127.0.0.1:2379"], walDirectory: "d/member/wal", tokenKind: tokenKind)
+        settings.repairsDatabase = repairs
         let statistics = bootstrapped.statistics
         keyIndexFile = bootstrapped.keyIndexFile
         bootstrapped.split { replica, log, commit in
@@ -111,6 +114,7 @@ final class HostedMember {
             forwardedRequests += effects.forwardedRequests.map(\.1)
             hostResponses += effects.hostResponses.map(\.1)
             snapshots += effects.snapshots
+            queries += effects.queries
             jobKinds += effects.jobs.map(\.1.kind)
             for case .history(_, let requests, _) in effects.jobs.map(\.1) { scanSizes.append(requests.count) }
             pausedJobs += effects.jobs

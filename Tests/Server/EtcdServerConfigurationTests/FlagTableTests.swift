@@ -11,7 +11,7 @@ import Testing
         #expect(
             ours.subtracting(theirs)
                 == [
-                    "access-log", "access-log-rotation-config-json", "access-log-verbs", "auto-shrink-free-percent",
+                    "access-log", "access-log-rotation-config-json", "access-log-verbs", "auto-repair", "auto-shrink-free-percent",
                     "backup-command", "backup-every", "backup-keep", "backup-key-file", "backup-to", "client-limits",
                     "cluster-version-ceiling", "config-file", "enable-status-page", "lease-checkpoint-interval",
                     "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "version", "test.coverprofile",

@@ -107,6 +107,15 @@ struct StatusPageTests {
         #expect(data.findings.map(\.title) == ["m1 refuses ordinary writes", "m3 reports a problem"])
     }
 
+    @Test("a running repair needs no replacement, and a finished one is a notice")
+    func repairs() {
+        var data = healthy
+        data.members[0].report?.lastRepair = "It has taken its database from m2"
+        data.members[2].report?.errors = ["the database file is damaged: page 3", RepairStatus.runningText + " with a copy from m2"]
+        #expect(data.findings.map(\.title) == ["m3 is repairing itself", "m1 has repaired itself"])
+        #expect(!page(data).contains("member replace"))
+    }
+
     @Test("learners, members that never started and those that lag are no reason to worry, or only if they lag far")
     func progress() {
         var data = healthy

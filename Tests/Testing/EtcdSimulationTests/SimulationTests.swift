@@ -28,6 +28,16 @@ struct SimulationTests {
         #expect(result.counts.suspendedLeaders == 1 && result.counts.elections > 1, "seed \(seed)")
     }
 
+    /// With an even seed, it is the leader's database.
+    @Test("a member repairs its damaged database", arguments: [(DatabaseDamage.lostPages, UInt64(2)), (.lostFile, 1), (.lostChecksums, 1)])
+    func repair(damage: DatabaseDamage, seed: UInt64) {
+        var settings = SimulationSettings.damaged(damage, seed: seed)
+        (settings.hasFaults, settings.clients, settings.seconds, settings.catchUpSeconds) = (false, 2, 5, 10)
+        let result = Simulation(settings).run()
+        #expect(result.violation == nil, "seed \(seed): \(String(describing: result.violation))")
+        #expect(result.counts.repairs > 0 && (result.counts.keptDatabases > 0) == (damage == .lostChecksums), "seed \(seed)")
+    }
+
     @Test("scripted situations come about, and run clean", arguments: Scenario.allCases, UInt64(1)...2)
     func regressions(scenario: Scenario, seed: UInt64) {
         let violation = Simulation(scenario.settings(seed: seed)).run().violation

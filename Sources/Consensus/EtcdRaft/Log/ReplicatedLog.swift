@@ -198,7 +198,7 @@ struct ReplicatedLog: Sendable {
     // MARK: Applying
 
     /// The last index that may be applied now. Without `allowUnstable`, entries must be saved on this member first.
-    private func lastAppliable(allowUnstable: Bool) -> LogIndex {
+    func lastAppliable(allowUnstable: Bool) -> LogIndex {
         allowUnstable ? committed : min(committed, unstable.start - 1)
     }
 

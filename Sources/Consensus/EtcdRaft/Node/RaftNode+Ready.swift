@@ -7,13 +7,16 @@
 // `messages` back until this save is done, because a candidate must not forget its term. They are not among the `responses`, as in
 // etcd's implementation.
 
-import EtcdBase
+package import EtcdBase
 import EtcdRaftMessages
 
 extension RaftNode {
     /// Whether committed entries may be handed out for applying before this member has saved them. This is safe without
     /// `asyncStorageWrites`, because the owner then saves the entries of a Ready before it applies any.
     private var appliesUnsaved: Bool { !configuration.asyncStorageWrites }
+
+    /// The last entry that may be applied. A size limit may keep `ready()` from handing it out yet.
+    package var lastAppliable: LogIndex { log.lastAppliable(allowUnstable: appliesUnsaved) }
 
     /// Whether `ready()` would return any work.
     package var hasReady: Bool {

@@ -48,6 +48,7 @@ enum HashContinuation {
     /// - Parameter revision: the revision for the header of the response.
     case client(revision: Int64, any ResponseWriter)
     case host(token: UInt64)
+    case comparison(number: UInt64)
     case compactionBegun
     case compactionFinished(CompactionReport)
 }
@@ -120,6 +121,7 @@ extension MemberServices {
         switch continuation {
         case .client(let revision, let writer): maintenance.respond(withHash: outcome, revision: revision, writer)
         case .host(let token): member.respond(toHost: token, .hash(outcome))
+        case .comparison(let number): damage.comparison.hashed(outcome, number: number)
         case .compactionBegun: if case .success(let hash) = outcome { member.record(.compactionHashed(hash)) }
         case .compactionFinished(var report):
             report.hash = try? outcome.get().hash

@@ -72,6 +72,11 @@ final class DatabaseCheck {
         if replacements == 0, damage == nil { otherDamage = .backend(error) }
     }
 
+    /// Records why the current file cannot be loaded or written.
+    func foundUnusable(_ error: BBoltError) {
+        if damage == nil { otherDamage = .backend(error) }
+    }
+
     /// Reports new damage, and begins to search for the damaged keys. To be called with every tick.
     func tick() {
         guard !isReported, let problem else { return }

@@ -17,8 +17,11 @@ package struct MemberCorruption: Sendable, Equatable {
 
 extension MemberCorruption: CustomStringConvertible {
     package var description: String {
-        "this member serves no reads until it is replaced with `etcdctl member replace`, because its "
-            + (self == .authRevision ? "users and roles" : "keys at revision \(revision)") + " differ from those of a majority"
+        "this member serves no reads until it is repaired, or replaced with `etcdctl member replace`, because \(cause)"
+    }
+
+    var cause: String {
+        "its " + (self == .authRevision ? "users and roles" : "keys at revision \(revision)") + " differ from those of a majority"
     }
 }
 

@@ -30,6 +30,8 @@ package enum HostRequest: Sendable {
     case searchFreePages(ReadTransaction, pause: @Sendable () -> Void)
     /// Checks the database file. The response is `finished`. There is none if a leader's snapshot replaces the database first.
     case checkDatabase(pause: @Sendable () -> Void)
+    /// A damaged member asks for a copy of the database. The response is `copy`, and the copy leaves like a snapshot.
+    case sendCopy(CopyRequest)
 }
 
 package enum HostResponse: Sendable {
@@ -39,6 +41,7 @@ package enum HostResponse: Sendable {
     case hash(Result<HashKVResult, MVCCError>)
     /// Nil if the token is invalid.
     case user(String?)
+    case copy(CopyAnswer)
     /// - Parameter problem: nil if the task has succeeded and found nothing wrong.
     case finished(problem: String?)
 }
@@ -55,6 +58,7 @@ extension MemberServices {
             shared.jobs.flush(then: .keyIndex(.saveKeyIndex(checkpoint, to: file, pause: pause), hostToken: token))
         case .searchFreePages(let database, let pause):
             shared.jobs.run(.searchFreePages(database, pause: pause), then: .freePages(hostToken: token))
+        case .sendCopy(let request): member.respond(toHost: token, .copy(damage.source.answer(request)))
         case .checkDatabase(let pause): maintenance.databaseCheck.run(hostToken: token, pause: pause)
         }
     }

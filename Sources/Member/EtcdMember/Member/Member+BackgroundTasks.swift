@@ -32,6 +32,8 @@ struct BackgroundTasks {
     var pagesForgottenAt = Instant(nanoseconds: 0)
     /// Whether the disk was hanging when the host was last notified.
     var isStalled = false
+    /// Whether a damaged database kept entries from being applied in the last step.
+    var hasStoppedApplying = false
     /// Whether the next step should propose the due checkpoints of leases.
     var isCheckpointTime = false
     /// Running compactions by revision.
@@ -109,7 +111,9 @@ extension Member {
         services.isLearner = state.membership.isLocalLearner
         switch event {
         case .memberPublished(let member) where member.id == state.settings.services.memberID: published(member)
-        case .alarmsChanged: state.quota.alarmChanged(isRaised: state.hasNoSpaceAlarm, state.statistics)
+        case .alarmsChanged:
+            state.quota.alarmChanged(isRaised: state.hasNoSpaceAlarm, state.statistics)
+            if state.alarms.contains(.corrupt) { services.damage.comparison.hurry() }
         case .quotaExceeded: services.raiseNoSpace()
         case .compactionBegins(let revision, let before): compactionBegins(at: revision, before)
         case .compacted(let revision): compactionFinished(revision)

@@ -33,6 +33,9 @@ package struct Member: ~Copyable {
         let state = MemberState(settings, replica, statistics: statistics, clock: clock)
         let services = MemberServices(state)
         services.isLearner = state.membership.isLocalLearner
+        if let problem = state.replica.repair.loadProblem {
+            services.maintenance.databaseCheck.foundUnusable(.changed(path: "at the start", reason: problem))
+        }
         clientCalls = (0..<settings.clientLoops).map { _ in ClientCalls(services) }
         self.state = state
         self.services = services
@@ -115,7 +118,11 @@ package struct Member: ~Copyable {
         case .logged(let replies): state.replica.logReplied(replies)
         case .committed(let replies): for reply in replies { committed(reply) }
         case .finished(let token, let result, let nanoseconds): services.jobDone(token, result, nanoseconds: nanoseconds)
-        case .messages(let messages): for message in messages { state.replica.receive(message) }
+        case .messages(let messages):
+            for message in messages {
+                if let copy = RepairCopy(message) { services.damage.repair.arrived(copy) } else { state.replica.receive(message) }
+            }
+        case .peerAnswered(let query, let answer): services.damage.answered(query, answer)
         case .unreachable(let id): state.replica.consensus.reportUnreachable(id)
         case .snapshotReported(let id, let succeeded): state.replica.reportSnapshot(id, success: succeeded, now: state.now)
         case .forwarded(let token, let request): services.respond(to: request, token: token)
@@ -125,6 +132,7 @@ package struct Member: ~Copyable {
             state.replica.tick(now: state.now)
             recordStall()
             services.maintenance.databaseCheck.tick()
+            controlDamage()
             services.expire(now: state.now)
         case .seal: if state.replica.apply.hasUnsealedChanges { state.replica.apply.seal() }
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
@@ -136,7 +144,9 @@ package struct Member: ~Copyable {
         case .campaign: state.replica.consensus.campaign()
         case .transferLeadership(let target): state.replica.consensus.transferLeadership(to: target)
         case .defragment: defragment(0)
-        case .corruptionChanged(let corruption): corruptionChanged(corruption)
+        case .corruptionChanged(let corruption):
+            if corruption != nil { services.damage.comparison.hurry() }
+            corruptionChanged(corruption)
         case .limitsChanged(let limits): services.admission.set(limits)
         case .request(let token, let request): services.begin(request, token: token)
         case .propose(let body): services.proposeInternally(body)
@@ -154,13 +164,26 @@ package struct Member: ~Copyable {
             state.statistics = result.statistics
             do throws(StateLoadError) {
                 try state.replica.installed(snapshot, result, keys)
-                services.storeReplaced()
-                // Forgets the row counts of running compactions. The compactions continue in the new store, whose count of removed
-                // rows starts at zero.
-                tasks.compactions = [:]
+                services.damage.repair.snapshotInstalled()
+                storeReplaced()
             } catch {
                 fail(.snapshot(error))
             }
+        case .repaired(let copy, let result, let keys, let oldFile):
+            state.statistics = result.statistics
+            do throws(StateLoadError) {
+                guard try state.replica.repaired(copy, result, keys) else { return }
+                services.damage.repair.installed(copy, oldFile: oldFile)
+                storeReplaced()
+            } catch {
+                fail(.snapshot(error))
+            }
+        case .copyRefused(let copy, let result, let reason):
+            state.replica.copyRefused(result)
+            services.damage.repair.refused(copy, reason)
+        case .unwritable(let error):
+            state.replica.databaseBecameUnwritable()
+            services.maintenance.databaseCheck.foundUnusable(error)
         case .defragmented(let token, let result):
             state.statistics = result.statistics
             state.replica.committed(result)
@@ -171,6 +194,15 @@ package struct Member: ~Copyable {
             services.defragmented(token, EtcdError(code: .unknown, message: error.description))
         case .shrinkingFailed(let error): state.record(.shrinkingFailed(error))
         }
+    }
+
+    private mutating func storeReplaced() {
+        services.storeReplaced()
+        // Forgets the row counts of running compactions. The compactions continue in the new store, whose count of removed rows starts
+        // at zero.
+        tasks.compactions = [:]
+        // The new database has replaced all data of this member, also the corrupt ones.
+        corruptionChanged(nil)
     }
 
     private mutating func compactionSlice() {
@@ -194,7 +226,8 @@ package struct Member: ~Copyable {
         if let job = state.replica.apply.state.takeJob() { services.shared.jobs.run(.entry(job), then: .entry) }
         services.setDatabaseBehind(state.replica.apply.isDatabaseBehind)
         passResults()
-        recordFirstCommit()
+        if state.replica.hasStoppedApplying { applyingStopped() } else { recordFirstCommit() }
+        tasks.hasStoppedApplying = state.replica.hasStoppedApplying
         services.resumeRequests()
     }
 
@@ -274,8 +307,6 @@ package struct Member: ~Copyable {
             services.isLearner = state.membership.isLocalLearner
             state.quota.alarmReplaced(isRaised: state.hasNoSpaceAlarm)
             publishedBySnapshot()
-            // The leader's snapshot has replaced all data of this member, also the corrupt ones.
-            corruptionChanged(nil)
         }
         if out.removesLocalMember { state.record(.removed) }
     }

@@ -32,6 +32,8 @@ package enum MemberEvent: Sendable {
     /// A request that another member has forwarded because it considers this member the leader. The response must have the same
     /// token.
     case forwarded(UInt64, ForwardedRequest)
+    /// The answer to one of `Effects.queries`.
+    case peerAnswered(AddressedQuery, PeerAnswer)
     /// A heartbeat interval has passed.
     /// - Parameter connections: the other members that are connected, and since when.
     case tick(connections: [MemberID: Instant])
@@ -73,6 +75,8 @@ package struct Effects {
     package var messages: [Message] = []
     /// Snapshots for other members. The host reports the end of each as an event.
     package var snapshots: [OutgoingSnapshot] = []
+    /// Questions to other members about their data.
+    package var queries: [AddressedQuery] = []
     /// Work for other threads. Each result comes back with the job's token.
     package var jobs: [(UInt64, Job)] = []
     /// Requests for the leader. Each response comes back with the request's token.
@@ -135,6 +139,9 @@ package enum MemberNotice: Sendable {
     case membershipChangeRefused(RefusedMembershipChange)
     /// The member has stopped serving reads, or serves them again.
     case corruptionChanged(MemberCorruption?)
+    /// This member's keys are those of a majority.
+    case keysAgreed(HashKVResult)
+    case repair(RepairEvent)
     case invalidToken(String)
     case loginRefused(user: String, AuthError)
     case wrongPassword(user: String)

@@ -22,6 +22,10 @@ package struct MemberSettings: Sendable {
     /// How often the leader proposes checkpoints of leases while all members are known to support them. Nil if
     /// `BootstrapSettings.leaseCheckpointInterval` decides, whatever the other members support.
     package var automaticCheckpointInterval: Duration? = Lessor.checkpointIntervalDefault
+    /// Whether a damaged database is replaced with another member's copy (`--auto-repair`).
+    package var repairsDatabase = false
+    /// How often the keys are compared with those of the voters; nil for never, not even after a start.
+    package var comparisonInterval: Duration?
 
     package init(
         _ services: ServiceSettings, name: String, clientURLs: [String], walDirectory: String, clientLoops: Int = 1,

@@ -41,6 +41,8 @@ extension MemberState {
 }
 
 extension EtcdError {
+    static let notApplying = EtcdError(
+        code: .unavailable, message: "etcdserver: this member applies no entries, because its database is damaged")
     static let databaseStalled = EtcdError(
         code: .unavailable, message: "etcdserver: the disk does not answer: a read of the database does not end")
 

@@ -32,11 +32,13 @@ struct ServiceEffects {
     var notices: [MemberNotice] = []
     var forwardedResponses: [(UInt64, ForwardedResponse)] = []
     var hostResponses: [(UInt64, HostResponse)] = []
+    var queries: [AddressedQuery] = []
 
     mutating func move(to effects: inout Effects) {
         swap(&effects.notices, &notices)
         swap(&effects.forwardedResponses, &forwardedResponses)
         swap(&effects.hostResponses, &hostResponses)
+        swap(&effects.queries, &queries)
     }
 }
 

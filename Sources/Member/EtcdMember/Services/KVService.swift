@@ -4,6 +4,7 @@ import EtcdAdmission
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
+import EtcdReplica
 import EtcdStateMachine
 import EtcdTracing
 
@@ -124,6 +125,7 @@ final class KVService {
         if isSerializable { return respond(to: probe) }
         // Serializable probes still succeed, because a failure would make an orchestrator restart the member, which would not help.
         if let corruption = member.corruption { return probe.finish(EtcdError(code: .unavailable, message: corruption.description)) }
+        if member.replica.hasStoppedApplying { return probe.finish(.notApplying) }
         if member.isDatabaseStalled { return probe.finish(.databaseStalled) }
         if member.isStalled { return probe.finish(.stalled(member.settings.walDirectory)) }
         reads.wait(then: .probe(probe), now: member.now)

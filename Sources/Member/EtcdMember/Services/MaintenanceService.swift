@@ -36,6 +36,8 @@ final class MaintenanceService {
     private var defragmentations: [UInt64: any ResponseWriter] = [:]
     private var snapshotReaders = SnapshotReaders()
     private(set) lazy var databaseCheck = DatabaseCheck(member, jobs, self)
+    /// Set once, because the repair needs `databaseCheck`.
+    var repair: DatabaseRepair?
 
     init(_ shared: SharedComponents, _ hasher: KeyHasher, _ health: HealthService) {
         member = shared.member
@@ -77,7 +79,8 @@ final class MaintenanceService {
     }
 
     /// The response to a `Status` request.
-    func status() -> Bytes {
+    /// - Parameter isForPage: adds the last repair, in a field that etcd's message does not have.
+    func status(isForPage: Bool = false) -> Bytes {
         let raft = member.raftStatus
         let statistics = member.statistics
         let membership = member.membership
@@ -93,6 +96,7 @@ final class MaintenanceService {
         if member.quota.refusesWrites { writer.explicit(8, QuotaMonitor.refusalText) }
         if let corruption = member.corruption { writer.explicit(8, corruption.description) }
         if let report = databaseCheck.reportWithKeys { writer.explicit(8, report) }
+        if let problem = repair?.status.problem { writer.explicit(8, problem) }
         writer.field(9, Int64(statistics.sizeInUseBytes))
         writer.field(10, membership.isLocalLearner)
         writer.field(11, member.storageVersion?.description ?? "")
@@ -102,6 +106,7 @@ final class MaintenanceService {
         downgrade.field(1, membership.downgrade.isEnabled)
         downgrade.field(2, membership.downgrade.targetVersion)
         writer.explicit(13, downgrade.bytes)
+        if isForPage, let outcome = repair?.status.outcome { writer.explicit(1000, outcome) }
         return member.message(member.view.latestRevision, writer.bytes, term: raft.term)
     }
 

@@ -4,6 +4,7 @@ import EtcdAdmission
 import EtcdBase
 import EtcdMessages
 import EtcdRaft
+import EtcdReplica
 
 extension MemberServices {
     /// Begins a call with one request. Its response may be a stream.
@@ -27,13 +28,14 @@ extension MemberServices {
     package func keepAlive(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isStopped { return writer.finish(.stopped) }
         if isLearner { return writer.finish(.notSupportedForLearner) }
+        if member.replica.hasStoppedApplying { return writer.finish(.unhealthy) }
         leases.keepAlive(request, metadata, writer)
     }
 
     /// Handles one request of a watch stream.
     package func watch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isLearner { return writer.finish(.notSupportedForLearner) }
-        if member.corruption != nil { return writer.finish(.unhealthy) }
+        if member.corruption != nil || member.replica.hasStoppedApplying { return writer.finish(.unhealthy) }
         watchService.watch(request, metadata, writer)
     }
 
@@ -68,6 +70,7 @@ extension MemberServices {
     private func checkServes(_ request: CheckedRequest, _ metadata: CallMetadata) throws(EtcdError) {
         if isLearner { try checkLearnerServes(request) }
         if member.corruption != nil { try checkCorruptMemberServes(request) }
+        if member.replica.hasStoppedApplying { try checkStoppedMemberServes(request) }
         if metadata.requiresLeader, member.raftStatus.lead == 0 { throw .noLeader }
     }
 

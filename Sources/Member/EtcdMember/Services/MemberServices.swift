@@ -29,6 +29,7 @@ package final class MemberServices {
     let usage: UsageService
     let queues: KeyQueues
     let hasher: KeyHasher
+    let damage: DamageControl
     private var leaderAbsence: LeaderAbsence
     /// Whether there has been no leader for three election timeouts.
     package private(set) var hasLostLeader = false
@@ -47,6 +48,8 @@ package final class MemberServices {
         hasher = KeyHasher(shared)
         health = HealthService(member.settings.services)
         maintenance = MaintenanceService(shared, hasher, health)
+        damage = DamageControl(shared, hasher, maintenance.databaseCheck)
+        maintenance.repair = damage.repair
         usage = UsageService(shared, watches)
         queues = KeyQueues(shared, kv, watches)
         locks = LockService(shared, queues)
@@ -177,6 +180,8 @@ package final class MemberServices {
 
     /// Responds to a request that another member has forwarded for its client.
     func respond(to request: ForwardedRequest, token: UInt64) {
+        // The follower repeats the request at the next leader.
+        if member.replica.hasStoppedApplying { return member.respond(toFollower: token, .unreachable) }
         switch request {
         case .renewLease(let id, let waits): leases.respond(.renewal(waits: waits), of: id, toFollower: token)
         case .timeToLive(let id, let wantsKeys): leases.respond(.timeToLive(wantsKeys: wantsKeys), of: id, toFollower: token)
@@ -197,12 +202,13 @@ package final class MemberServices {
     package var compactionHashes: CompactionHashes { hasher.compactions }
 
     /// The encoded response to a `Status` request, for the status page of another member.
-    package var statusResponse: Bytes { maintenance.status() }
+    package var statusResponse: Bytes { maintenance.status(isForPage: true) }
 
     /// To be called when a leader's snapshot has replaced the store, before any other event is handled. What is known about the old
     /// one no longer counts, and a progress notification must not come before the events that the snapshot contains.
     package func storeReplaced() {
         hasher.storeReplaced()
+        damage.comparison.storeReplaced()
         maintenance.databaseCheck.storeReplaced()
         watches.storeReplaced()
     }

@@ -256,6 +256,11 @@ package struct Applier: ~Copyable {
         isReplaced = true
     }
 
+    /// Goes on with the old state, because its replacement has failed.
+    mutating func cancelReplacement() {
+        isReplaced = false
+    }
+
     /// Replaces the state with the one in the database of `result`. Requests that waited for the old database are completed,
     /// because the new one has at least what they waited for.
     ///

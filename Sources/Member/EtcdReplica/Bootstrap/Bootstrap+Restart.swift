@@ -91,17 +91,17 @@ extension Bootstrap {
         do throws(StateLoadError) {
             if let correction = try state.correctMembership(by: history) { record(.membershipCorrected(correction)) }
         } catch {
-            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)")
+            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", isDatabaseDamaged: true)
         }
     }
 
-    private func mapLogError<R: ~Copyable>(_ failure: String, _ body: () throws(WALError) -> R) throws(BootstrapError) -> R {
+    func mapLogError<R: ~Copyable>(_ failure: String, _ body: () throws(WALError) -> R) throws(BootstrapError) -> R {
         do throws(WALError) { return try body() } catch { throw BootstrapError("\(failure): \(error)") }
     }
 
     private func storedMeta(_ reader: ReadTransaction) throws(BootstrapError) -> StoredMeta {
         let meta: StoredMeta
-        do throws(BBoltError) { meta = try StoredMeta(reader) } catch { throw BootstrapError("\(error)") }
+        do throws(BBoltError) { meta = try StoredMeta(reader) } catch { throw BootstrapError("\(error)", isDatabaseDamaged: true) }
         if let version = meta.storageVersion, version.withoutPatch > SemanticVersion.server.withoutPatch {
             throw BootstrapError(
                 "cannot open \(settings.databasePath): its storage version \(version) is newer than \(SemanticVersion.server)")
@@ -116,7 +116,7 @@ extension Bootstrap {
         return meta
     }
 
-    private func identity(_ scanned: WALContents) throws(BootstrapError) -> LogMetadata {
+    func identity(_ scanned: WALContents) throws(BootstrapError) -> LogMetadata {
         do throws(WireError) {
             return try LogMetadata(decoding: scanned.metadata)
         } catch {
@@ -134,7 +134,7 @@ extension Bootstrap {
         if meta.consistentIndex == 0, let newest = recorded.last, newest.index > 0 {
             throw BootstrapError(
                 "\(settings.databasePath) is missing or empty, but the WAL in \(settings.walDirectory) continues from a snapshot at "
-                    + "index \(newest.index). Replace the member, or restore a backup")
+                    + "index \(newest.index). Replace the member, or restore a backup", isDatabaseDamaged: true)
         }
         if let newest = snapshots.newestUsable(recorded, applied: meta.consistentIndex) { return newest }
         guard let oldest = recorded.first else { return WALSnapshot(index: 0, term: 0) }
@@ -145,7 +145,7 @@ extension Bootstrap {
         }
         throw BootstrapError(
             "\(settings.databasePath) has applied up to index \(meta.consistentIndex), but the WAL in "
-                + "\(settings.walDirectory) begins at snapshot index \(oldest.index)")
+                + "\(settings.walDirectory) begins at snapshot index \(oldest.index)", isDatabaseDamaged: true)
     }
 
     private func history(
@@ -205,7 +205,7 @@ extension Bootstrap {
     /// Throws if the directory has keys of the v2 API, because this member's next snapshot would lose them. Writes nothing.
     private func refuseV2Keys(_ snapshot: WALSnapshot, _ reader: ReadTransaction) throws(BootstrapError) {
         let rows: MembershipRows
-        do throws(BBoltError) { rows = try MembershipRows(reader) } catch { throw BootstrapError("\(error)") }
+        do throws(BBoltError) { rows = try MembershipRows(reader) } catch { throw BootstrapError("\(error)", isDatabaseDamaged: true) }
         // Clusters of version 3.6 and later have no members with the v2 API. So their members need not read the log once more at
         // each start.
         let version = rows.clusterVersion.flatMap { SemanticVersion($0.description) }
@@ -226,7 +226,7 @@ extension Bootstrap {
 
     // MARK: Carrying out the plan
 
-    private func storage(_ plan: RestartPlan) throws(BootstrapError) -> MemoryStorage {
+    func storage(_ plan: RestartPlan) throws(BootstrapError) -> MemoryStorage {
         var storage = MemoryStorage(hardState: plan.hardState, snapshot: Snapshot(metadata: plan.start))
         do throws(StorageError) {
             try storage.append(plan.entries)

@@ -79,7 +79,7 @@ package struct Bootstrap {
         switch BootstrapPlan(hasLog: hasLog, settings: settings) {
         case .newCluster: return try startNew(try openNewBackend())
         case .joinCluster: return try join(try openNewBackend())
-        case .restart: return try restart(forcing: false)
+        case .restart: return try restartOrAwaitRepair()
         case .forceNewCluster: return try restart(forcing: true)
         }
     }
@@ -113,6 +113,7 @@ package struct Bootstrap {
             // Creating the log makes its own directory durable, but not the directories above it.
             try fileSystem.syncDirectory(parentDirectory(of: settings.memberDirectory))
             try fileSystem.syncDirectory(settings.memberDirectory)
+            try repairFiles.recover()
             for name in try snapshots.removeTemporaries() { record(.removedTemporary(name)) }
             return try WALDirectory.holdsLog(fileSystem, settings.walDirectory)
         } catch {
@@ -122,7 +123,7 @@ package struct Bootstrap {
 
     var snapshots: SnapshotFiles { SnapshotFiles(fileSystem, directory: settings.snapshotDirectory) }
 
-    private var databaseOptions: DatabaseOptions {
+    var databaseOptions: DatabaseOptions {
         var options = DatabaseOptions()
         // The database can exceed its quota a little, and the mapping doubles if that is not enough. The address space may be limited.
         if settings.quotaBytes > 0 {
@@ -173,9 +174,9 @@ package struct Bootstrap {
             if case .changed = error {
                 throw BootstrapError(
                     "failed to open backend: \(error). The file is damaged: replace the member, or restore a backup. To start with the "
-                        + "data as they are, remove \(settings.keyIndexPath)")
+                        + "data as they are, remove \(settings.keyIndexPath)", isDatabaseDamaged: true)
             }
-            throw BootstrapError("failed to open backend: \(error)")
+            throw BootstrapError("failed to open backend: \(error)", isDatabaseDamaged: error.isDamage)
         }
     }
 
@@ -299,7 +300,7 @@ package struct Bootstrap {
                 return try store.restore(reader)
             }
         } catch {
-            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)")
+            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", isDatabaseDamaged: true)
         }
     }
 
@@ -341,11 +342,11 @@ package struct Bootstrap {
             confState: snapshot.confState, snapshotIndex: snapshot.index,
             configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks))
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
+        var commit = BackendWriter(
+            committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, keyIndexFile: keyIndexFile)
+        commit.outlivesDamage = settings.repairsDatabase
         return BootstrappedMember(
-            replica: replica, log: WALWriter(log: log, snapshots: snapshots),
-            commit: BackendWriter(
-                committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions,
-                keyIndexFile: keyIndexFile),
+            replica: replica, log: WALWriter(log: log, snapshots: snapshots), commit: commit,
             localID: localID, clusterID: clusterID, wasInitialized: wasInitialized, statistics: statistics,
             unsearchedDatabase: unsearched, keyIndexFile: keyIndexFile)
     }

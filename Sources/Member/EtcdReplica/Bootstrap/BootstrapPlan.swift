@@ -44,6 +44,8 @@ package struct BootstrapSettings: Sendable {
     package var deferredSearchBytes: Range<UInt64> = 0..<0
     /// Whether the database file gives free space back to the file system.
     package var databaseShrinking = ShrinkOptions()
+    /// Whether a member with a damaged database goes on without it, so that it can get another member's copy.
+    package var repairsDatabase = false
 
     package init(
         name: String, memberDirectory: String, walDirectory: String, snapshotDirectory: String,
@@ -109,8 +111,11 @@ package enum BootstrapPlan: Sendable, Equatable {
 /// The reason why a member cannot start.
 package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package var description: String
+    /// Whether another database would remove the reason.
+    let isDatabaseDamaged: Bool
 
-    package init(_ description: String) {
+    package init(_ description: String, isDatabaseDamaged: Bool = false) {
         self.description = description
+        self.isDatabaseDamaged = isDatabaseDamaged
     }
 }

@@ -17,6 +17,11 @@ package enum CommitRequest: Sendable {
     case pin(UInt64)
     /// Replace the database with the one that was received for this snapshot.
     case install(Snapshot)
+    /// Check another member's copy, and replace the damaged database with it.
+    /// - Parameter doubtsKeyIndex: whether the stored key index may have the damage, too.
+    case repair(RepairCopy, keepsOldFile: Bool, doubtsKeyIndex: Bool)
+    /// Remove a copy that is not needed.
+    case discard(RepairCopy)
     /// Return free space to the file system, if there are no changes to commit.
     case shrink
     /// Use the free pages of the opened database, which were searched while the member ran.
@@ -51,6 +56,12 @@ package enum CommitReply: Sendable {
     case pinned(UInt64, CommitResult)
     /// The reply to `install`, with the keys in the new database or the reason why they cannot be read.
     case installed(Snapshot, CommitResult, Result<StoredKeys, MVCCError>)
+    /// - Parameter oldFile: where the old database is kept; nil if it was removed.
+    case repaired(RepairCopy, CommitResult, StoredKeys, oldFile: String?)
+    /// The copy cannot be read, and is removed. The result is that of the old database.
+    case copyRefused(RepairCopy, CommitResult, reason: String)
+    /// A commit has met a damaged page. Nothing more is written until the database is replaced.
+    case unwritable(BBoltError)
     /// The database could not return free space to the file system. It is unchanged and stays in use.
     case shrinkingFailed(BBoltError)
 }
@@ -61,6 +72,10 @@ package struct BackendWriter: ~Copyable {
     private let fileSystem: any FileSystem
     private let options: DatabaseOptions
     package let keyIndexFile: KeyIndexFile
+    /// Whether a damaged page is a reply, because the member can repair it, and not an error.
+    var outlivesDamage = false
+    /// Whether the database waits for its replacement, and accepts no changes.
+    var isUnwritable = false
 
     /// - Parameters:
     ///   - path: the database's path. Databases received from leaders are in the same directory.
@@ -86,9 +101,9 @@ package struct BackendWriter: ~Copyable {
             switch request {
             case .commit(let batch): batches.append(batch)
             case .defragment(let id):
-                if !batches.isEmpty { replies.append(.committed(try commit(batches, reached))) }
-                batches = []
+                try commit(&batches, &replies, reached)
                 do throws(BBoltError) {
+                    if isUnwritable { throw .earlierWriteFailed(path: path) }
                     let result = try committer.defragment()
                     keyIndexFile.append([], result)
                     replies.append(.defragmented(id, result))
@@ -97,10 +112,8 @@ package struct BackendWriter: ~Copyable {
                     replies.append(.defragmentationFailed(id, error))
                 }
             case .pin(let token):
-                let result = try commit(batches, reached)
-                if !batches.isEmpty { replies.append(.committed(result)) }
-                batches = []
-                replies.append(.pinned(token, result))
+                try commit(&batches, &replies, reached)
+                if !isUnwritable { replies.append(.pinned(token, committer.result())) }
             case .install(let snapshot):
                 // Batches that are not written yet are dropped, because they belong to the state that is being replaced.
                 batches = []
@@ -109,10 +122,15 @@ package struct BackendWriter: ~Copyable {
                 let keys = Result { () throws(MVCCError) in try StoredKeys(result.reader) }
                 beginKeyIndex(keys, result)
                 replies.append(.installed(snapshot, result, keys))
+            case .repair(let copy, let keepsOldFile, let doubtsKeyIndex):
+                // The member goes on with the old database if the copy is refused.
+                try commit(&batches, &replies, reached)
+                replies.append(try repair(with: copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: doubtsKeyIndex))
+            case .discard(let copy): repairFiles.discard(copy)
             case .shrink:
                 // Commits with changes also shrink the file. A commit without changes is therefore only useful if there are no
                 // other requests.
-                guard requests.count == 1 else { continue }
+                guard requests.count == 1, !isUnwritable else { continue }
                 do throws(BBoltError) {
                     let result = try committer.shrink(reached: reached)
                     keyIndexFile.append([], result)
@@ -123,14 +141,66 @@ package struct BackendWriter: ~Copyable {
             case .addFreePages(let pages): replies.append(.committed(committer.addFreePages(pages)))
             }
         }
-        if !batches.isEmpty { replies.append(.committed(try commit(batches, reached))) }
+        try commit(&batches, &replies, reached)
         return replies
     }
 
-    private mutating func commit(_ batches: [SealedBatch], _ reached: (CommitPhase) -> Void) throws(BBoltError) -> CommitResult {
-        let result = try committer.commit(batches, reached: reached)
-        keyIndexFile.append(batches, result)
-        return result
+    private mutating func commit(
+        _ batches: inout [SealedBatch], _ replies: inout [CommitReply], _ reached: (CommitPhase) -> Void
+    ) throws(BBoltError) {
+        defer { batches = [] }
+        if batches.isEmpty || isUnwritable { return }
+        do throws(BBoltError) {
+            let result = try committer.commit(batches, reached: reached)
+            keyIndexFile.append(batches, result)
+            replies.append(.committed(result))
+        } catch {
+            guard outlivesDamage, error.isDamage else { throw error }
+            isUnwritable = true
+            replies.append(.unwritable(error))
+        }
+    }
+
+    private var repairFiles: RepairFiles { RepairFiles(fileSystem, snapshotDirectory: parentDirectory(of: path)) }
+
+    private mutating func repair(with copy: RepairCopy, keepsOldFile: Bool, doubtsKeyIndex: Bool) throws(BBoltError) -> CommitReply {
+        let keys: StoredKeys
+        do {
+            keys = try readKeys(of: copy)
+        } catch {
+            repairFiles.discard(copy)
+            return .copyRefused(copy, committer.result(), reason: "\(error)")
+        }
+        let oldFile: String?
+        do throws(FileError) {
+            // The log goes on, so the stored key index would fit the copy, too. If it has the damage, it must be gone before the copy
+            // is there. Otherwise its checksums guard the old file to the end.
+            if doubtsKeyIndex { try keyIndexFile.forget(through: copy.index) }
+            oldFile = try repairFiles.adopt(copy, keepsOldFile: keepsOldFile)
+            try keyIndexFile.forget(through: copy.index)
+        } catch {
+            throw .file(error)
+        }
+        try reopen()
+        let result = committer.result()
+        beginKeyIndex(.success(keys), result)
+        return .repaired(copy, result, keys, oldFile: oldFile)
+    }
+
+    /// Reads all rows of a copy. This is a separate function, so that no mapping keeps the file locked when it returns.
+    private func readKeys(of copy: RepairCopy) throws -> StoredKeys {
+        var options = options
+        options.locksMemory = false
+        let copied = try Committer(
+            path: repairFiles.received(copy), fileSystem: fileSystem, options: options, deferredSearchBytes: 0..<UInt64.max)
+        let reader = copied.beginRead()
+        let keys = Result {
+            let index = try StoredMeta(reader).consistentIndex
+            guard index == copy.index else { throw BootstrapError("it has applied up to index \(index), and not \(copy.index)") }
+            return try StoredKeys(reader)
+        }
+        copied.close()
+        return try keys.get()
     }
 
     /// Writes the key index of a received database. After an error, `DatabaseUpkeep` tries again and reports it.
@@ -149,11 +219,17 @@ package struct BackendWriter: ~Copyable {
         } catch {
             throw .file(error)
         }
+        try reopen()
+    }
+
+    /// Opens the file that has replaced the database.
+    private mutating func reopen() throws(BBoltError) {
         // The old file is unlinked. The system frees it when its last reader is closed.
         committer.unlockMemory()
         var other = try Committer(path: path, fileSystem: fileSystem, options: options)
         swap(&committer, &other)
         other.close()
+        isUnwritable = false
     }
 
     /// Writes the file with the key index, so that the next start need not read the whole database. Call this after the last request.

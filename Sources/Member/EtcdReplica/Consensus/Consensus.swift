@@ -162,6 +162,8 @@ package struct Consensus: ~Copyable {
     package var fullStatus: RaftStatus { raft.status }
     /// The indexes of the first and the last entry in memory.
     package var window: (first: LogIndex, last: LogIndex) { (raft.storage.firstIndex, raft.storage.lastIndex) }
+    /// The last entry that is committed and durable on this member.
+    var lastAppliable: LogIndex { raft.lastAppliable }
 
     // MARK: Input
 

@@ -1,10 +1,12 @@
 // Receives the database of a leader's snapshot. It is written beside the current one under a temporary name, and renamed to
-// `<index>.snap.db` only when it is complete and durable. Only then may Raft get the snapshot's message.
+// `<index>.snap.db` only when it is complete and durable. Only then may Raft get the snapshot's message. A copy for a
+// repair gets a name of its own, see `RepairFiles`.
 //
 // A receiver that is dropped without `finish` or `abandon` leaves a `tmp` file, which the next start removes.
 
 package import EtcdBase
 package import EtcdFileIO
+package import EtcdRaftMessages
 import EtcdWAL
 
 package struct SnapshotReceiver: ~Copyable {
@@ -13,6 +15,8 @@ package struct SnapshotReceiver: ~Copyable {
     private let temporary: String
     private let file: any File
     private let index: LogIndex
+    /// The final path of a copy; nil for a leader's snapshot.
+    private let copyPath: String?
     private var writer: SequentialWriter
 
     /// The bytes received so far.
@@ -20,13 +24,14 @@ package struct SnapshotReceiver: ~Copyable {
 
     /// - Parameters:
     ///   - directory: the member's snapshot directory.
-    ///   - index: the snapshot's index, from the message that precedes the database.
+    ///   - message: the message that precedes the database.
     ///   - number: distinguishes databases that are received at the same time.
-    package init(_ fileSystem: any FileSystem, directory: String, index: LogIndex, number: UInt64) throws(FileError) {
+    package init(_ fileSystem: any FileSystem, directory: String, for message: Message, number: UInt64) throws(FileError) {
         self.fileSystem = fileSystem
         files = SnapshotFiles(fileSystem, directory: directory)
         temporary = files.temporaryPath(number: number)
-        self.index = index
+        index = message.snapshot?.metadata.index ?? 0
+        copyPath = RepairCopy(message).map(RepairFiles(fileSystem, snapshotDirectory: directory).received)
         file = try fileSystem.open(temporary, .createOrTruncate)
         writer = SequentialWriter(file)
     }
@@ -40,7 +45,11 @@ package struct SnapshotReceiver: ~Copyable {
         defer { file.close() }
         do throws(FileError) {
             try writer.finish()
-            try files.installDatabase(from: temporary, index: index)
+            if let copyPath {
+                try fileSystem.rename(temporary, to: copyPath)
+            } else {
+                try files.installDatabase(from: temporary, index: index)
+            }
         } catch {
             try? fileSystem.remove(temporary)
             throw error

@@ -39,6 +39,8 @@ struct SnapshotSending: Sendable {
     var needsLog: Bool { !waiting.isEmpty || !handedOut.isEmpty || isCatchingUp }
     var isCatchingUp: Bool { !catchingUp.isEmpty }
 
+    func isSending(to target: MemberID) -> Bool { handedOut.contains(target) || waiting.contains { $0.message.to == target } }
+
     /// - Parameter check: for the store at the message's index.
     /// - Returns: the token for the backend writer; nil if there are too many snapshots already.
     mutating func begin(_ message: Message, _ check: StoreCheck) -> UInt64? {

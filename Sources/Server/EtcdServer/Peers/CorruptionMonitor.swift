@@ -51,6 +51,11 @@ final class CorruptionMonitor {
             "starting initial corruption check",
             [local, .duration("timeout", member.configuration.raft.requestTimeout)])
         hashLocally { [self] outcome in
+            // The checksums keep known damage from clients, and only a member that runs can be repaired.
+            if member.services.databaseProblem != nil, member.state.settings.repairsDatabase, member.membership.members.count > 1 {
+                member.logger.warn("skipped the initial corruption check, so that the damaged database can be repaired", [local])
+                return done(nil)
+            }
             guard case .success(let own) = outcome else {
                 return done("\(hexadecimal(member.memberID)) failed to fetch hash")
             }
@@ -85,7 +90,7 @@ final class CorruptionMonitor {
     // MARK: Periodically
 
     func checkPeriodically() {
-        guard !isChecking, member.raftStatus.lead == member.memberID else { return }
+        guard !isChecking, member.raftStatus.lead == member.memberID, !member.lacksDatabase else { return }
         isChecking = true
         hashLocally { [self] outcome in
             guard case .success(let before) = outcome else { return fail("failed to hash the keys") }
@@ -259,9 +264,11 @@ final class CorruptionMonitor {
     }
 
     /// Requests the hash at this revision from other members.
-    func requestPeerHashes(_ revision: Int64, from others: [ClusterMember], _ body: @escaping ([HashOutcome]) -> Void) {
+    func requestPeerHashes(
+        _ revision: Int64, from others: [ClusterMember], timeout: TimeAmount? = nil, _ body: @escaping ([HashOutcome]) -> Void
+    ) {
         guard let client = member.transport?.client else { return body([]) }
-        PeerFanout(client: client, timeout: member.requestTimeout).send(
+        PeerFanout(client: client, timeout: timeout ?? member.requestTimeout).send(
             others, "GET", "/members/hashkv",
             headers: ["Content-Type": "application/json", "X-Etcd-Cluster-ID": hexadecimal(member.clusterID)],
             body: Bytes(JSONValue.object(["revision": .signed(revision)]).encoded)

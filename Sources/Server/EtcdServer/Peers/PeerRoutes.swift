@@ -1,4 +1,4 @@
-// Requests between members other than Raft messages: the member list, versions, leases, hashes and promotions of learners.
+// Requests between members other than Raft messages: the member list, versions, leases, hashes, copies and promotions of learners.
 
 import EtcdBBolt
 import EtcdBase
@@ -34,6 +34,7 @@ final class PeerRoutes {
         case StatusReports.path: reply(status(request))
         case "/leases", "/leases/internal": lease(request, reply)
         case "/members/hashkv": hash(request, reply)
+        case CopyRequest.path: copy(request, reply)
         case "/downgrade/enabled": downgrade(request, reply)
         default:
             guard request.path.hasPrefix(Self.promotePrefix) else { return reply(.notFound) }
@@ -127,7 +128,16 @@ final class PeerRoutes {
         PeerResponse(status: 200, headers: ["Content-Type": "application/protobuf"], body: body)
     }
 
-    // MARK: Hashes
+    // MARK: Copies and hashes
+
+    private func copy(_ request: PeerRequest, _ reply: PeerReply) {
+        guard request.method == "POST" else { return reply(.methodNotAllowed("POST")) }
+        guard request.headers.first(name: "X-Etcd-Cluster-ID") == hexadecimal(member.clusterID) else {
+            return reply(.text(412, "cluster ID mismatch"))
+        }
+        guard let wanted = CopyRequest(decoding: request.body) else { return reply(.text(400, "error unmarshalling request")) }
+        member.sendCopy(wanted) { reply(PeerResponse(status: 200, body: Bytes($0.rawValue))) }
+    }
 
     private func hash(_ request: PeerRequest, _ reply: PeerReply) {
         guard request.method == "GET" else { return reply(.methodNotAllowed("GET")) }
@@ -135,6 +145,7 @@ final class PeerRoutes {
             return reply(.text(412, "cluster ID mismatch"))
         }
         guard let revision = Self.hashRevision(request.body) else { return reply(.text(400, "error unmarshalling request")) }
+        if member.lacksDatabase { return reply(.text(503, "this member has no database")) }
         let view = member.view
         let respond: (Result<HashKVResult, MVCCError>) -> Void = { [self] outcome in
             switch outcome {

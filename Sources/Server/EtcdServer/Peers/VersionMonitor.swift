@@ -6,6 +6,7 @@ import EtcdMembership
 import EtcdMessages
 import EtcdPeerTransport
 import EtcdRaft
+import EtcdReplica
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdStateMachine
@@ -28,7 +29,7 @@ final class VersionMonitor {
 
     /// Raises the cluster version to the lowest version among the members, or lowers it for a downgrade.
     func updateClusterVersion() {
-        guard member.raftStatus.lead == member.memberID else { return }
+        guard member.raftStatus.lead == member.memberID, !member.state.replica.hasStoppedApplying else { return }
         fetchLowestVersion { [self] lowest in
             guard member.raftStatus.lead == member.memberID else { return }
             let current = member.membership.clusterVersion
@@ -51,7 +52,7 @@ final class VersionMonitor {
     /// Ends a downgrade when all members run its target version.
     func endDowngrade() {
         let downgrade = member.membership.downgrade
-        guard member.raftStatus.lead == member.memberID, downgrade.isEnabled,
+        guard member.raftStatus.lead == member.memberID, !member.state.replica.hasStoppedApplying, downgrade.isEnabled,
             let target = SemanticVersion(downgrade.targetVersion)
         else { return }
         fetchVersions { [self] versions in

@@ -68,7 +68,10 @@ enum Event {
     case forwardedRequestEnds(UInt64)
     case timeout(operation: UInt64)
     case callCloses(slot: Int, incarnation: Int, call: UInt64)
+    case queryArrives(UInt64)
+    case queryEnds(UInt64)
     case fault
+    case damageDatabase
     case hangLeaderDisk
     case replaceLeader
     case suspendLeader(slot: Int)

@@ -53,6 +53,12 @@ final class SimulatedMember {
     var diskHangsUntil: VirtualTime = 0
     /// The revision of the last snapshot that the member installed from a leader.
     var replacedAt: Int64 = 0
+    /// Whether the run damages this member's database.
+    var isVictim = false
+    /// Whether the database was damaged since it was last replaced.
+    var hasDamage = false
+    /// When the member's file is checked again.
+    var nextDatabaseCheck: VirtualTime = 0
     /// The errors with which the member has ended calls. Only scenarios record them.
     var errors: [CallID: EtcdError] = [:]
 
@@ -67,6 +73,8 @@ final class SimulatedMember {
     static func peerURL(_ slot: Int) -> String { "http://m\(slot):2380" }
 
     var isRunning: Bool { state != nil }
+    /// Whether it may have damage that it cannot know of yet. No promise covers its answers then.
+    var isInDoubt: Bool { isVictim && state?.hasUnconfirmedRows == true }
     /// Whether the member considers itself the leader. It may have been replaced.
     var isLeader: Bool { state?.raftStatus.role == .leader }
     /// Nil if the member does not consider itself the leader.

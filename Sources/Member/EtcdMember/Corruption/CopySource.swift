@@ -1,0 +1,39 @@
+// Decides whether this member gives a copy of its database to a damaged one. Only a copy that is proved sound leaves: a majority has
+// confirmed all rows, and `DatabaseCheck` compares the pinned file with their checksums, as for a snapshot.
+
+import EtcdBase
+import EtcdMembership
+import EtcdMessages
+import EtcdReplica
+import EtcdStateMachine
+
+final class CopySource {
+    private let member: MemberState
+    private let check: DatabaseCheck
+    /// The number of the last request of each member for which a copy was begun.
+    private var begun: [MemberID: UInt64] = [:]
+
+    init(_ member: MemberState, _ check: DatabaseCheck) {
+        self.member = member
+        self.check = check
+    }
+
+    func answer(_ request: CopyRequest) -> CopyAnswer {
+        let localID = member.settings.services.memberID
+        guard request.from != localID, member.membership.member(request.from) != nil else { return .stranger }
+        if check.problem != nil || member.corruption != nil || member.replica.hasStoppedApplying { return .damaged }
+        if member.alarms.isRaised(.corrupt, by: localID) { return .damaged }
+        // The only voter is the majority.
+        if member.hasUnconfirmedRows, member.membership.voters.map(\.id) != [localID] { return .unconfirmed }
+        guard let indexMin = request.indexMin else { return .ready }
+        let isSending = member.replica.isSending(to: request.from)
+        // A member that has got its copy asks no more.
+        if begun[request.from] == request.number { return isSending ? .sending : .failed }
+        guard !isSending, member.appliedIndex >= indexMin, member.replica.sendCopy(number: request.number, to: request.from) else {
+            return .later
+        }
+        begun[request.from] = request.number
+        member.record(.repair(.copyRequested(by: request.from)))
+        return .sending
+    }
+}

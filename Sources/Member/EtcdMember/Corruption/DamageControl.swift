@@ -1,0 +1,62 @@
+// Connects the parts that find damage with those that repair it.
+
+import EtcdBase
+import EtcdLease
+import EtcdMessages
+import EtcdReplica
+import EtcdStateMachine
+
+/// Confined to the member's thread.
+struct DamageControl {
+    let comparison: KeyComparison
+    let repair: DatabaseRepair
+    let source: CopySource
+
+    init(_ shared: SharedComponents, _ hasher: KeyHasher, _ check: DatabaseCheck) {
+        comparison = KeyComparison(shared.member, hasher)
+        repair = DatabaseRepair(shared, check, comparison)
+        source = CopySource(shared.member, check)
+    }
+
+    func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
+        switch query.query {
+        case .hash: comparison.answered(query, answer)
+        case .copy: repair.answered(query, answer)
+        }
+    }
+}
+
+extension MemberServices {
+    package var repairStatus: RepairStatus { damage.repair.status }
+
+    /// Throws for the calls that need current data, while a damaged database keeps this member from applying entries. Clients repeat
+    /// them at another member.
+    func checkStoppedMemberServes(_ request: CheckedRequest) throws(EtcdError) {
+        switch request.rpc {
+        case .status, .healthCheck, .healthWatch, .healthList: return
+        // Without its database, a member does not even know the users.
+        case _ where member.replica.repair.loadProblem != nil: break
+        case .memberList, .moveLeader, .hashKV, .hash, .clientUsage, .queueUsage: return
+        case .range: if case .range(let range) = try request.decoded(), range.serializable { return }
+        default: break
+        }
+        throw .unhealthy
+    }
+}
+
+extension Member {
+    /// Called with every tick.
+    func controlDamage() {
+        let found = services.damage.comparison.tick(isDamaged: services.databaseProblem != nil)
+        if let found, state.corruption == nil { corruptionChanged(found) }
+        services.damage.repair.tick()
+    }
+
+    /// Ends what would go wrong while no entries are applied. Watchers would miss changes, and a leader would revoke leases whose
+    /// renewals it refuses.
+    mutating func applyingStopped() {
+        if !tasks.hasStoppedApplying { services.watches.endStreams(.unhealthy) }
+        if state.lessor.isPrimary { state.replica.apply.state.lessor.demote() }
+        tasks.settledTerm = 0
+    }
+}

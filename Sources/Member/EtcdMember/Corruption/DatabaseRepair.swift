@@ -1,0 +1,272 @@
+// Decides when this member replaces its damaged database, from whom it takes the copy, and how often it tries.
+//
+//     idle → asking → handingOver → fetching → waitingForLog → installing → idle
+//
+// Applying stops only from `fetching` on, so a member that nobody can help goes on as well as it can. A step that fails leads to the
+// next member, and after the last one to a pause.
+
+import EtcdBase
+import EtcdMembership
+import EtcdMessages
+import EtcdRaft
+import EtcdReplica
+import EtcdStateMachine
+
+final class DatabaseRepair {
+    /// A disk that damages each new copy is broken, and further repairs would hide that. Each transfer loads a sound member.
+    private static let repairsMax = 3, transfersMax = 10
+    private static let limitPeriod = Duration.seconds(24 * 3600)
+    /// The longest pause between two rounds of questions to all members.
+    private static let pauseMax = Duration.seconds(8)
+    /// For an answer, for a transfer of leadership, and for the source to begin.
+    private static let stepTime = Duration.seconds(5)
+    /// How often the source is asked whether the copy is still on its way.
+    private static let pollInterval = Duration.milliseconds(500)
+    /// The sender detects a connection that hangs, so this only ends the wait for a source whose disk hangs.
+    private static let transferTime = Duration.seconds(3600)
+    /// The log commits nothing without a leader, and this member may be unable to campaign until it applies again.
+    private static let logTime = Duration.seconds(60)
+    /// For this long after a repair, a CORRUPT alarm is about the old data: the leader may have hashed those.
+    private static let alarmTime = Duration.seconds(60)
+
+    private enum Phase {
+        case idle
+        case asking(MemberID)
+        case handingOver(MemberID)
+        case fetching(MemberID, until: Instant)
+        case waitingForLog(RepairCopy)
+        case installing(RepairCopy)
+    }
+
+    private let member: MemberState
+    private let check: DatabaseCheck
+    private let comparison: KeyComparison
+    private let proposer: RequestProposer
+    private var phase = Phase.idle
+    /// When the phase has failed; in `idle`, when the next round begins.
+    private var deadline = Instant(nanoseconds: 0)
+    /// When the request of the phase is repeated.
+    private var nextPoll = Instant(nanoseconds: 0)
+    /// It doubles with each failure in a row.
+    private var pause = Duration.seconds(1)
+    /// When leadership may be handed over again, and how often that was tried.
+    private var nextTransfer = Instant(nanoseconds: 0)
+    private var handOvers = 0
+    /// Identifies the attempt. It differs between starts, because a source remembers the last one.
+    private var number: UInt64
+    /// The members that this round has not asked yet, and why the others have not helped.
+    private var candidates: [MemberID] = []
+    private var refusals: [String] = []
+    private var transfers: [Instant] = []
+    private var repairs: [Instant] = []
+    private var begun = Instant(nanoseconds: 0)
+    private(set) var status = RepairStatus()
+
+    init(_ shared: SharedComponents, _ check: DatabaseCheck, _ comparison: KeyComparison) {
+        member = shared.member
+        proposer = shared.proposer
+        self.check = check
+        self.comparison = comparison
+        number = member.settings.services.startMilliseconds &* 1000
+    }
+
+    private var localID: MemberID { member.settings.services.memberID }
+    private var now: Instant { member.now }
+    private var damage: String? { check.problem ?? member.corruption?.cause }
+
+    private func name(_ id: MemberID) -> String {
+        member.membership.member(id).flatMap { $0.name.isEmpty ? nil : $0.name } ?? hexadecimal(id)
+    }
+
+    // MARK: Time
+
+    /// Called with every tick.
+    func tick() {
+        guard member.settings.repairsDatabase else { return }
+        switch phase {
+        case .idle:
+            guard damage != nil else { return endAlarm() }
+            if now >= deadline { beginRound() }
+        case .asking(let source): if now >= deadline { failed(source, "does not respond") }
+        case .handingOver(let source): handOver(source)
+        case .fetching(let source, let end):
+            if now >= min(deadline, end) { return failed(source, CopyAnswer.later.reason) }
+            if now >= nextPoll { poll(source) }
+        case .waitingForLog(let copy): install(copy)
+        case .installing: break
+        }
+        // Raft may elect this member at any time, for example if it has the longest log.
+        if member.replica.hasStoppedApplying { _ = transferLeadership(preferring: nil) }
+    }
+
+    /// Ends this member's CORRUPT alarm after a repair.
+    private func endAlarm() {
+        if case .blocked = status.state { status.state = .none }
+        guard let last = repairs.last, now < last + Self.alarmTime, now >= nextPoll, member.alarms.isRaised(.corrupt, by: localID) else {
+            return
+        }
+        nextPoll = now + Self.pollInterval
+        proposer.proposeInternally(.alarm(AlarmRequest(action: .deactivate, memberID: localID, alarm: .corrupt)))
+    }
+
+    // MARK: Finding a source
+
+    private func beginRound() {
+        transfers.removeAll { now >= $0 + Self.limitPeriod }
+        repairs.removeAll { now >= $0 + Self.limitPeriod }
+        if repairs.count >= Self.repairsMax { return block("it has done so \(repairs.count) times in 24 hours. Check its disk") }
+        if transfers.count >= Self.transfersMax { return block("it has asked for \(transfers.count) copies in 24 hours") }
+        candidates = member.membership.members.map(\.id).filter { $0 != localID }
+        if candidates.isEmpty { return block("there is no other member") }
+        if check.problem == nil {
+            if member.corruption == .authRevision { return block("no hash shows whose users and roles are right") }
+            // Two members with the same damage outvote a sound one.
+            if !member.hasUnconfirmedRows { return block("its rows match their checksums, so the majority may be wrong") }
+            candidates = comparison.differingMajority
+            if candidates.isEmpty { return block("no comparison has shown yet which members have equal keys") }
+        }
+        // The leader has enough to do. The order changes, so that a source whose copies fail does not get all attempts.
+        let turn = transfers.count % candidates.count, leader = member.raftStatus.lead
+        candidates = candidates.filter { $0 != leader } + candidates.filter { $0 == leader }
+        candidates = Array(candidates[turn...] + candidates[..<turn])
+        refusals = []
+        askNext()
+    }
+
+    private func askNext() {
+        guard !candidates.isEmpty, transfers.count < Self.transfersMax else { return block(refusals.sorted().joined(separator: "; ")) }
+        let source = candidates.removeFirst()
+        number &+= 1
+        (phase, deadline) = (.asking(source), now + Self.stepTime)
+        member.ask(source, .copy(CopyRequest(from: localID, number: number, indexMin: nil)), number: number)
+    }
+
+    private func block(_ reason: String) {
+        (phase, deadline) = (.idle, now + pause)
+        pause = min(pause * 2, Self.pauseMax)
+        if status.state != .blocked(reason) { member.record(.repair(.impossible(reason))) }
+        status.state = .blocked(reason)
+    }
+
+    /// - Parameter reason: continues a sentence that begins with the source's name.
+    private func failed(_ source: MemberID, _ reason: String) {
+        let text = "\(name(source)) \(reason)"
+        if case .running = status.state {
+            status.failures += 1
+            status.state = .blocked(text)
+            member.record(.repair(.failed(text)))
+        }
+        endAttempt()
+        refusals.append(text)
+        askNext()
+    }
+
+    private func endAttempt() {
+        if case .waitingForLog(let copy) = phase { discard(copy) }
+        (member.replica.repair.isPaused, member.replica.neededIndex) = (false, 0)
+        phase = .idle
+    }
+
+    func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
+        guard query.number == number else { return }
+        switch (phase, answer) {
+        case (.asking(let source), .copy(.ready)):
+            (phase, deadline) = (.handingOver(source), now + Self.stepTime)
+            handOver(source)
+        case (.asking(let source), .none): failed(source, "does not respond")
+        case (.fetching, .copy(.sending)): deadline = now + Self.stepTime
+        case (.fetching, .copy(.later)): nextPoll = now
+        case (.asking(let source), .copy(let refusal)), (.fetching(let source, _), .copy(let refusal)): failed(source, refusal.reason)
+        default: break
+        }
+    }
+
+    // MARK: Fetching
+
+    private func handOver(_ source: MemberID) {
+        // A comparison may have found the keys sound again.
+        guard let damage else { return endAttempt() }
+        if transferLeadership(preferring: source) {
+            if now >= deadline { failed(source, "has a copy, but no other member takes over the leadership") }
+            return
+        }
+        member.replica.repair.isPaused = true
+        transfers.append(now)
+        (phase, deadline, begun) = (.fetching(source, until: now + Self.transferTime), now + Self.stepTime, now)
+        status.state = .running(source: name(source))
+        member.record(.repair(.began(source: source, damage: damage)))
+        poll(source)
+    }
+
+    /// - Returns: whether this member still leads, although there is another voter.
+    private func transferLeadership(preferring source: MemberID?) -> Bool {
+        let status = member.raftStatus
+        guard status.role == .leader else { return false }
+        let voters = member.membership.voters.map(\.id).filter { $0 != localID }
+        let connected = voters.filter { member.activeSince($0) != nil }
+        // Raft refuses all writes during a transfer, so one that has failed is not repeated at once.
+        if status.leadTransferee == 0, now >= nextTransfer, !connected.isEmpty {
+            nextTransfer = now + member.settings.services.electionTimeout * 3
+            handOvers += 1
+            member.replica.consensus.transferLeadership(to: connected.first { $0 == source } ?? connected[handOvers % connected.count])
+        }
+        return !voters.isEmpty
+    }
+
+    private func poll(_ source: MemberID) {
+        nextPoll = now + Self.pollInterval
+        member.ask(source, .copy(CopyRequest(from: localID, number: number, indexMin: member.appliedIndex)), number: number)
+    }
+
+    /// Called when a copy is durable on this member's disk.
+    func arrived(_ copy: RepairCopy) {
+        switch phase {
+        case .fetching(let source, _) where copy.source == source && copy.number == number:
+            (phase, deadline) = (.waitingForLog(copy), now + Self.logTime)
+            member.replica.neededIndex = copy.index
+            install(copy)
+        // A repeated transfer has written the same file.
+        case .waitingForLog(let own) where own.number == copy.number, .installing(let own) where own.number == copy.number: break
+        default: discard(copy)
+        }
+    }
+
+    private func discard(_ copy: RepairCopy) { member.replica.outbox.commit.append(.discard(copy)) }
+
+    // MARK: Installing
+
+    private func install(_ copy: RepairCopy) {
+        // If this member was outvoted, its file may be the last sound one.
+        switch member.replica.install(copy, keepsOldFile: member.corruption != nil) {
+        case .begun: phase = .installing(copy)
+        case .waitsForLog: if now >= deadline { failed(copy.source, "has sent a copy whose entries this member's log has not committed") }
+        case .refused(let reason): failed(copy.source, "has sent a copy that cannot be used: \(reason)")
+        }
+    }
+
+    /// Called when the backend writer has refused the copy.
+    func refused(_ copy: RepairCopy, _ reason: String) {
+        if case .installing = phase { failed(copy.source, "has sent a copy that cannot be used: \(reason)") }
+    }
+
+    /// Called when the copy has replaced the database, before `storeReplaced`.
+    func installed(_ copy: RepairCopy, oldFile: String?) {
+        succeeded(from: name(copy.source), damage ?? "")
+        member.record(.repair(.finished(source: copy.source, index: copy.index, took: now - begun, oldFile: oldFile)))
+    }
+
+    /// Called when a leader's snapshot has replaced the database, before `storeReplaced`. That ends all damage, too.
+    func snapshotInstalled() {
+        guard member.settings.repairsDatabase, let damage else { return endAttempt() }
+        succeeded(from: "the leader's snapshot", damage)
+    }
+
+    private func succeeded(from source: String, _ damage: String) {
+        endAttempt()
+        repairs.append(now)
+        pause = .seconds(1)
+        deadline = now
+        status.repairs += 1
+        status.state = .finished(source: source, damage: damage)
+    }
+}

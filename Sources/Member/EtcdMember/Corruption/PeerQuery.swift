@@ -1,0 +1,73 @@
+// The questions that a member asks the others about their data. The host only carries them there and back.
+
+package import EtcdBase
+package import EtcdMVCC
+import EtcdReplica
+import EtcdStateMachine
+
+package enum PeerQuery: Sendable, Equatable {
+    /// The hash of the keys at a revision, or at the newest one for 0. The answer is `hash`.
+    case hash(revision: Int64)
+    /// The answer is `copy`. The host of the other member passes it on as `HostRequest.sendCopy`.
+    case copy(CopyRequest)
+}
+
+package enum PeerAnswer: Sendable, Equatable {
+    case hash(HashKVResult)
+    case copy(CopyAnswer)
+    /// The member is not reachable, or has no hash.
+    case none
+}
+
+/// A query on its way. The host reports its answer with `MemberEvent.peerAnswered`.
+package struct AddressedQuery: Sendable {
+    package let target: MemberID
+    /// Tells the answer from those to earlier queries.
+    let number: UInt64
+    package let query: PeerQuery
+}
+
+/// A damaged member's request for a copy of the database. It is repeated until the copy has arrived.
+package struct CopyRequest: Sendable, Equatable {
+    package let from: MemberID
+    package let number: UInt64
+    /// The index that the copy must have reached. Nil only asks whether there can be a copy.
+    package let indexMin: LogIndex?
+
+    package init(from: MemberID, number: UInt64, indexMin: LogIndex?) {
+        self.from = from
+        self.number = number
+        self.indexMin = indexMin
+    }
+}
+
+/// The raw values are those on the wire.
+package enum CopyAnswer: String, Sendable {
+    case ready, sending
+    /// The source has not reached the index yet, or is busy with another transfer.
+    case later
+    case failed, damaged, unconfirmed, stranger
+    /// The member is one of Go etcd, or of an older release.
+    case unsupported
+
+    /// Continues a sentence that begins with the source's name.
+    var reason: String {
+        switch self {
+        case .ready, .sending, .later: "has sent no copy in time"
+        case .failed: "could not transfer its copy"
+        case .damaged: "is damaged, too"
+        case .unconfirmed: "has rows that no majority has confirmed"
+        case .stranger: "does not know this member"
+        case .unsupported: "cannot send copies, because it runs Go etcd or an older release"
+        }
+    }
+}
+
+extension MemberState {
+    func ask(_ target: MemberID, _ query: PeerQuery, number: UInt64) {
+        effects.queries.append(AddressedQuery(target: target, number: number, query: query))
+    }
+
+    /// Whether checksums were made from the file, and no majority has confirmed their rows since.
+    package var hasUnconfirmedRows: Bool { replica.apply.state.store.unconfirmedRevision != nil }
+}

@@ -1,0 +1,93 @@
+// The restart of a member whose database is missing or does not open. It takes part in Raft with its log, and has an empty state until
+// another member's copy replaces it. Nothing is written to the old file.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBase
+import EtcdFileIO
+import EtcdMembership
+import EtcdMessages
+import EtcdRaft
+import EtcdRaftMessages
+import EtcdStateMachine
+import EtcdWAL
+
+extension Bootstrap {
+    var repairFiles: RepairFiles { RepairFiles(fileSystem, snapshotDirectory: settings.snapshotDirectory) }
+
+    func restartOrAwaitRepair() throws(BootstrapError) -> BootstrappedMember {
+        do throws(BootstrapError) {
+            return try restart(forcing: false)
+        } catch {
+            guard settings.repairsDatabase, error.isDatabaseDamaged else { throw error }
+            return try restartWithoutDatabase(error)
+        }
+    }
+
+    /// - Throws: `problem` if the log does not say who the members are, or if there is no other one.
+    private func restartWithoutDatabase(_ problem: BootstrapError) throws(BootstrapError) -> BootstrappedMember {
+        let scanned = try mapLogError("failed to read WAL") { () throws(WALError) in
+            try WriteAheadLog.scan(fileSystem, settings.walDirectory)
+        }
+        let identity = try identity(scanned)
+        let recorded = scanned.committedSnapshots
+        guard let snapshot = recorded.isEmpty ? WALSnapshot(index: 0, term: 0) : snapshots.newestUsable(recorded, applied: .max),
+            var members = members(at: snapshot, identity)
+        else { throw problem }
+        var log = try mapLogError("failed to read WAL, cannot be repaired") { () throws(WALError) in
+            try WriteAheadLog.open(fileSystem, settings.walDirectory, at: snapshot, options: logOptions)
+        }
+        guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
+        if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
+        // The committed entries count as applied: the copy will contain them, and Raft needs the newest members to find a leader.
+        let committed = contents.entries.prefix { $0.index <= contents.hardState.commit }
+        let last = committed.last.map { (index: $0.index, term: $0.term) } ?? (index: snapshot.index, term: snapshot.term)
+        _ = members.apply(committed, learnersMax: settings.learnersMax)
+        guard members.member(identity.memberID) != nil, members.members.count > 1 else { throw problem }
+
+        let committer = try openPlaceholder()
+        var state = try loadState(committer.beginRead(), localID: identity.memberID, clusterID: identity.clusterID)
+        state.membership = members
+        state.backend.setConsistentIndex(last.index, term: last.term)
+        let position = SnapshotMetadata(confState: members.confState, index: snapshot.index, term: snapshot.term)
+        let plan = RestartPlan(hardState: contents.hardState, entries: contents.entries, start: position, applied: last.index)
+        record(.restartingLocalMember(identity.memberID, identity.clusterID, commit: plan.hardState.commit))
+        let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
+        for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
+        var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
+        member.replica.apply.beginReplacement()
+        member.replica.repair.loadProblem = problem.description
+        member.commit.isUnwritable = true
+        return member
+    }
+
+    /// The members in the snapshot's file; nil if it is missing, or contradicts Raft's configuration.
+    private func members(at snapshot: WALSnapshot, _ identity: LogMetadata) -> Membership? {
+        if snapshot.index == 0 { return Membership(clusterID: identity.clusterID, localID: identity.memberID) }
+        guard let configuration = snapshot.confState,
+            var members = Membership(clusterID: identity.clusterID, localID: identity.memberID, v2Snapshot: snapshots.tree(at: snapshot))
+        else { return nil }
+        // Some releases of Go etcd wrote wrong roles into the file.
+        for id in members.members.map(\.id) { _ = members.update(id) { $0.isLearner = configuration.learners.contains(id) } }
+        return members.has(configuration) ? members : nil
+    }
+
+    private func openPlaceholder() throws(BootstrapError) -> Committer {
+        defer { try? fileSystem.remove(repairFiles.placeholder) }
+        do throws(BBoltError) {
+            return try Committer(path: repairFiles.placeholder, fileSystem: fileSystem, options: databaseOptions)
+        } catch {
+            throw BootstrapError("failed to open backend: \(error)")
+        }
+    }
+}
+
+extension BBoltError {
+    /// Whether the file's contents cause the error, and not the system or another process.
+    var isDamage: Bool {
+        switch self {
+        case .noValidMeta, .corrupt, .changed, .bucketNotFound, .incompatibleValue: true
+        default: false
+        }
+    }
+}

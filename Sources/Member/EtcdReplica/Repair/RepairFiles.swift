@@ -1,0 +1,60 @@
+// The files of a repair.
+//
+//     snap/tmp-repair-NUMBER   a received copy; garbage after a crash
+//     db.repaired              a checked copy, while the old database is moved aside
+//     db.damaged-INDEX         an old database that may be the last one with its data, by the index of the copy that replaced it
+//
+// Only the first is in the snapshot directory, because Go etcd logs a warning for each unknown file there.
+
+import EtcdBase
+import EtcdFileIO
+
+struct RepairFiles {
+    private let fileSystem: any FileSystem
+    private let snapshotDirectory: String
+
+    init(_ fileSystem: any FileSystem, snapshotDirectory: String) {
+        self.fileSystem = fileSystem
+        self.snapshotDirectory = snapshotDirectory
+    }
+
+    private var memberDirectory: String { parentDirectory(of: snapshotDirectory) }
+    private var database: String { snapshotDirectory + "/db" }
+    private var checkedCopy: String { memberDirectory + "/db.repaired" }
+    /// The empty database of a member whose own does not open.
+    var placeholder: String { snapshotDirectory + "/tmp-empty" }
+
+    func received(_ copy: RepairCopy) -> String { "\(snapshotDirectory)/tmp-repair-\(copy.number)" }
+
+    /// Ignores errors, because the next start removes the file, too.
+    func discard(_ copy: RepairCopy) { try? fileSystem.remove(received(copy)) }
+
+    /// Replaces the database with the copy. After a crash, `recover` leaves one of the two.
+    /// - Returns: the path of the old database, if it is kept.
+    func adopt(_ copy: RepairCopy, keepsOldFile: Bool) throws(FileError) -> String? {
+        guard keepsOldFile, try fileSystem.exists(database) else {
+            try move(received(copy), to: database)
+            return nil
+        }
+        var kept = "\(memberDirectory)/db.damaged-\(copy.index)"
+        while try fileSystem.exists(kept) { kept += "-again" }
+        try move(received(copy), to: checkedCopy)
+        try move(database, to: kept)
+        try move(checkedCopy, to: database)
+        return kept
+    }
+
+    /// Completes an interrupted `adopt` if the old database is already aside, and takes it back otherwise.
+    func recover() throws(FileError) {
+        guard try fileSystem.exists(checkedCopy) else { return }
+        if try fileSystem.exists(database) { try fileSystem.remove(checkedCopy) } else { try move(checkedCopy, to: database) }
+    }
+
+    /// The new name becomes durable before the old one is gone for good.
+    private func move(_ source: String, to target: String) throws(FileError) {
+        try fileSystem.rename(source, to: target)
+        let (from, to) = (parentDirectory(of: source), parentDirectory(of: target))
+        try fileSystem.syncDirectory(to)
+        if from != to { try fileSystem.syncDirectory(from) }
+    }
+}

@@ -1,0 +1,130 @@
+// Replaces a damaged database with another member's copy. The log, the term and the vote are sound, so Raft goes on all the time.
+//
+// Unlike a leader's snapshot, a copy replaces no entry. It is installed only when this member's own log has committed and saved all
+// entries that it contains. Raft delivers them as always, and they are passed over. Their changes of the configuration are given to
+// Raft at once, because the applied index moves at once.
+
+package import EtcdBackend
+package import EtcdBase
+package import EtcdMVCC
+import EtcdMembership
+import EtcdMessages
+import EtcdRaft
+import EtcdRaftMessages
+package import EtcdStateMachine
+
+/// Why a replica applies no entries, and how far their replacement has come.
+package struct ReplicaRepair: Sendable {
+    /// Why the database could not be loaded at the start. The state is an empty one then, and must not be shown to anybody.
+    package internal(set) var loadProblem: String?
+    /// Whether a commit has met a damaged page, so that the database accepts no more changes.
+    var isUnwritable = false
+    /// Whether a copy is on its way, which has to contain everything that is applied.
+    package var isPaused = false
+    /// The changes for Raft while the backend writer installs a copy.
+    fileprivate var installing: [ConfChangeV2]?
+    /// The index of the last installed copy.
+    fileprivate(set) var copiedIndex: LogIndex = 0
+}
+
+/// What `Replica.install` has done with a copy.
+package enum CopyInstallation: Sendable, Equatable {
+    /// The log lacks entries of the copy, or has not committed or saved them yet.
+    case waitsForLog
+    /// The backend writer has the request.
+    case begun
+    case refused(String)
+}
+
+extension Replica {
+    /// Whether committed entries wait because of a damaged database.
+    package var hasStoppedApplying: Bool { repair.isPaused || repair.isUnwritable || repair.loadProblem != nil || apply.stoppedAt != nil }
+
+    // MARK: The source
+
+    /// Begins to send a copy of the database. It leaves like a snapshot, and `reportSnapshot` must report its end.
+    /// - Returns: false if this is not possible now.
+    package mutating func sendCopy(number: UInt64, to target: MemberID) -> Bool {
+        beginTransfer(RepairCopy.message(number: number, from: consensus.status.id, to: target))
+    }
+
+    /// Whether a copy or a snapshot is being checked for this member, or sent to it.
+    package func isSending(to target: MemberID) -> Bool { sending.isSending(to: target) }
+
+    // MARK: The damaged member
+
+    /// Records that a commit has met a damaged page. Its changes stay in memory.
+    package mutating func databaseBecameUnwritable() {
+        repair.isUnwritable = true
+        for target in sending.abandonWaiting() { consensus.reportSnapshot(target, success: false) }
+        consensus.keepsLog = sending.needsLog
+    }
+
+    /// Has the backend writer replace the database with the copy, if the log is ready for that. Applying must be paused.
+    package mutating func install(_ copy: RepairCopy, keepsOldFile: Bool) -> CopyInstallation {
+        precondition(repair.isPaused && repair.installing == nil, "a copy is installed while entries are applied")
+        let metadata = copy.snapshot.metadata
+        if copy.index < apply.appliedIndex { return .refused("it ends at index \(copy.index), before this member's data") }
+        // A start would otherwise find a database that is ahead of its log.
+        guard installing.isEmpty, consensus.lastAppliable >= copy.index else { return .waitsForLog }
+        guard consensus.term(at: copy.index) == metadata.term else {
+            return .refused("its last entry, at index \(copy.index), is not the one in this member's log")
+        }
+        var members = apply.state.membership
+        let first = max(nextEntryIndex, repair.copiedIndex + 1)
+        let changes = members.apply(consensus.entries(from: first, through: copy.index), learnersMax: apply.state.limits.learnersMax)
+        guard members.has(metadata.confState) else { return .refused("its members are not those in this member's log") }
+        collectApplied()
+        apply.beginReplacement()
+        repair.installing = changes
+        outbox.commit.append(.repair(copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: keepsOldFile && apply.state.store.damage == nil))
+        return .begun
+    }
+
+    /// Loads the state from the copy, which has replaced the database.
+    /// - Returns: false if a leader's snapshot is about to replace it again.
+    package mutating func repaired(_ copy: RepairCopy, _ result: CommitResult, _ keys: StoredKeys) throws(StateLoadError) -> Bool {
+        guard let changes = repair.installing.take(), installing.isEmpty else { return false }
+        try apply.replace(result, .success(keys), copy.snapshot, isLast: true)
+        for change in changes { confState = consensus.configurationChanged(change) }
+        repair.copiedIndex = copy.index
+        databaseReplaced(at: copy.index)
+        // The new database contains everything that a snapshot may have waited for.
+        committed(result)
+        return true
+    }
+
+    /// Goes on with the old database, because the backend writer has refused the copy.
+    /// - Parameter result: the state of the old database. Its commits were ignored in the meantime.
+    package mutating func copyRefused(_ result: CommitResult) {
+        guard repair.installing.take() != nil, installing.isEmpty, repair.loadProblem == nil else { return }
+        apply.cancelReplacement()
+        committed(result)
+    }
+
+    /// Records that another member's database has replaced this one, as a copy or as a leader's snapshot.
+    mutating func databaseReplaced(at index: LogIndex) {
+        (repair.loadProblem, repair.isUnwritable, repair.isPaused, neededIndex) = (nil, false, false, 0)
+        outbox.snapshotInstalled = index
+    }
+}
+
+extension Membership {
+    /// Applies the changes of the configuration among the entries, as the state machine does.
+    /// - Returns: the accepted ones.
+    mutating func apply(_ entries: some Sequence<Entry>, learnersMax: Int) -> [ConfChangeV2] {
+        var accepted: [ConfChangeV2] = []
+        for entry in entries where entry.type != .normal {
+            guard let change = try? ConfChange(decoding: entry.data), (try? apply(change, learnersMax: learnersMax)) != nil else {
+                continue
+            }
+            accepted.append(change.asV2)
+        }
+        return accepted
+    }
+
+    /// Whether the voters and the learners are those of Raft's configuration.
+    func has(_ configuration: ConfState) -> Bool {
+        confState.voters == configuration.voters.sorted() && confState.learners == configuration.learners.sorted()
+    }
+}

@@ -1,0 +1,165 @@
+// Damages the database of one member, and carries the questions with which members compare their keys and ask for copies.
+//
+// The checkers stay as strict as ever for all that clients get. Only the promise's exception is made: while the damaged member has
+// unconfirmed rows, clients avoid it, and its snapshots for Raft get lost. Nothing can tell it that these rows are wrong.
+
+import EtcdBase
+import EtcdFileIO
+import EtcdMVCC
+import EtcdMember
+import EtcdMembership
+import EtcdMessages
+import EtcdReplica
+import EtcdSimulatedDisk
+
+/// What happens to a database.
+package enum DatabaseDamage: String, Sendable, CaseIterable {
+    /// Bits flip in values.
+    case flippedValues
+    /// Bits flip anywhere in pages with rows.
+    case flippedBits
+    /// Pages with rows become zeroes, and so does any other page.
+    case lostPages
+    /// The member stops, and its file is removed or overwritten.
+    case lostFile
+    /// The member stops, values change, and their checksums are lost. Only hashes show this.
+    case lostChecksums
+}
+
+/// A query on its way to another member, and later its answer on the way back.
+struct QueryInTransit {
+    let source: Int
+    let incarnation: Int
+    let query: AddressedQuery
+    var answer: PeerAnswer?
+}
+
+extension Simulation {
+    private static let databasePath = "d/member/snap/db"
+    private static let pageBytes = 4096
+    /// The tokens of requests for copies are above those of the simulator's other requests.
+    private static let firstQueryToken: UInt64 = 1 << 32
+
+    // MARK: Damage
+
+    /// Damages the same member each time. In half of the runs, it leads at first.
+    func damageDatabase() {
+        guard let damage = settings.damage, now < faultsEnd else { return }
+        let victim = members.first(where: \.isVictim) ?? members.first { $0.isRunning && $0.isLeader == (settings.seed % 2 == 0) }
+        guard let victim, victim.isRunning, !victim.disk.powerIsOff, !valueOffsets(victim).isEmpty else {
+            return scheduler.schedule(.damageDatabase, after: .milliseconds(200))
+        }
+        // Without a snapshot, a member that has lost its file only repeats its log.
+        if damage == .lostFile, (try? victim.disk.list("d/member/snap"))?.contains(where: { $0.hasSuffix(".snap") }) != true {
+            victim.state?.replica.triggerSnapshot()
+            return scheduler.schedule(.damageDatabase, after: .milliseconds(200))
+        }
+        record("\(victim.name) is damaged: \(damage)")
+        (victim.isVictim, victim.hasDamage) = (true, true)
+        counts.damages += 1
+        if victim.isLeader { counts.damagedLeaders += 1 }
+        if counts.damages == 1 { scheduler.schedule(.damageDatabase, after: .milliseconds(.random(in: 300...4000, using: &rng))) }
+        if damage == .lostFile || damage == .lostChecksums {
+            shutDown(victim)
+            // After a long time, it would get the leader's snapshot instead of a copy.
+            if settings.seed % 4 != 0 { scheduler.schedule(.restart(slot: victim.slot), after: .milliseconds(1)) }
+        }
+        let offsets = valueOffsets(victim).shuffled(using: &rng)
+        let pages = offsets.prefix(3).map { $0 - $0 % Self.pageBytes }
+        switch damage {
+        case .flippedValues: for offset in offsets.prefix(8) { flip(offset + .random(in: 0..<40, using: &rng), victim) }
+        case .flippedBits: for page in pages { flip(page + .random(in: 0..<Self.pageBytes, using: &rng), victim) }
+        case .lostPages:
+            let other = Int.random(in: 2...max(2, (offsets.max() ?? 0) / Self.pageBytes), using: &rng) * Self.pageBytes
+            for page in pages + [other] { erase(page..<page + Self.pageBytes, victim) }
+        case .lostFile:
+            if Bool.random(using: &rng) { erase(0..<2 * Self.pageBytes, victim) } else { try? victim.disk.remove(Self.databasePath) }
+        case .lostChecksums:
+            try? victim.disk.remove("d/member/key-index")
+            for offset in offsets { flip(offset, victim) }
+        }
+    }
+
+    /// Where the values of clients begin in the file, in used and in free pages.
+    private func valueOffsets(_ member: SimulatedMember) -> [Int] {
+        let (file, mark) = ((try? member.disk.contents(of: Self.databasePath))?.array ?? [], Array("value-".utf8))
+        return file.indices.filter { file[$0] == mark[0] && file[$0...].starts(with: mark) }
+    }
+
+    private func flip(_ offset: Int, _ member: SimulatedMember) {
+        _ = member.disk.flipBit(of: Self.databasePath, at: UInt64(offset), bit: .random(in: 0..<8, using: &rng))
+    }
+
+    /// Clears bit after bit, because a write would count as one of the member, and could be lost in a crash.
+    private func erase(_ range: Range<Int>, _ member: SimulatedMember) {
+        let file = (try? member.disk.contents(of: Self.databasePath))?.array ?? []
+        for offset in range.clamped(to: file.indices) {
+            for bit in 0..<8 where file[offset] >> bit & 1 == 1 {
+                _ = member.disk.flipBit(of: Self.databasePath, at: UInt64(offset), bit: bit)
+            }
+        }
+    }
+
+    func handle(_ event: RepairEvent, of member: SimulatedMember) throws(Violation) {
+        record("\(member.name) repair: \(event)")
+        switch event {
+        case .began:
+            guard member.isVictim else { throw Violation(checker: "repair", text: "\(member.name) replaces a sound database") }
+            if member.isLeader, member.state?.membership.voters.count != 1 {
+                throw Violation(checker: "repair", text: "\(member.name) stops applying while it leads")
+            }
+            // The power often fails in the middle of a repair.
+            guard !isHealed, settings.hasFaults, Bool.random(using: &rng) else { return }
+            member.disk.plan(DiskFaults(powerFailsAtOperation: member.disk.operationCount + Int.random(in: 1...40, using: &rng)))
+        case .finished(_, _, _, let oldFile):
+            counts.repairs += 1
+            if oldFile != nil { counts.keptDatabases += 1 }
+        case .failed, .impossible, .copyRequested: break
+        }
+    }
+
+    /// No member is left with damage, known or not.
+    func checkRepaired(_ member: SimulatedMember) throws(Violation) {
+        guard settings.damage != nil, let state = member.state else { return }
+        let problem = member.running?.services.databaseProblem ?? state.corruption?.description
+        guard problem == nil, !state.replica.hasStoppedApplying, !state.hasUnconfirmedRows else {
+            let status = member.running?.services.repairStatus.state ?? .none
+            throw Violation(checker: "repair", text: "at the end \(member.name) has \(problem ?? "unconfirmed rows"): \(status)")
+        }
+    }
+
+    // MARK: Queries
+
+    func send(_ query: AddressedQuery, from source: SimulatedMember) {
+        let number = Self.firstQueryToken + newNumber()
+        queries[number] = QueryInTransit(source: source.slot, incarnation: source.incarnation, query: query)
+        scheduler.schedule(.queryArrives(number), after: network.delay())
+        scheduler.schedule(.queryEnds(number), after: .milliseconds(1000))
+    }
+
+    func queryArrives(_ number: UInt64) {
+        guard let transit = queries[number], let target = members.first(where: { $0.id == transit.query.target }),
+            let state = target.state, target.pausedUntil <= now, !network.isCut(transit.source, target.slot),
+            !network.isCut(target.slot, transit.source)
+        else { return }
+        switch transit.query.query {
+        case .hash(let revision):
+            let hash = state.replica.repair.loadProblem == nil ? try? state.view.hashKV(revision) : nil
+            answer(number, hash.map(PeerAnswer.hash) ?? .none)
+        case .copy(let request):
+            target.post(.request(number, .sendCopy(request)))
+            scheduleIteration(target)
+        }
+    }
+
+    func answer(_ number: UInt64, _ answer: PeerAnswer) {
+        queries[number]?.answer = answer
+        scheduler.schedule(.queryEnds(number), after: network.delay())
+    }
+
+    func queryEnds(_ number: UInt64) {
+        guard let transit = queries.removeValue(forKey: number), members[transit.source].incarnation == transit.incarnation else { return }
+        members[transit.source].post(.peerAnswered(transit.query, transit.answer ?? .none))
+        scheduleIteration(members[transit.source])
+    }
+}
