@@ -67,7 +67,7 @@ struct LayeringTests {
         Etcdutl EtcdutlMain EtcdListener
         """,
         "Synchronization": """
-        EtcdCertificates EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup
+        EtcdCertificates EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdMVCC
         EtcdProfiling EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
         EtcdCommandLineKit EtcdBackupThread EtcdAccessLog Etcdutl
         """,

@@ -31,7 +31,7 @@ CTL, UTL = os.environ.get("CTL_UNDER_TEST", ""), os.environ.get("UTL_UNDER_TEST"
 pytestmark = pytest.mark.skipif(not (CTL and UTL), reason="CTL_UNDER_TEST and UTL_UNDER_TEST name no programs to test")
 
 # Adds flipped bytes in a database's values, starts on an unfinished restore, and the demand that a damaged database is repaired.
-HAS_CHECKSUMS_AND_REPAIR = False
+HAS_CHECKSUMS_AND_REPAIR = True
 
 # One member, and three members that all write backups.
 DEFAULT_SEEDS = "3,5"

@@ -15,7 +15,7 @@ import pytest
 import boltfile
 import harness
 import test_tls
-from cluster import Cluster, retry
+from cluster import NO_REPAIR, Cluster, retry
 from harness import b64
 from processes import Faults
 from test_cluster_care import corrupt
@@ -367,6 +367,7 @@ def test_a_leader_with_a_damaged_database_can_be_replaced(tmp_path):
         cluster.wait_equal()
         victim.stop()
         boltfile.damage(victim.directory, b"k150")
+        victim.extra += NO_REPAIR
         victim.start()
         retry(lambda: cluster.move_leader(victim))
         # The check has a low priority.
@@ -389,6 +390,7 @@ def test_a_leader_sends_no_damaged_snapshot_before_its_first_check(tmp_path, kin
         size = int(cluster.status(victim)["dbSize"])
         victim.stop()
         boltfile.damage(victim.directory, b"k150")
+        victim.extra += NO_REPAIR
         # The check after the start waits while little of the quota is left.
         victim.extra += ["--quota-backend-bytes", str(size * 11 // 10)]
         victim.start()

@@ -135,6 +135,9 @@ enum MetricHelp {
             "The total number of writes refused because the rest of the quota is reserved for requests that free space.",
         "etcd_server_range_duration_seconds": "The latency distributions of txn.Range",
         "etcd_server_read_indexes_failed_total": "The total number of failed read indexes seen.",
+        "etcd_server_is_repairing": "Whether or not this member is replacing its damaged database. 1 if it is, 0 otherwise.",
+        "etcd_server_repair_failures_total": "The total number of copies for a repair that did not arrive or could not be used.",
+        "etcd_server_repairs_total": "The total number of times that another member's database has replaced this member's damaged one.",
         "etcd_server_request_duration_seconds": "Response latency distribution in seconds for each type.",
         "etcd_server_skipped_entries_total": "The total number of committed entries that this member could not apply.",
         "etcd_server_slow_apply_total": "The total number of slow apply requests (likely overloaded from slow disk).",
@@ -142,6 +145,8 @@ enum MetricHelp {
             "The total number of pending read indexes not in sync with leader's or timed out read index requests.",
         "etcd_server_snapshot_apply_in_progress_total": "1 if the server is applying the incoming snapshot. 0 if none.",
         "etcd_server_swift_etcd_version": "Which release of swift-etcd is running. 1 for 'swift_etcd_version' label with current version.",
+        "etcd_server_unconfirmed_rows":
+            "The number of rows whose checksums were made from the database file, and not yet compared with a majority.",
         "etcd_server_version": "Which version is running. 1 for 'server_version' label with current version.",
         "etcd_snap_db_fsync_duration_seconds": "The latency distributions of fsyncing .snap.db file",
         "etcd_snap_db_save_total_duration_seconds": "The total latency distributions of v3 snapshot save",

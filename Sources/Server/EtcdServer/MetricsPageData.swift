@@ -27,6 +27,8 @@ struct MetricsPageData: Sendable {
     let membership: Membership
     let alarms: AlarmSet
     let isCorrupt: Bool
+    let unconfirmedRows: Int
+    let repair: RepairStatus
     let authRevision: UInt64
     let walDirectory: String
     let stalledFor: Duration
@@ -63,6 +65,8 @@ struct MetricsPageData: Sendable {
         membership = member.membership
         alarms = member.alarms
         isCorrupt = member.hasDamagedData
+        unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount
+        repair = member.services.repairStatus
         authRevision = member.state.authRevision
         walDirectory = member.configuration.effectiveWALDirectory
         stalledFor = member.stalledFor

@@ -13,6 +13,8 @@ package struct StatusReport: Sendable, Equatable {
     package var appliedIndex: UInt64 = 0
     /// Alarms and problems, in the words of `etcdctl endpoint status`.
     var errors: [String] = []
+    /// What the last repair did; nil if there was none since the start.
+    var lastRepair: String?
     var isBackupFailing = false
     var lacksFullBackup = false
 }
@@ -20,7 +22,7 @@ package struct StatusReport: Sendable, Equatable {
 extension StatusReport {
     /// Fields that only members send each other, with numbers far from etcd's. These problems are not among the errors, because
     /// clients would then take the member for unhealthy.
-    private static let backupFailingField = 1000, lacksFullBackupField = 1001
+    private static let lastRepairField = 1000, backupFailingField = 1001, lacksFullBackupField = 1002
 
     /// Adds the state of the member's backup to an encoded `Status` response.
     package static func encoded(_ response: Bytes, isBackupFailing: Bool, lacksFullBackup: Bool) -> Bytes {
@@ -47,6 +49,7 @@ extension StatusReport {
             case 12: quotaBytes = UInt64(clamping: try reader.int64(field))
             case Self.backupFailingField: isBackupFailing = try reader.uint64(field) != 0
             case Self.lacksFullBackupField: lacksFullBackup = try reader.uint64(field) != 0
+            case Self.lastRepairField: lastRepair = try reader.string(field)
             default: try reader.skip(field)
             }
         }

@@ -23,13 +23,15 @@ package enum HostRequest: Sendable {
     case hash(StoreView, revision: Int64)
     /// Finds the user to whom a token was given. A job verifies a new signed token. The response is `user`.
     case findUser(token: String)
-    /// Saves the key index, so that a start after a crash only has to read newer rows of the database. The response is `finished`.
+    /// Saves the key index when the database has its entries, so that the journal of its file begins anew. The response is `finished`.
     case saveKeyIndex(KeyIndexCheckpoint, to: KeyIndexFile, pause: @Sendable () -> Void)
     /// Searches the free pages in `BootstrappedMember.unsearchedDatabase`. Until then, each commit makes the file larger. The response
     /// is `finished`.
     case searchFreePages(ReadTransaction, pause: @Sendable () -> Void)
     /// Checks the database file. The response is `finished`. There is none if a leader's snapshot replaces the database first.
     case checkDatabase(pause: @Sendable () -> Void)
+    /// A damaged member asks for a copy of the database. The response is `copy`, and the copy leaves like a snapshot.
+    case sendCopy(CopyRequest)
 }
 
 package enum HostResponse: Sendable {
@@ -39,6 +41,7 @@ package enum HostResponse: Sendable {
     case hash(Result<HashKVResult, MVCCError>)
     /// Nil if the token is invalid.
     case user(String?)
+    case copy(CopyAnswer)
     /// - Parameter problem: nil if the task has succeeded and found nothing wrong.
     case finished(problem: String?)
 }
@@ -52,9 +55,10 @@ extension MemberServices {
         case .hash(let view, let revision): hasher.hash(view, at: revision, then: .host(token: token))
         case .findUser(let userToken): findUser(ofToken: userToken, for: .host(token: token))
         case .saveKeyIndex(let checkpoint, let file, let pause):
-            shared.jobs.run(.saveKeyIndex(checkpoint, to: file, pause: pause), then: .keyIndex(hostToken: token))
+            shared.jobs.flush(then: .keyIndex(.saveKeyIndex(checkpoint, to: file, pause: pause), hostToken: token))
         case .searchFreePages(let database, let pause):
             shared.jobs.run(.searchFreePages(database, pause: pause), then: .freePages(hostToken: token))
+        case .sendCopy(let request): member.respond(toHost: token, .copy(damage.source.answer(request)))
         case .checkDatabase(let pause): maintenance.databaseCheck.run(hostToken: token, pause: pause)
         }
     }

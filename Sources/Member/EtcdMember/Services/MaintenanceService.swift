@@ -35,7 +35,9 @@ final class MaintenanceService {
     /// Clients that wait for the end of a defragmentation, by its token.
     private var defragmentations: [UInt64: any ResponseWriter] = [:]
     private var snapshotReaders = SnapshotReaders()
-    let databaseCheck: DatabaseCheck
+    private(set) lazy var databaseCheck = DatabaseCheck(member, jobs, self)
+    /// Set once, because the repair needs `databaseCheck`.
+    var repair: DatabaseRepair?
 
     init(_ shared: SharedComponents, _ hasher: KeyHasher, _ health: HealthService) {
         member = shared.member
@@ -45,7 +47,6 @@ final class MaintenanceService {
         forwarder = shared.forwarder
         recorder = shared.recorder
         jobs = shared.jobs
-        databaseCheck = DatabaseCheck(shared.member, shared.jobs)
         self.hasher = hasher
         self.health = health
     }
@@ -78,7 +79,8 @@ final class MaintenanceService {
     }
 
     /// The response to a `Status` request.
-    func status() -> Bytes {
+    /// - Parameter isForPage: adds the last repair, in a field that etcd's message does not have.
+    func status(isForPage: Bool = false) -> Bytes {
         let raft = member.raftStatus
         let statistics = member.statistics
         let membership = member.membership
@@ -93,7 +95,8 @@ final class MaintenanceService {
         for alarm in member.alarms.members { writer.explicit(8, alarm.text) }
         if member.quota.refusesWrites { writer.explicit(8, QuotaMonitor.refusalText) }
         if let corruption = member.corruption { writer.explicit(8, corruption.description) }
-        if let report = databaseCheck.report { writer.explicit(8, report) }
+        if let report = databaseCheck.reportWithKeys { writer.explicit(8, report) }
+        if let problem = repair?.status.problem { writer.explicit(8, problem) }
         writer.field(9, Int64(statistics.sizeInUseBytes))
         writer.field(10, membership.isLocalLearner)
         writer.field(11, member.storageVersion?.description ?? "")
@@ -103,6 +106,7 @@ final class MaintenanceService {
         downgrade.field(1, membership.downgrade.isEnabled)
         downgrade.field(2, membership.downgrade.targetVersion)
         writer.explicit(13, downgrade.bytes)
+        if isForPage, let outcome = repair?.status.outcome { writer.explicit(1000, outcome) }
         return member.message(member.view.latestRevision, writer.bytes, term: raft.term)
     }
 

@@ -15,13 +15,14 @@ import EtcdWireFormat
 
 extension Bootstrap {
     func restart(forcing: Bool) throws(BootstrapError) -> BootstrappedMember {
-        let keyIndex = keyIndexFile.open()
+        keyIndexFile.removeUnfinished()
+        var keyIndex = keyIndexFile.open()
         let scanned = try mapLogError("failed to read WAL") { () throws(WALError) in
             try WriteAheadLog.scan(fileSystem, settings.walDirectory, checksummed: keyIndex?.lastRequest?.index)
         }
         if let newest = scanned.committedSnapshots.last { try adoptReceivedDatabase(newest) }
-        if keyIndex == nil, keyIndexFile.exists { ignoreKeyIndex() }
-        let committer = try openBackend(keyIndex?.freePages)
+        if !keyIndexFile.exists { keyIndex = nil } else if keyIndex == nil { ignoreKeyIndex() }
+        let committer = try openBackend(keyIndex)
         let meta = try storedMeta(committer.beginRead())
         let identity = try identity(scanned)
         let snapshot = try startingSnapshot(scanned, meta)
@@ -34,11 +35,7 @@ extension Bootstrap {
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
         if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
 
-        let isUsable = keyIndex?.precedes(meta, scanned, isUnchanged: committer.isUnchanged) == true
-        if keyIndex != nil, !isUsable { keyIndexFile.remove() }
-        var state = try loadState(
-            committer.beginRead(), localID: identity.memberID, clusterID: identity.clusterID, keyIndex: isUsable ? keyIndex : nil,
-            isComplete: committer.isUnchanged)
+        var state = try loadState(committer.beginRead(), identity, &keyIndex, scanned, isUnchanged: committer.isUnchanged)
         try complete(&state, snapshot, contents, meta)
         let position = SnapshotMetadata(confState: state.membership.confState, index: snapshot.index, term: snapshot.term)
         var plan = RestartPlan(
@@ -57,7 +54,32 @@ extension Bootstrap {
         // The databases from leaders that are left will never be installed, because Raft has forgotten their snapshots. They may
         // fill the disk, so that the member could not receive another one.
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
+        continueKeyIndex(keyIndex, state, committer)
         return assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
+    }
+
+    /// - Parameter keyIndex: becomes nil if it is useless.
+    private func loadState(
+        _ reader: ReadTransaction, _ identity: LogMetadata, _ keyIndex: inout KeyIndexReader?, _ log: WALContents, isUnchanged: Bool
+    ) throws(BootstrapError) -> StateMachine {
+        try loadState(reader, localID: identity.memberID, clusterID: identity.clusterID) { (store, reader) throws(MVCCError) in
+            guard let stored = keyIndex else { return nil }
+            if let attachments = try stored.restore(&store, reader, log: log, isUnchanged: isUnchanged) {
+                record(.restoredKeyIndex(path: settings.keyIndexPath, isComplete: isUnchanged))
+                return attachments
+            }
+            if stored.isDamaged { ignoreKeyIndex() } else { keyIndexFile.remove() }
+            keyIndex = nil
+            return nil
+        }
+    }
+
+    /// Appends to the file from which the state was loaded, if it has every row. Otherwise begins a new one.
+    private func continueKeyIndex(_ keyIndex: KeyIndexReader?, _ state: borrowing StateMachine, _ committer: borrowing Committer) {
+        let result = committer.result()
+        let mayLackRows = !committer.isUnchanged && state.store.unconfirmedRevision == state.latestRevision
+        if let keyIndex, keyIndex.sums == result.sums, !mayLackRows, (try? keyIndexFile.resume(keyIndex)) != nil { return }
+        beginKeyIndex(state, result)
     }
 
     /// Adds what only the WAL knows to the state from the database.
@@ -69,17 +91,17 @@ extension Bootstrap {
         do throws(StateLoadError) {
             if let correction = try state.correctMembership(by: history) { record(.membershipCorrected(correction)) }
         } catch {
-            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)")
+            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", isDatabaseDamaged: true)
         }
     }
 
-    private func mapLogError<R: ~Copyable>(_ failure: String, _ body: () throws(WALError) -> R) throws(BootstrapError) -> R {
+    func mapLogError<R: ~Copyable>(_ failure: String, _ body: () throws(WALError) -> R) throws(BootstrapError) -> R {
         do throws(WALError) { return try body() } catch { throw BootstrapError("\(failure): \(error)") }
     }
 
     private func storedMeta(_ reader: ReadTransaction) throws(BootstrapError) -> StoredMeta {
         let meta: StoredMeta
-        do throws(BBoltError) { meta = try StoredMeta(reader) } catch { throw BootstrapError("\(error)") }
+        do throws(BBoltError) { meta = try StoredMeta(reader) } catch { throw BootstrapError("\(error)", isDatabaseDamaged: true) }
         if let version = meta.storageVersion, version.withoutPatch > SemanticVersion.server.withoutPatch {
             throw BootstrapError(
                 "cannot open \(settings.databasePath): its storage version \(version) is newer than \(SemanticVersion.server)")
@@ -94,7 +116,7 @@ extension Bootstrap {
         return meta
     }
 
-    private func identity(_ scanned: WALContents) throws(BootstrapError) -> LogMetadata {
+    func identity(_ scanned: WALContents) throws(BootstrapError) -> LogMetadata {
         do throws(WireError) {
             return try LogMetadata(decoding: scanned.metadata)
         } catch {
@@ -112,7 +134,7 @@ extension Bootstrap {
         if meta.consistentIndex == 0, let newest = recorded.last, newest.index > 0 {
             throw BootstrapError(
                 "\(settings.databasePath) is missing or empty, but the WAL in \(settings.walDirectory) continues from a snapshot at "
-                    + "index \(newest.index). Replace the member, or restore a backup")
+                    + "index \(newest.index). Replace the member, or restore a backup", isDatabaseDamaged: true)
         }
         if let newest = snapshots.newestUsable(recorded, applied: meta.consistentIndex) { return newest }
         guard let oldest = recorded.first else { return WALSnapshot(index: 0, term: 0) }
@@ -123,7 +145,7 @@ extension Bootstrap {
         }
         throw BootstrapError(
             "\(settings.databasePath) has applied up to index \(meta.consistentIndex), but the WAL in "
-                + "\(settings.walDirectory) begins at snapshot index \(oldest.index)")
+                + "\(settings.walDirectory) begins at snapshot index \(oldest.index)", isDatabaseDamaged: true)
     }
 
     private func history(
@@ -183,7 +205,7 @@ extension Bootstrap {
     /// Throws if the directory has keys of the v2 API, because this member's next snapshot would lose them. Writes nothing.
     private func refuseV2Keys(_ snapshot: WALSnapshot, _ reader: ReadTransaction) throws(BootstrapError) {
         let rows: MembershipRows
-        do throws(BBoltError) { rows = try MembershipRows(reader) } catch { throw BootstrapError("\(error)") }
+        do throws(BBoltError) { rows = try MembershipRows(reader) } catch { throw BootstrapError("\(error)", isDatabaseDamaged: true) }
         // Clusters of version 3.6 and later have no members with the v2 API. So their members need not read the log once more at
         // each start.
         let version = rows.clusterVersion.flatMap { SemanticVersion($0.description) }
@@ -204,7 +226,7 @@ extension Bootstrap {
 
     // MARK: Carrying out the plan
 
-    private func storage(_ plan: RestartPlan) throws(BootstrapError) -> MemoryStorage {
+    func storage(_ plan: RestartPlan) throws(BootstrapError) -> MemoryStorage {
         var storage = MemoryStorage(hardState: plan.hardState, snapshot: Snapshot(metadata: plan.start))
         do throws(StorageError) {
             try storage.append(plan.entries)

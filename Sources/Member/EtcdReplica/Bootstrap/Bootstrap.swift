@@ -79,7 +79,7 @@ package struct Bootstrap {
         switch BootstrapPlan(hasLog: hasLog, settings: settings) {
         case .newCluster: return try startNew(try openNewBackend())
         case .joinCluster: return try join(try openNewBackend())
-        case .restart: return try restart(forcing: false)
+        case .restart: return try restartOrAwaitRepair()
         case .forceNewCluster: return try restart(forcing: true)
         }
     }
@@ -113,6 +113,7 @@ package struct Bootstrap {
             // Creating the log makes its own directory durable, but not the directories above it.
             try fileSystem.syncDirectory(parentDirectory(of: settings.memberDirectory))
             try fileSystem.syncDirectory(settings.memberDirectory)
+            try repairFiles.recover()
             for name in try snapshots.removeTemporaries() { record(.removedTemporary(name)) }
             return try WALDirectory.holdsLog(fileSystem, settings.walDirectory)
         } catch {
@@ -122,7 +123,7 @@ package struct Bootstrap {
 
     var snapshots: SnapshotFiles { SnapshotFiles(fileSystem, directory: settings.snapshotDirectory) }
 
-    private var databaseOptions: DatabaseOptions {
+    var databaseOptions: DatabaseOptions {
         var options = DatabaseOptions()
         // The database can exceed its quota a little, and the mapping doubles if that is not enough. The address space may be limited.
         if settings.quotaBytes > 0 {
@@ -142,6 +143,7 @@ package struct Bootstrap {
         do throws(FileError) {
             guard try snapshots.hasDatabase(index: newest.index) else { return }
             if try storedIndex() < newest.index {
+                try keyIndexFile.forget(through: newest.index)
                 try snapshots.adoptDatabase(index: newest.index, as: settings.databasePath)
             }
         } catch {
@@ -160,16 +162,21 @@ package struct Bootstrap {
         return index
     }
 
-    /// - Parameter freePages: see `Database.open`.
-    func openBackend(_ freePages: FreePages? = nil) throws(BootstrapError) -> Committer {
+    /// - Parameter keyIndex: has the free pages, and the checksums of the small buckets.
+    func openBackend(_ keyIndex: KeyIndexReader? = nil) throws(BootstrapError) -> Committer {
         do throws(BBoltError) {
             let committer = try Committer(
-                path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, freePages: freePages,
-                deferredSearchBytes: settings.deferredSearchBytes)
+                path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, freePages: keyIndex?.freePages,
+                deferredSearchBytes: settings.deferredSearchBytes, expected: keyIndex?.sums)
             record(.openedBackend(path: settings.databasePath))
             return committer
         } catch {
-            throw BootstrapError("failed to open backend: \(error)")
+            if case .changed = error {
+                throw BootstrapError(
+                    "failed to open backend: \(error). The file is damaged: replace the member, or restore a backup. To start with the "
+                        + "data as they are, remove \(settings.keyIndexPath)", isDatabaseDamaged: true)
+            }
+            throw BootstrapError("failed to open backend: \(error)", isDatabaseDamaged: error.isDamage)
         }
     }
 
@@ -270,15 +277,15 @@ package struct Bootstrap {
         keyIndexFile.remove()
         let state = try loadState(committer.beginRead(), localID: localID, clusterID: clusterID)
         record(.storeRestored(revision: state.store.currentRevision))
+        beginKeyIndex(state, committer.result())
         let raft = try startRaft(storage, localID: localID, applied: 0)
         return assemble(committer, log, raft, state, snapshot: storage.snapshot.metadata, applied: 0, wasInitialized: false)
     }
 
-    /// - Parameters:
-    ///   - keyIndex: the stored key index, if it belongs to this state of the database or an earlier one.
-    ///   - isComplete: whether the database has not changed since the key index was stored.
+    /// - Parameter restoreKeyIndex: fills the store from the key index file. If it returns nil, all rows are read.
     func loadState(
-        _ reader: ReadTransaction, localID: MemberID, clusterID: ClusterID, keyIndex: KeyIndexReader? = nil, isComplete: Bool = false
+        _ reader: ReadTransaction, localID: MemberID, clusterID: ClusterID,
+        restoreKeyIndex: (inout Store, ReadTransaction) throws(MVCCError) -> [LeaseAttachment]? = { _, _ in nil }
     ) throws(BootstrapError) -> StateMachine {
         var limits = StateMachineLimits(
             quotaBytes: settings.quotaBytes, learnersMax: settings.learnersMax,
@@ -289,18 +296,17 @@ package struct Bootstrap {
             return try StateMachine.load(
                 reader, clusterID: clusterID, localID: localID, minimumTTL: settings.minimumLeaseTTL, limits: limits
             ) { (store: inout Store, reader: ReadTransaction) throws(MVCCError) -> [LeaseAttachment] in
-                guard let keyIndex else { return try store.restore(reader) }
-                if let attachments = try store.restore(reader, isComplete: isComplete, index: { keyIndex.next() }) {
-                    record(.restoredKeyIndex(path: settings.keyIndexPath, isComplete: isComplete))
-                    return attachments
-                }
-                // An index that cannot be completed, because a compaction has removed newer rows, is not damaged.
-                if isComplete || keyIndex.isDamaged { ignoreKeyIndex() }
+                if let attachments = try restoreKeyIndex(&store, reader) { return attachments }
                 return try store.restore(reader)
             }
         } catch {
-            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)")
+            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", isDatabaseDamaged: true)
         }
+    }
+
+    /// Writes a new key index file, to which the commits are appended. After an error, `DatabaseUpkeep` tries again and reports it.
+    func beginKeyIndex(_ state: borrowing StateMachine, _ result: CommitResult) {
+        try? keyIndexFile.begin(FirstBlock(state), result) { state.encodeIndex(write: $0) }
     }
 
     /// Removes the damaged or incomplete file with the key index, so that only one start reports it.
@@ -336,11 +342,11 @@ package struct Bootstrap {
             confState: snapshot.confState, snapshotIndex: snapshot.index,
             configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks))
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
+        var commit = BackendWriter(
+            committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, keyIndexFile: keyIndexFile)
+        commit.outlivesDamage = settings.repairsDatabase
         return BootstrappedMember(
-            replica: replica, log: WALWriter(log: log, snapshots: snapshots),
-            commit: BackendWriter(
-                committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions,
-                keyIndexFile: keyIndexFile),
+            replica: replica, log: WALWriter(log: log, snapshots: snapshots), commit: commit,
             localID: localID, clusterID: clusterID, wasInitialized: wasInitialized, statistics: statistics,
             unsearchedDatabase: unsearched, keyIndexFile: keyIndexFile)
     }

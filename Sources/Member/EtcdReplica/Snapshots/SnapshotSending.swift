@@ -2,6 +2,7 @@
 // that state, and message and database are sent together.
 
 package import EtcdBBolt
+import EtcdBackend
 import EtcdBase
 package import EtcdMVCC
 package import EtcdRaftMessages
@@ -38,6 +39,8 @@ struct SnapshotSending: Sendable {
     var needsLog: Bool { !waiting.isEmpty || !handedOut.isEmpty || isCatchingUp }
     var isCatchingUp: Bool { !catchingUp.isEmpty }
 
+    func isSending(to target: MemberID) -> Bool { handedOut.contains(target) || waiting.contains { $0.message.to == target } }
+
     /// - Parameter check: for the store at the message's index.
     /// - Returns: the token for the backend writer; nil if there are too many snapshots already.
     mutating func begin(_ message: Message, _ check: StoreCheck) -> UInt64? {
@@ -48,10 +51,10 @@ struct SnapshotSending: Sendable {
         return token
     }
 
-    mutating func pinned(_ token: UInt64, _ reader: ReadTransaction) -> OutgoingSnapshot? {
+    mutating func pinned(_ token: UInt64, _ result: CommitResult) -> OutgoingSnapshot? {
         guard let position = waiting.firstIndex(where: { $0.token == token }) else { return nil }
-        var snapshot = OutgoingSnapshot(message: waiting[position].message, reader: reader, check: waiting[position].check)
-        snapshot.check.use(reader)
+        var snapshot = OutgoingSnapshot(message: waiting[position].message, reader: result.reader, check: waiting[position].check)
+        snapshot.check.use(result)
         waiting.remove(at: position)
         handedOut.append(snapshot.message.to)
         return snapshot
