@@ -33,7 +33,8 @@ struct DamageTests {
 
     /// Flips a bit in each copy of the text in the database file.
     private static func damage(_ text: String = "sound-value", on disk: SimulatedDisk) throws {
-        let (file, text) = (try disk.contents(of: database).array, Array(text.utf8))
+        // The rest of the file is preallocated.
+        let (file, text) = (try disk.contents(of: database).prefix(1 << 17).array, Array(text.utf8))
         var (offset, count) = (0, 0)
         while offset < file.count {
             if file[offset] == text[0], file[offset...].starts(with: text), disk.flipBit(of: database, at: UInt64(offset), bit: 0) {
