@@ -30,9 +30,6 @@ from test_backup import metric, stored_keys
 CTL, UTL = os.environ.get("CTL_UNDER_TEST", ""), os.environ.get("UTL_UNDER_TEST", "")
 pytestmark = pytest.mark.skipif(not (CTL and UTL), reason="CTL_UNDER_TEST and UTL_UNDER_TEST name no programs to test")
 
-# Adds flipped bytes in a database's values, starts on an unfinished restore, and the demand that a damaged database is repaired.
-HAS_CHECKSUMS_AND_REPAIR = True
-
 # One member, and three members that all write backups.
 DEFAULT_SEEDS = "3,5"
 STEPS = 8
@@ -245,7 +242,7 @@ class Sequence:
             variables = {"FAULT_KILL": "1"} if fault == "kill" else {}
             output = self.build(self.members[0], self.scratch, *words, excuse=excuse, fills=self.scratch, room=room, **variables)
             assert room or not output
-            if HAS_CHECKSUMS_AND_REPAIR and (self.scratch / "restore.tmp").exists():
+            if (self.scratch / "restore.tmp").exists():
                 early = harness.Member(self.scratch).start(wait=False)
                 assert early.process.wait(60) > 0 and "restore" in early.log_tail()
         output = output or self.build(self.members[0], self.scratch, *words, excuse=excuse)
@@ -484,7 +481,7 @@ class Sequence:
         return False
 
     def step_damage_directory(self):
-        kinds = ["log", "log", "structure", "lost log", "lost database", "lost key index"] + ["value"] * 2 * HAS_CHECKSUMS_AND_REPAIR
+        kinds = ["log", "log", "structure", "lost log", "lost database", "lost key index", "value", "value"]
         victim, kind, is_killed = self.random.choice(self.members), self.random.choice(kinds), self.random.random() < 0.5
         print(f"  {kind} of {victim.name}")
         self.stop()
@@ -513,7 +510,7 @@ class Sequence:
         self.launch()
         is_sound = self.serves(victim, cause)
         assert is_sound or not passed, f"check data-dir has passed a member that does not serve:\n{victim.log_tail()}"
-        if HAS_CHECKSUMS_AND_REPAIR and cause == BAD_DATABASE and len(self.members) > 1:
+        if cause == BAD_DATABASE and len(self.members) > 1:
             wait_for(lambda: self.serves(victim, cause))
         # Damage that has not shown yet would spoil the later steps.
         self.kill()
