@@ -61,11 +61,13 @@ final class HostedMember {
     ) throws {
         self.disk = disk
         try disk.createDirectory("d", mode: 0o700)
-        let bootstrap = BootstrapSettings(
+        var bootstrap = BootstrapSettings(
             name: "a", memberDirectory: "d/member", walDirectory: "d/member/wal", snapshotDirectory: "d/member/snap",
             initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: false, electionTicks: 10,
             preVote: true, snapshotCount: 1000, catchUpEntries: 100, quotaBytes: quotaBytes, learnersMax: 1, minimumLeaseTTL: 2,
             seed: 1, unsafeNoSync: false)
+        // These tests search whole files, and start many members.
+        if repairs { (bootstrap.databaseGrowStepBytes, bootstrap.logSegmentSizeBytes) = (32 << 10, 32 << 10) }
         var events: [BootstrapEvent] = []
         let bootstrapped = try Bootstrap(bootstrap, fileSystem: disk) { events.append($0) }.run()
         for event in events {

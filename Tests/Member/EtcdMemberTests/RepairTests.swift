@@ -178,7 +178,7 @@ struct RepairTests {
             host.disk.plan(DiskFaults(powerFailsAtOperation: host.disk.operationCount + step))
             try? host.run([.messages([message])])
             let isComplete = !host.disk.powerIsOff
-            let restarted = try HostedMember(host.disk.crash(seed: UInt64(step)), startMilliseconds: 1000)
+            let restarted = try HostedMember(host.disk.crash(seed: UInt64(step)), startMilliseconds: 1000, repairs: true)
             let found = try value(restarted)
             outcomes.insert(found)
             let isKept = try restarted.disk.list("d/member").contains { $0.hasPrefix("db.damaged-") }
