@@ -50,7 +50,8 @@ final class ProgressNotifier {
     func tick(_ now: Instant) {
         sendPostponed()
         let revision = hub.current
-        for stream in regular.values where stream.nextProgress <= now && !hub.synced.detached.hasWatchers(of: stream) {
+        let due = WatcherSweep.ordered(regular.values.filter { $0.nextProgress <= now })
+        for stream in due where !hub.synced.detached.hasWatchers(of: stream) {
             stream.nextProgress = now + stream.progressInterval
             let begun = hub.member.clock()
             defer { hub.recorder.metrics.watchProgress.append(hub.member.clock().nanoseconds &- begun.nanoseconds) }

@@ -91,7 +91,8 @@ package final class WatchHub {
         streamsMade += 1
         let interval = member.settings.services.watchProgressInterval
         let made = WatchStream(
-            writer, metadata, progressInterval: interval + interval * Int(streamsMade * 37 % 100) / 1000, now: member.now)
+            writer, metadata, number: Int(streamsMade), progressInterval: interval + interval * Int(streamsMade * 37 % 100) / 1000,
+            now: member.now)
         streams[key] = made
         return made
     }
@@ -239,12 +240,12 @@ package final class WatchHub {
 
     /// Called when there has been no leader for too long.
     func endStreamsRequiringLeader() {
-        for stream in Array(streams.values) where stream.metadata.requiresLeader { close(stream, .noLeader) }
+        for stream in WatcherSweep.ordered(streams.values) where stream.metadata.requiresLeader { close(stream, .noLeader) }
     }
 
     /// Ends all streams, so that their clients continue at another member.
     func endStreams(_ error: EtcdError) {
-        for stream in Array(streams.values) { close(stream, error) }
+        for stream in WatcherSweep.ordered(streams.values) { close(stream, error) }
     }
 
     /// Cancels watches whose user lost the permission to read the range, as far as the iteration has time for that.
@@ -258,7 +259,7 @@ package final class WatchHub {
             // A running check ends before the next one begins. Frequent changes could otherwise keep it from the last watchers.
             guard auth != checkedAuth, unchecked.isEmpty else { return }
             checkedAuth = auth
-            if auth.isEnabled { unchecked.add(streams.values) }
+            if auth.isEnabled { unchecked.add(WatcherSweep.ordered(streams.values)) }
         }
     }
 

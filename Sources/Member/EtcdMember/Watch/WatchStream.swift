@@ -156,7 +156,11 @@ final class WatchStream {
     /// The number of events that were sent since the client had last read everything.
     private var sentSinceDrained = 0
 
-    init(_ writer: any ResponseWriter, _ metadata: CallMetadata, progressInterval: Duration, now: Instant) {
+    /// Counts the member's streams in the order in which they began.
+    let number: Int
+
+    init(_ writer: any ResponseWriter, _ metadata: CallMetadata, number: Int = 0, progressInterval: Duration, now: Instant) {
+        self.number = number
         self.writer = writer
         caller = writer.caller
         self.metadata = metadata

@@ -18,6 +18,11 @@ struct WatcherSweep {
 
     init(takesWatchers: Bool) { self.takesWatchers = takesWatchers }
 
+    /// Dictionaries hold streams by their addresses, in an order that a simulated run could not repeat. Many are not sorted.
+    static func ordered(_ streams: some Collection<WatchStream>) -> [WatchStream] {
+        streams.count <= sortedMax ? streams.sorted { $0.number < $1.number } : Array(streams)
+    }
+
     /// Becomes true only after `next` has returned the last watcher and was called again.
     var isEmpty: Bool { streams.isEmpty && current == nil }
 
