@@ -135,7 +135,8 @@ struct SnapshotRestore {
         let input = try disk.open(source, .read)
         defer { input.close() }
         let size = try input.size()
-        guard size >= Self.digestBytes else { throw failure("seek \(source): invalid argument: \(size) bytes are too few for a snapshot") }
+        // The first line is that of Go etcd.
+        guard size >= Self.digestBytes else { throw failure("seek \(source): invalid argument\n\(size) bytes are too few for a snapshot") }
         let hasDigest = size % Self.sectorBytes == Self.digestBytes
         let end = hasDigest ? size - Self.digestBytes : size
 
