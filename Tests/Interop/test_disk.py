@@ -199,7 +199,7 @@ def test_damage_that_the_start_does_not_read_is_reported(tmp_path):
     with member:
         # The check has a low priority.
         harness.wait_for(lambda: "found a problem in the database" in member.log(), 120)
-        assert '"repair":"etcdctl member replace default --peer-urls=URL"' in member.log()
+        assert '"repair":"stop the member, and run etcdutl repair-keys ' in member.log()
         assert "\netcd_server_is_corrupt 1\n" in member.get("/metrics")[1]["text"]
         # Balancers still use the member, because the others can have damaged files, too.
         status, body = member.get("/readyz")

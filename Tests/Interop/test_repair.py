@@ -74,6 +74,7 @@ def test_a_running_member_repairs_a_flipped_value(tmp_path, leads):
         wait_repaired(cluster, victim, number)
         assert cluster.leader() is not victim
         harness.wait_for(lambda: f"{victim.name} has repaired itself" in other.get("/status")[1]["text"])
+        assert "The damage was: ." not in other.get("/status")[1]["text"]
         assert not list((victim.directory / "member").glob("db.*"))
 
 

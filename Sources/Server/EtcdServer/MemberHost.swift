@@ -335,5 +335,10 @@ extension MemberHost {
     /// Whether the database could not be loaded, so that the state is an empty one until it is repaired.
     var lacksDatabase: Bool { state.replica.repair.loadProblem != nil }
     /// Tells the reader of a log line about damaged data what to do.
-    var repair: LogField { .string("repair", "etcdctl member replace \(configuration.name) --peer-urls=URL") }
+    var repair: LogField {
+        guard membership.members.count > 1 else {
+            return .string("repair", "stop the member, and run etcdutl repair-keys --data-dir=DIRECTORY --from=BACKUP")
+        }
+        return .string("repair", "etcdctl member replace \(configuration.name) --peer-urls=URL")
+    }
 }

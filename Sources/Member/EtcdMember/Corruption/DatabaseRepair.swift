@@ -60,6 +60,8 @@ final class DatabaseRepair {
     private var transfers: [Instant] = []
     private var repairs: [Instant] = []
     private var begun = Instant(nanoseconds: 0)
+    /// The damage for which the copy is fetched. The installed copy no longer shows it.
+    private var cause = ""
     private(set) var status = RepairStatus()
 
     init(_ shared: SharedComponents, _ check: DatabaseCheck, _ comparison: KeyComparison) {
@@ -191,6 +193,7 @@ final class DatabaseRepair {
             return
         }
         member.replica.repair.isPaused = true
+        cause = damage
         transfers.append(now)
         (phase, deadline, begun) = (.fetching(source, until: now + Self.transferTime), now + Self.stepTime, now)
         status.state = .running(source: name(source))
@@ -251,7 +254,7 @@ final class DatabaseRepair {
 
     /// Called when the copy has replaced the database, before `storeReplaced`.
     func installed(_ copy: RepairCopy, oldFile: String?) {
-        succeeded(from: name(copy.source), damage ?? "")
+        succeeded(from: name(copy.source), cause)
         member.record(.repair(.finished(source: copy.source, index: copy.index, took: now - begun, oldFile: oldFile)))
     }
 
