@@ -71,11 +71,12 @@ package final class KeyIndexFile: Sendable {
     private var temporaryPaths: (running: String, last: String) { (path + ".tmp", path + ".last.tmp") }
 
     /// The size of the journal, in bytes. Nil if it lacks commits, so that the file should be replaced.
+    /// It is 0 while the file is being written, because the member's thread must not wait for a disk that may hang.
     package var journalBytes: UInt64? {
-        state.withLock { state in
+        state.withLockIfAvailable { state -> UInt64? in
             guard !state.hasGap, let journal = state.journal else { return nil }
             return journal.end.offset - (journal.blocks.first?.start ?? journal.end).offset
-        }
+        } ?? 0
     }
 
     // MARK: Writing
