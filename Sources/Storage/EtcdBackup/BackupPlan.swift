@@ -112,6 +112,17 @@ private struct ChainState {
 
     /// The last entry of the state. If files are missing, the last one that the chain should have.
     var lastIndex: LogIndex { plan?.lastIndex ?? max(chain.end.index, mark.index) }
+
+    /// Whether this is another member's backup of the same time. A member's own earlier chain has only an older state.
+    func hasReached(timeOf other: ChainState) -> Bool {
+        chain.source != other.chain.source && BackupDirectory.isSameTime(mark, other.mark) && chain.lastTime >= other.mark.time
+    }
+
+    /// Whether a restore may take this state because the files of `other` are missing. Nobody should get an older one unknowingly.
+    func replaces(_ other: ChainState) -> Bool {
+        mark.time >= other.mark.time || hasReached(timeOf: other)
+            || mark.index == other.mark.index && BackupDirectory.isSameTime(mark, other.mark)
+    }
 }
 
 extension BackupDirectory {
@@ -130,7 +141,7 @@ extension BackupDirectory {
     /// overloaded.
     private static let markDistanceMax: Int64 = 10_000_000_000
 
-    private static func isSameTime(_ one: BackupMark, _ other: BackupMark) -> Bool {
+    fileprivate static func isSameTime(_ one: BackupMark, _ other: BackupMark) -> Bool {
         one.time - markDistanceMax <= other.time && other.time - markDistanceMax <= one.time
     }
 
@@ -211,7 +222,7 @@ extension BackupDirectory {
         }
         let failed = states.filter { $0.obstacle != nil }.max { $0.lastIndex < $1.lastIndex }
         if let failed, var obstacle = failed.obstacle,
-            newest.map({ $0.lastIndex < failed.lastIndex && !Self.isSameTime($0.mark, failed.mark) }) ?? true
+            newest.map({ $0.lastIndex < failed.lastIndex && !$0.hasReached(timeOf: failed) }) ?? true
         {
             obstacle.newest = [obstacle.newest, newest?.mark].compactMap { $0 }.max { $0.index < $1.index }
             throw obstacle
@@ -231,9 +242,7 @@ extension BackupDirectory {
         let latest = plans.max { $0.mark.time < $1.mark.time }
         let failed = states.filter { $0.obstacle != nil }.max { $0.mark.time < $1.mark.time }
         // If another member has backed up the same time, its files replace the missing ones.
-        if let failed, var obstacle = failed.obstacle,
-            latest.map({ failed.mark.time - Self.markDistanceMax > $0.mark.time }) ?? true
-        {
+        if let failed, var obstacle = failed.obstacle, !plans.contains(where: { $0.replaces(failed) }) {
             obstacle.newest = [obstacle.newest, latest?.mark].compactMap { $0 }.max { $0.time < $1.time }
             throw obstacle
         }

@@ -186,6 +186,19 @@ struct PlanTests {
         }
     }
 
+    @Test("a chain without its snapshot is not replaced by an older state of the same seconds", arguments: [1, 2] as [MemberID])
+    func olderState(writer: MemberID) throws {
+        let directory = try BackupDirectory(disk)
+        var first = try directory.newLog(after: 5)
+        try directory.writeSnapshot(at: 5, in: &first)
+        _ = try first.finish()
+        var second = try directory.newLog(after: 7, of: BackupSource(clusterID: source.clusterID, memberID: writer))
+        try second.write(8...10)
+        _ = try second.finish()
+        let found = obstacle(.time(mark(10).time), directory)
+        #expect(found?.reason == .missingSnapshot && found?.newest == mark(5))
+    }
+
     @Test("the clock of a lost member does not make its older backup the newest", arguments: [5, 25] as [LogIndex])
     func wrongClock(first: LogIndex) throws {
         let directory = try BackupDirectory(disk)
