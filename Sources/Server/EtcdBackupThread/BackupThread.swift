@@ -126,6 +126,12 @@ private final class BackupWork {
         case .wait: break
         case .open:
             let snapshot = try writer.open()
+            let unrelated = exchange(&writer.unrelatedHistories, with: [])
+            if !unrelated.isEmpty {
+                logger.warn(
+                    "this cluster continues none of the earlier backups, which are kept; if it has lost its data, restore one of them",
+                    [.string("backup-dir", directory.path), .string("histories", unrelated.joined(separator: ","))])
+            }
             // The directory can have files that were finished before a restart, and for which the command has not run yet.
             commands?.add(try directory.files())
             let age = snapshot.map { Duration.nanoseconds(Self.unixTime - $0.time) }

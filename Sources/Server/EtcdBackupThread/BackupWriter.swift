@@ -79,6 +79,8 @@ final class BackupWriter {
     private var finished: [BackupFile] = []
     private var removed: [String] = []
     private var unreadable: [BackupError] = []
+    /// The histories beside which this member has begun one that continues none, as after the loss of its volume.
+    var unrelatedHistories: [String] = []
 
     init(_ member: BackedUpMember, _ directory: BackupDirectory, in fileSystem: any FileSystem, snapshotsKept: Int) {
         self.member = member
@@ -122,6 +124,7 @@ final class BackupWriter {
         }
         var position = BackupPosition.newChain(member.source, term: current.term, mark: current.mark)
         let chosen = lineage ?? directory.lineage(at: position, note: note, among: histories, entry: entries.entry)
+        if chosen.isUnrelated(to: histories) { unrelatedHistories = histories.filter { !$0.snapshots.isEmpty }.map(\.name) }
         position.lineage = chosen.anchored(after: entries.recent(upTo: position.index))
         return position
     }

@@ -55,6 +55,11 @@ enum LogEvidence {
     case same, different, unknown
 }
 
+extension BackupLineage {
+    /// Whether this is none of the histories, and continues nothing.
+    package func isUnrelated(to histories: [BackupHistory]) -> Bool { predecessors.isEmpty && !histories.contains { $0.id == id } }
+}
+
 extension BackupDirectory {
     /// Where this member has to continue its log.
     /// - Parameter entry: returns an entry of the member's log; nil if the log lacks it.
@@ -64,9 +69,13 @@ extension BackupDirectory {
         // Only the last chain of each history can be continued.
         let chains = try catalog().chains.filter { $0.source == source }.reversed().sorted { $0.end.index > $1.end.index }
         for chain in chains where seen.insert(chain.historyID).inserted {
-            guard let file = chain.lastWithEntries, let last = try? contents(of: file.file).entries.last, entry(last.index) == last,
-                let request = lastRequest(of: chain), entry(request.index)?.fingerprint == request
-            else { continue }
+            if let file = chain.lastWithEntries {
+                guard let last = try? contents(of: file.file).entries.last, entry(last.index) == last else { continue }
+            } else {
+                // The member has ended before its first change. Its snapshot still serves.
+                guard entry(chain.end.index)?.term == chain.end.term else { continue }
+            }
+            guard let request = lastRequest(of: chain), entry(request.index)?.fingerprint == request else { continue }
             var position = chain.end
             // A chain of version 1 goes on in version 2.
             position.lineage = position.lineage ?? BackupLineage(id: chain.historyID)

@@ -111,6 +111,21 @@ struct BackupWriterTests {
         #expect(try directory.files().allSatisfy(\.name.isFinished))
     }
 
+    @Test("a chain is continued after a crash before its first entry")
+    func emptyChain() throws {
+        var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
+        try append(1...3, to: &log)
+        member.applied(3)
+        _ = try makeWriter().open()
+        try append(4...6, to: &log)
+        member.applied(6)
+        let second = makeWriter()
+        _ = try second.open()
+        #expect(try second.copyLog() != nil)
+        #expect(try backedUpEntries() == [4, 5, 6])
+        #expect(try directory.catalog().chains.count == 1)
+    }
+
     @Test("if the log lacks the next entry, a new chain begins with what it has")
     func gap() throws {
         var log = try WriteAheadLog.create(disk, "wal", metadata: "meta", options: .init(segmentSizeBytes: 1024))
