@@ -48,7 +48,9 @@ final class LeaseService {
     private let jobs: WorkerJobs
     let recorder: RequestRecorder
     /// Keepalive streams that end after a while without a leader.
-    private var streamsRequiringLeader: [ObjectIdentifier: any ResponseWriter] = [:]
+    private var streamsRequiringLeader: [ObjectIdentifier: (number: Int, writer: any ResponseWriter)] = [:]
+    /// Numbers these streams, so that they end in the same order in each run of a simulation.
+    private var streamsRegistered = 0
 
     init(_ shared: SharedComponents) {
         member = shared.member
@@ -202,19 +204,20 @@ final class LeaseService {
         let key = ObjectIdentifier(writer)
         if streamsRequiringLeader[key] != nil { return true }
         if member.raftStatus.lead == 0 { return false }
-        streamsRequiringLeader[key] = writer
+        streamsRegistered += 1
+        streamsRequiringLeader[key] = (streamsRegistered, writer)
         return true
     }
 
     /// Called when there has been no leader for too long.
     func endStreamsRequiringLeader() {
-        let streams = streamsRequiringLeader
+        let streams = streamsRequiringLeader.values.sorted { $0.number < $1.number }
         streamsRequiringLeader = [:]
-        for writer in streams.values where writer.isOpen { writer.finish(.noLeader) }
+        for (_, writer) in streams where writer.isOpen { writer.finish(.noLeader) }
     }
 
     func forgetClosedStreams() {
-        if !streamsRequiringLeader.isEmpty { streamsRequiringLeader = streamsRequiringLeader.filter { $0.value.isOpen } }
+        if !streamsRequiringLeader.isEmpty { streamsRequiringLeader = streamsRequiringLeader.filter { $0.value.writer.isOpen } }
     }
 
     /// Handles a keepalive request whose token is known.
