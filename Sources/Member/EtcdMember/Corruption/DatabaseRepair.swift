@@ -74,7 +74,7 @@ final class DatabaseRepair {
 
     private var localID: MemberID { member.settings.services.memberID }
     private var now: Instant { member.now }
-    private var damage: String? { check.problem ?? member.corruption?.cause }
+    var damage: String? { check.problem ?? member.corruption?.cause }
 
     private func name(_ id: MemberID) -> String {
         member.membership.member(id).flatMap { $0.name.isEmpty ? nil : $0.name } ?? hexadecimal(id)
@@ -259,7 +259,8 @@ final class DatabaseRepair {
     }
 
     /// Called when a leader's snapshot has replaced the database, before `storeReplaced`. That ends all damage, too.
-    func snapshotInstalled() {
+    /// - Parameter damage: that of the old database.
+    func snapshotInstalled(ending damage: String?) {
         guard member.settings.repairsDatabase, let damage else { return endAttempt() }
         succeeded(from: "the leader's snapshot", damage)
     }

@@ -163,8 +163,9 @@ package struct Member: ~Copyable {
         case .installed(let snapshot, let result, let keys):
             state.statistics = result.statistics
             do throws(StateLoadError) {
+                let damage = services.damage.repair.damage
                 try state.replica.installed(snapshot, result, keys)
-                services.damage.repair.snapshotInstalled()
+                services.damage.repair.snapshotInstalled(ending: damage)
                 storeReplaced()
             } catch {
                 fail(.snapshot(error))
