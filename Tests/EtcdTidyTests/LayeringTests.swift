@@ -51,7 +51,7 @@ struct LayeringTests {
     static let systemModules = [
         "Dispatch": """
         EtcdCertificates EtcdGRPCProxy EtcdHostLookup EtcdProgram EtcdProgramsMain EtcdServer EtcdServerLog EtcdTraceExport Etcdctl
-        EtcdListener EtcdThreads EtcdAccessLog Etcdutl
+        EtcdListener EtcdThreads EtcdAccessLog Etcdutl EtcdCommandLineKit
         """,
         "Foundation": """
         EtcdCertificates EtcdClient EtcdClientTLS EtcdMessages

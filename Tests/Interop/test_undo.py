@@ -266,6 +266,7 @@ def test_compacted_revisions_come_from_backups(tmp_path):
         member.start()
         assert "needs --backup-key-file" in refusal(member, "undo", revision, source[0], code=6)
         assert "none" in refusal(member, "undo", revision, f"--from={tmp_path}/none", code=6)
+        assert "has no backups" in refusal(member, "undo", revision, f"--from={temporary}")
 
         assert undo(member, revision, "--since", "--dry-run", *source)["put"] == 3
         # The backup has a compaction between these revisions, so it is restored twice.

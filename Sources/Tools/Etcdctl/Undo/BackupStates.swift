@@ -13,12 +13,6 @@ import EtcdReplica
 import FoundationEssentials
 import SwiftProtobuf
 
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
-
 struct BackupStates: Sendable {
     let histories: [BackupHistory]
     private let directory: BackupDirectory
@@ -41,20 +35,17 @@ struct BackupStates: Sendable {
         }
         for (_, error) in catalog.damaged { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
         histories = directory.histories(in: catalog)
+        guard !histories.isEmpty else { throw CommandExit(ExitCode.error, "\(path) has no backups: --from takes a member's --backup-to") }
         folder = FileManager.default.temporaryDirectory.appendingPathComponent("etcdctl-undo-\(UUID())").path
-        // The files have all keys without encryption, so they must not outlast an interrupted command.
-        let signals = Signals()
-        Task { [disk, folder] in
-            await signals.arrived.wait()
-            try? disk.removeTree(folder)
-            _exit(ExitCode.interrupted)
-        }
     }
 
     /// A store that has the state at `revision`.
     /// - Parameter known: a store of the same history, which is returned if it has that state.
     func store(at revision: Int64, of history: BackupHistory, reusing known: RestoredStore? = nil) async throws -> RestoredStore {
         if let known, known.view.compactRevision <= revision, revision <= known.revision { return known }
+        // The files have all keys without encryption, so they must not outlast an interrupted command.
+        let interruption = Interruption(exitCode: ExitCode.interrupted) { [disk, folder] in try? disk.removeTree(folder) }
+        defer { interruption.end() }
         do {
             try disk.createDirectory(folder, mode: 0o700)
             // A database stays readable without its name.

@@ -90,20 +90,27 @@ enum UndoCommand {
         }
         report.begin(scope, isOpenEnded: isOpenEnded)
         var run = UndoRun(cluster, before: before, after: after, report: report)
+        let until = isOpenEnded ? ["--until=\(revisions.upperBound)"] : []
+        let interruption = Interruption(exitCode: ExitCode.interrupted) { [isDryRun = report.isDryRun] in
+            if !isDryRun { Terminal.error("\nError: interrupted. \(incomplete(adding: until))\n") }
+        }
+        defer { interruption.end() }
         do {
             if let interval = scope.interval { try await run.run(in: interval) }
         } catch {
             let exit = failed(error)
             run.report.end(written: run.written, error: exit.message)
             let isCompacted = (error as? ClientError)?.matches(.compacted) == true
-            let flags = (isOpenEnded ? ["--until=\(revisions.upperBound)"] : []) + (isCompacted ? ["--from"] : [])
-            let addition = flags.isEmpty ? "" : " with " + flags.joined(separator: " and ")
-            throw exit.wrapped { "\($0). The undo is incomplete: repeat the command\(addition)" }
+            throw exit.wrapped { "\($0). \(incomplete(adding: until + (isCompacted ? ["--from"] : [])))" }
         }
         run.report.end(written: run.written, error: nil)
         if run.report.left > 0 {
             throw CommandExit(ExitCode.error, "\(run.report.left) of the keys \(report.isDryRun ? "would be" : "were") left as they are")
         }
+    }
+
+    private static func incomplete(adding flags: [String]) -> String {
+        "The undo is incomplete: repeat the command" + (flags.isEmpty ? "" : " with " + flags.joined(separator: " and "))
     }
 
     /// The states before and after the revisions. Each comes from the cluster, unless it is compacted.

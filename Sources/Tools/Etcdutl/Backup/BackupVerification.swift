@@ -134,6 +134,8 @@ struct BackupVerification {
     private static func trialRestore(_ plan: RestorePlan, _ directory: BackupDirectory, scratch: String) throws -> Int64 {
         // Others can neither guess nor read the directory, which has the keys without encryption.
         let folder = "\(scratch)/etcdutl-verify-\(hexadecimal(UInt64.random(in: 0 ... .max)))"
+        let interruption = Interruption(exitCode: 1) { try? disk.removeTree(folder) }
+        defer { interruption.end() }
         try disk.createDirectory(folder, mode: 0o700)
         defer { try? disk.removeTree(folder) }
         try Progress.show("copying the database", total: plan.snapshot.sizeBytes) { progress in
