@@ -213,7 +213,6 @@ def test_damage_is_not_copied_and_a_member_keeps_its_address(tmp_path):
         retry(lambda: ctl(cluster, "check", "upgrade", "--to", "3.7"))
         victim.stop()
         corrupt(victim)
-        victim.environment = {"ETCD_AUTO_REPAIR": "false"}
         victim.start()
 
         refused = command(sound, "member", "replace", other.name, "--peer-urls=http://127.0.0.1:1")

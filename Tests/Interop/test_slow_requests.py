@@ -21,7 +21,9 @@ from test_grpc import field, unary
 # Sends the requests whose log lines are compared.
 def script(member):
     etcdctl(member, "put", "foo", "bar")
-    lease = etcdctl(member, "lease", "grant", "100").stdout.split()[1]
+    # The length of an ID that the member chooses varies, and with it the size of a request.
+    lease = "694d1234abcd0001"
+    assert member.post("/v3/lease/grant", {"TTL": "100", "ID": str(int(lease, 16))})[0] == 200
     etcdctl(member, "put", "foo\x01\"é\\", "bar", "--lease", lease, "--prev-kv")
     etcdctl(member, "get", "foo")
     etcdctl(member, "get", "foo", "--prefix", "--limit", "3", "--order", "DESCEND", "--sort-by", "VERSION", "--keys-only")

@@ -213,7 +213,8 @@ def test_a_data_directory_of_3_4_is_refused_with_a_way_out_that_works(tmp_path):
     with harness.Member(tmp_path / "data", extra=harness.ceiling((3, 5))) as member:
         member.put("a", "b")
         member.stop()
-    # 3.4 has neither of these rows. The other names sort into the same places.
+    # 3.4 has no key index, and neither of these rows. The other names sort into the same places.
+    (member.directory / "member" / "key-index").unlink()
     file = database(member.directory)
     file.write_bytes(file.read_bytes().replace(b"term", b"tern").replace(b"storageVersion", b"storageVersioo"))
     assert member.start(wait=False).process.wait(60) == 1

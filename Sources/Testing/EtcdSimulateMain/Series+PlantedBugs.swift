@@ -10,7 +10,7 @@ extension Series {
         (.acknowledgeBeforeSync, "durability", 3, 5),
         (.forgetVote, "durability", 3, 4),
         (.countRefusedVote, "election safety", 5, 1),
-        (.countRefusedVote, "leader completeness", 5, 55),
+        (.countRefusedVote, "leader completeness", 5, 1),
         (.loseEntry, "state machine safety", 3, 1),
         (.loseEntry, "log matching", 3, 16),
         (.applyTwice, "state equality", 3, 4),
