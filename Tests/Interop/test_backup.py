@@ -241,6 +241,7 @@ def test_an_empty_start_keeps_the_backups_of_the_lost_cluster(tmp_path):
             shutil.rmtree(data, ignore_errors=True)
             member.start()
             wait_for(lambda: metric(member, "etcd_backup_has_full_snapshot") == 1)
+            assert ("continues none of the earlier backups" in member.log()) == (key == "accident")
             member.put(key, "1")
             assert metric(member, "etcd_backup_failing") == 0
             assert member.stop() == -15
@@ -252,12 +253,15 @@ def test_an_empty_start_keeps_the_backups_of_the_lost_cluster(tmp_path):
     words = [UTL, "snapshot", "restore", "--from", backup, "--data-dir", restored]
     asked = refusal(*words)
     assert lost in asked and empty in asked and "--history" in refusal(UTL, "backup", "verify", backup)
+    assert "no history has revision 99" in refusal(*words, "--revision=99")
     assert "would restore" in run(*words, "--history", lost, "--dry-run") and not restored.exists()
     assert "removed log-" in run(UTL, "backup", "prune", backup, "--history", empty)
     assert "the only one" in refusal(UTL, "backup", "prune", backup, "--history", lost)
     run(UTL, "backup", "verify", backup, "--max-age=1h")
     run(*words)
     assert stored_keys(restored) == {b"precious": b"1"}
+    assert "would be refused: data-dir" in subprocess.run([*words, "--dry-run"], capture_output=True, text=True, timeout=60).stderr
+    assert "restored with --from" in refusal(UTL, "snapshot", "restore", backup, "--data-dir", tmp_path / "other")
     snapshot = next(backup.glob("snapshot-*.db"))
     for flag in ("--at=10m ago", "--revision=2", "--dry-run"):
         assert "requires --from" in refusal(UTL, "snapshot", "restore", snapshot, flag, "--data-dir", tmp_path / "other")

@@ -78,6 +78,16 @@ def test_a_running_member_repairs_a_flipped_value(tmp_path, leads):
         assert not list((victim.directory / "member").glob("db.*"))
 
 
+def test_a_missing_database_is_built_again_from_a_whole_log(tmp_path):
+    with harness.Member(tmp_path / "data") as member:
+        member.put("key", "value")
+        member.stop()
+        boltfile.database(member.directory).unlink()
+        member.start()
+        assert "the database is missing, and is built again from the log" in member.log()
+        assert len(member.all_keys()) == 1
+
+
 def test_a_member_without_its_database_keeps_its_vote(tmp_path):
     """The source and the damaged member are the only majority, and a member has joined while it was down."""
     with Cluster(tmp_path, extra=FLAGS + ["--strict-reconfig-check=false"], ceiling=False) as cluster:

@@ -461,6 +461,8 @@ extension MemberHost {
         case .restoredConsistentIndex(let index):
             logger.info("restore consistentIndex", [.uint("index", index)])
             for part in ["cluster", "storage", "raft"] { logger.info("bootstrapping \(part)") }
+        case .rebuildingDatabase(let path):
+            logger.warn("the database is missing, and is built again from the log", [.string("path", path)])
         case .startingLocalMember(let member, let cluster):
             logger.info(
                 "starting local member",

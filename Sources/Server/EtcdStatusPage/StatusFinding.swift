@@ -219,6 +219,8 @@ extension StatusPageData {
     }
 
     private func replacing(_ member: Member) -> String {
+        // No other member could send it the data.
+        if members.count == 1 { return "etcdutl repair-keys --data-dir=DIRECTORY --from=BACKUP" }
         let name = shellWord(member.name)
         // etcdctl would read a name with a hyphen at its beginning as a flag.
         return member.name.hasPrefix("-")

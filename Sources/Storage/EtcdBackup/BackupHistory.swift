@@ -57,7 +57,7 @@ package struct BackupHistory: Sendable {
         snapshots.isEmpty && firstRevision == lastRevision && (lastRevision <= 1 || !predecessors.isEmpty || chains[0].beginsInVersion1)
     }
 
-    fileprivate func mayHave(revision: Int64) -> Bool {
+    package func mayHave(revision: Int64) -> Bool {
         // Each entry after the last mark adds at most one revision.
         let unmarked = chains.reduce(0) { max($0, $1.end.index - min($1.end.index, $1.end.mark.index)) }
         return revision >= firstRevision && revision <= lastRevision &+ Int64(unmarked)

@@ -22,10 +22,12 @@ extension Bootstrap {
         }
         if let newest = scanned.committedSnapshots.last { try adoptReceivedDatabase(newest) }
         if !keyIndexFile.exists { keyIndex = nil } else if keyIndex == nil { ignoreKeyIndex() }
+        let isMissing = (try? fileSystem.exists(settings.databasePath)) == false
         let committer = try openBackend(keyIndex)
         let meta = try storedMeta(committer.beginRead())
         let identity = try identity(scanned)
         let snapshot = try startingSnapshot(scanned, meta)
+        if isMissing { record(.rebuildingDatabase(path: settings.databasePath)) }
         let isAhead = try isDatabaseAhead(scanned, snapshot, meta, identity, committer.beginRead(), forcing: forcing)
         try refuseV2Keys(snapshot, committer.beginRead())
 

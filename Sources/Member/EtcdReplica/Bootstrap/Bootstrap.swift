@@ -19,6 +19,8 @@ import EtcdWireFormat
 package enum BootstrapEvent: Sendable {
     case openedBackend(path: String)
     case restoredConsistentIndex(LogIndex)
+    /// The database was missing, and the log has all entries from the first on.
+    case rebuildingDatabase(path: String)
     /// The log lacks entries that the database has applied.
     case databaseAheadOfLog(applied: LogIndex, logEnd: LogIndex)
     /// The members in the database were not those of the log.

@@ -58,6 +58,7 @@ enum HistoryCommand {
         let draw = printer.format == .table ? TextTable.drawing : KeyHistory.text
         let (header, rows) = history.table(callers: !logs.isEmpty, values: values)
         Terminal.out(draw(header, rows))
+        if rows.isEmpty { Terminal.error("No change of this key is known. With --prefix, it is taken as the beginning of keys.\n") }
         if history.unconfirmed.isEmpty { return }
         Terminal.out("\nCalls that may have made the changes without a caller:\n")
         let unconfirmed = history.unconfirmedTable

@@ -111,7 +111,7 @@ enum ReplaceCommand {
         ) { call in
             guard call.arguments.count == 1 else { throw badArguments("member name not provided") }
             let urls = try ClusterCommands.peerURLs(call)
-            guard !urls.isEmpty else { throw badArguments("member peer urls not provided") }
+            guard !urls.isEmpty else { throw badArguments("member peer urls not provided: --peer-urls takes those of the new member") }
             // The command says itself for what it waits. Log lines of the refused requests, one each second, would hide that.
             let context = try await connect(call, logger: nil)
             guard context.printer.format == .simple else { throw context.printer.unsupported() }

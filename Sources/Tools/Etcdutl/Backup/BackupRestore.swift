@@ -69,6 +69,7 @@ enum BackupRestore {
             if bump != bumpDefault { state += " raised by \(bump)" }
             let restore = try SnapshotRestore(call, source: plan.snapshot.path, skipsHashCheck: false, bump: bump, state: state)
             if call.bool("dry-run") {
+                if let obstacle = restore.obstacle { ConsoleLog.warn("the restore would be refused: \(obstacle)") }
                 let reached = plan.revision.map { "revision \($0)" } ?? "this state"
                 return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
             }

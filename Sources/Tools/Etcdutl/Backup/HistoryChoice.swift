@@ -12,6 +12,9 @@ enum HistoryChoice {
         if call.changed.contains("history") { return try named(call.string("history"), among: histories) }
         let candidates = histories.candidates(for: target)
         guard candidates.count <= 1 else {
+            if case .revision(let revision) = target, !histories.contains(where: { $0.mayHave(revision: revision) }) {
+                throw failure("no history has revision \(revision):\n" + list(histories))
+            }
             throw failure("several histories could be meant. Choose one with --history:\n" + list(candidates, among: histories))
         }
         return candidates.first
@@ -30,7 +33,8 @@ enum HistoryChoice {
         let matches = histories.filter { $0.isNamed(name) }
         guard let match = matches.first, matches.count == 1 else {
             if histories.isEmpty { throw failure("the backup has no history") }
-            throw failure("--history=\(goQuoted(name)) must name exactly one of:\n" + list(histories))
+            let flag = name.isEmpty ? "--history" : "--history=\(goQuoted(name))"
+            throw failure("\(flag) must name exactly one of:\n" + list(histories))
         }
         return match
     }

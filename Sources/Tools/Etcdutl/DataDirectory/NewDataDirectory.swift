@@ -56,6 +56,13 @@ struct NewDataDirectory {
         }
     }
 
+    /// Why `build` would refuse `target` because of what it contains; nil if it would not.
+    static func obstacle(_ target: DataDirectory) -> String? {
+        guard (try? disk.exists(target.path)) == true else { return nil }
+        do throws(CommandExit) { try NewDataDirectory(target).checkDataDirectory() } catch { return error.message }
+        return nil
+    }
+
     private init(_ target: DataDirectory) {
         self.target = target
         namesToLog = Self.names(from: target.path, to: target.wal)

@@ -86,6 +86,9 @@ struct SnapshotRestore {
         }
     }
 
+    /// Why the data directory cannot take the restore; nil if it can.
+    var obstacle: String? { NewDataDirectory.obstacle(dataDirectory) }
+
     /// - Parameters:
     ///   - snapshot: reads a snapshot of a backup; nil to copy the file `source`.
     ///   - history: names the history that the new cluster continues; nil if that is unknown.
@@ -132,6 +135,9 @@ struct SnapshotRestore {
 
     /// Copies the database without the digest, and verifies the digest.
     private func copySource(to output: any File, _ progress: Progress) throws {
+        if try disk.status(source)?.isDirectory == true {
+            throw failure("read \(source): is a directory\nThe directory of a member's --backup-to is restored with --from")
+        }
         let input = try disk.open(source, .read)
         defer { input.close() }
         let size = try input.size()
