@@ -205,6 +205,7 @@ extension PeerTransport {
             return refuse(412, "to field mismatch")
         }
         headers.add(name: PeerHeader.leaseCheckpoints, value: "true")
+        if !settings.role.isEmpty { headers.add(name: PeerHeader.role, value: settings.role) }
         return (peer, kind, PeerResponse(status: 200, headers: headers))
     }
 

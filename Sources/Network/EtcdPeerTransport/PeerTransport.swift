@@ -178,6 +178,8 @@ package final class PeerTransport {
     package var peerIDs: [MemberID] { peers.keys.sorted() }
     /// The peers that supported checkpoints of leases when this member last connected to them.
     package var peersSupportingCheckpoints: Set<MemberID> { Set(peers.keys.filter { peers[$0]?.supportsCheckpoints == true }) }
+    /// The roles that the peers named when this member last connected to them; empty for those that named none.
+    package var peerRoles: [MemberID: String] { peers.compactMapValues(\.role) }
 
     /// Drops all messages to the member and from its streams until `resume`. For tests.
     package func pause(_ id: MemberID) { peers[id]?.pause() }

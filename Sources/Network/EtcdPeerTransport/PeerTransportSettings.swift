@@ -12,6 +12,8 @@ package struct PeerTransportSettings: Sendable {
     package var minimumClusterVersion: SemanticVersion = .minimumCluster
     /// The member's advertised peer URLs, so that members that do not know it yet can respond.
     package var peerURLs: [String]
+    /// What the member tells each peer that connects. The transport does not interpret it.
+    package var role = ""
     /// The time limit for opening a connection.
     package var dialTimeout: TimeAmount = .seconds(5)
     /// The local address of connections to peers; nil for the system's choice.

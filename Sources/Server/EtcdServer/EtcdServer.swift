@@ -280,6 +280,7 @@ package final class EtcdServer {
 
     private func bootstrapSettings(isInitialized: Bool, _ tls: NIOLoopBound<PeerTLS>) throws -> BootstrapSettings {
         let (initial, existing, token) = isInitialized ? ([], nil, "") : try lookUpCluster(tls)
+        if !isInitialized { try configuration.checkReadReplica(joining: existing) }
         let members = initial.map { (name: $0.name, peerURLs: $0.peerURLs.map(\.description)) }
         let raft = configuration.raft
         // The shortest time to live of a lease is one and a half election timeouts, in ticks rounded down, and then in seconds rounded up.

@@ -46,7 +46,8 @@ extension MemberHost {
 
     /// Transfers leadership to another voter, if there is one.
     /// - Parameters:
-    ///   - shuffled: whether the voters are tried in random order, and not in the order in which they have connected.
+    ///   - shuffled: whether the voters are tried in random order, and not by priority and then in the order in which they have
+    ///     connected.
     ///   - done: called when another member leads, or when the transfer was given up.
     func handOver(shuffled: Bool = false, _ done: @escaping @Sendable () -> Void) {
         let ids: [LogField] = [
@@ -62,7 +63,8 @@ extension MemberHost {
             return done()
         }
         let connected = voters.compactMap { id in transport?.activeSince(id).map { (id, $0) } }
-        let targets = (shuffled ? connected.shuffled() : connected.sorted { $0.1 < $1.1 }).map { $0.0 }
+        let ranked = connected.sorted { (priority(of: $1.0), $0.1) < (priority(of: $0.0), $1.1) }
+        let targets = (shuffled ? connected.shuffled() : ranked).map { $0.0 }
         transferLeadership(to: targets[...], deadline: NIODeadline.now() + requestTimeout, done)
     }
 

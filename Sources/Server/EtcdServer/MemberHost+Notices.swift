@@ -25,6 +25,8 @@ extension MemberHost {
         case .status(let status): if status.role != .leader { peerComponents?.heartbeats.reset() }
         case .stallChanged: recordStall()
         case .transferBegins(let target): logTransfer("leadership transfer starting", target)
+        case .priorityTransfer(let target): logPriorityTransfer(to: target)
+        case .readReplicaVotes: logReadReplicaVotes()
         case .leadershipSettled: peerComponents?.versions.updateClusterVersion()
         case .published(let member): published(member)
         case .publishingTimedOut:

@@ -55,6 +55,7 @@ extension MemberHost {
         settings.writeTimeout = TimeAmount(configuration.raft.peerWriteTimeout)
         settings.dialTimeout = .seconds(1) + .milliseconds(Int64(configuration.raft.electionMilliseconds))
         settings.localAddress = address
+        settings.role = state.settings.role.text
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)
         let corruption = CorruptionMonitor(self)
         peerComponents = PeerComponents(

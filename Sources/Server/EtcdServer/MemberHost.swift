@@ -97,7 +97,7 @@ final class MemberHost {
         let heartbeat = Duration.milliseconds(configuration.raft.heartbeatMilliseconds)
         schedule.every(TimeAmount(heartbeat)) { [self] in
             metrics.recordTick(at: Self.now(), interval: heartbeat)
-            iterate(.tick(connections: connections))
+            iterate(.tick(connections: connections, roles: roles))
         }
         schedule.every(TimeAmount(configuration.storage.batchInterval)) { [self] in
             if state.replica.apply.hasUnsealedChanges {

@@ -36,6 +36,7 @@ extension MemberSettings {
             walDirectory: configuration.effectiveWALDirectory, clientLoops: ClientLoops.count, tokenKind: authenticator.kind,
             tokenLifetime: authenticator.tokenLifetime, trustsCertificates: authenticator.trustsCertificates,
             unixOffset: MemberHost.unixOffset)
+        role = MemberRole(leaderPriority: configuration.cluster.leaderPriority, isReadReplica: configuration.cluster.isReadReplica)
         repairsDatabase = configuration.storage.autoRepair
         // Each comparison makes all voters read their whole database.
         comparisonInterval = .seconds(3600)

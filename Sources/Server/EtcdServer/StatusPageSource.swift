@@ -87,6 +87,7 @@ final class StatusPageSource {
 
     private func member(_ member: ClusterMember, _ raft: RaftStatus) -> StatusPageData.Member {
         var shown = StatusPageData.Member(member: member)
+        shown.isReadReplica = host.state.isReadReplica(member.id)
         if member.id == host.memberID {
             shown.contact = .local
             shown.report = try? StatusReport(host.statusReport)

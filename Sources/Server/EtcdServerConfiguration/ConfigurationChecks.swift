@@ -24,6 +24,7 @@ struct ConfigurationChecks {
         loggingPassed = true
         try checkURLs(configuration.listen)
         try checkBootstrap(configuration.cluster)
+        try checkRole(configuration.cluster)
         try checkTiming(configuration.raft)
         if !configuration.listen.clientURLs.isEmpty, configuration.listen.advertiseClientURLs.isEmpty {
             throw .unsetAdvertiseClientURLs
@@ -117,6 +118,17 @@ struct ConfigurationChecks {
                 "--cluster-version-ceiling must be one of 3.5, 3.6 and 3.7 "
                     + "(set to \(goQuoted(cluster.versionCeilingText)))"
             )
+        }
+    }
+
+    private mutating func checkRole(_ cluster: ClusterConfiguration) throws(ConfigurationError) {
+        if cluster.leaderPriority < 0 { throw ConfigurationError("--leader-priority must be >=0 (set to \(cluster.leaderPriority))") }
+        guard cluster.isReadReplica else { return }
+        if cluster.forceNewCluster {
+            throw ConfigurationError("--read-replica cannot be set with --force-new-cluster, which makes a voter")
+        }
+        if cluster.leaderPriority > 1 {
+            warnings.append(Warning(message: "--leader-priority has no effect with --read-replica, because a replica never leads"))
         }
     }
 

@@ -210,7 +210,7 @@ extension StatusPageData {
                     text: "It catches up by itself, unless its disk or its network is too slow.",
                     commands: ["etcdctl endpoint status --cluster -w table"])
             }
-            guard member.member.isLearner else { return nil }
+            guard member.member.isLearner, !member.isReadReplica else { return nil }
             return StatusFinding(
                 severity: .notice, title: "\(member.name) is a learner",
                 text: "It gets all changes and has no vote. Promote it when it has caught up.",

@@ -198,7 +198,8 @@ struct StatusPage {
 
     private func row(_ member: StatusPageData.Member) -> HTML {
         let id = member.member.id
-        let role = member.member.isLearner ? "Learner" : data.leader == 0 ? "Voter" : id == data.leader ? "Leader" : "Follower"
+        let learner = member.isReadReplica ? "Replica" : "Learner"
+        let role = member.member.isLearner ? learner : data.leader == 0 ? "Voter" : id == data.leader ? "Leader" : "Follower"
         let contact: HTML =
             switch member.contact {
             case .local: "this member"

@@ -23,6 +23,7 @@ package struct StatusPageData: Sendable {
         /// How many committed entries the member has not applied yet; nil if that is unknown.
         package var entriesBehind: UInt64?
         package var isReceivingSnapshot = false
+        package var isReadReplica = false
 
         package init(member: ClusterMember, contact: Contact = .reachable) {
             self.member = member

@@ -68,6 +68,7 @@ extension Simulation {
             services, name: member.name, clientURLs: ["http://\(member.name):2379"], walDirectory: "d/member/wal",
             tokenKind: settings.tokenKind, tokenLifetime: Self.tokenLifetime)
         result.automaticCheckpointInterval = Self.checkpointInterval
+        result.role = role(of: member) ?? MemberRole()
         if settings.damage != nil { (result.repairsDatabase, result.comparisonInterval) = (true, .seconds(10)) }
         return result
     }
@@ -256,7 +257,7 @@ extension Simulation {
     func tick(_ member: SimulatedMember) {
         scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
         recordConnections(of: member)
-        member.post(.tick(connections: member.connections))
+        member.post(.tick(connections: member.connections, roles: roles(knownTo: member)))
         // This stands for the daily check, which finds the damage that no client reads.
         if member.isVictim, now >= member.nextDatabaseCheck { checkDatabase(member) }
         scheduleIteration(member)

@@ -19,6 +19,12 @@ package enum Scenario: String, Sendable, CaseIterable {
     case lateVote
     /// An operator adds a member before the clocks have counted the five seconds for which members must have been connected.
     case additionAfterBoot
+    /// The member with the highest priority crashes again and again, and gets leadership back later each time.
+    case crashingPreferredLeader
+    /// A read replica serves, is cut off, refuses, and serves again.
+    case cutOffReplica
+    /// Priorities and read replicas under random faults. In the end, the highest priority leads.
+    case rolesUnderFaults
     /// A write is in the leader's log, but no other member confirms it before the leader steps down.
     case timeoutWithoutFollowers
     /// A follower passes a write to a leader that never reads it. The error names the failed leader.
@@ -32,6 +38,7 @@ package enum Scenario: String, Sendable, CaseIterable {
         var settings = SimulationSettings(seed: seed)
         (settings.scenario, settings.hasFaults, settings.checksReconfiguration, settings.clients) = (self, false, true, 1)
         (settings.seconds, settings.servingSeconds, settings.catchUpSeconds) = (self == .writesDuringTransfers ? 6 : 12, 4, 2)
+        settings.addRoles(for: self)
         return settings
     }
 }
@@ -45,6 +52,9 @@ extension Simulation {
         case .powerFailureInDefragmentation: try failPowerInDefragmentation(of: leader)
         case .lateVote: try delayVote(of: leader, for: members[(leader.slot + 1) % members.count])
         case .additionAfterBoot: try addAfterBoot(at: leader)
+        case .crashingPreferredLeader: try crashPreferredLeader()
+        case .cutOffReplica: try cutOffReplica(of: leader)
+        case .rolesUnderFaults: try outlastFaults(beginningAt: leader)
         case .timeoutWithoutFollowers: try writeWithoutFollowers(at: leader)
         case .timeoutAfterLeaderFailure: try writeThroughFailed(leader)
         case .compactionBeyondTimeout: try compactSlowly(at: leader)

@@ -55,16 +55,16 @@ extension Simulation {
         }
     }
 
-    private func begin(_ kind: ClientOperation.Kind, at member: SimulatedMember) throws(Violation) -> CallID {
+    func begin(_ kind: ClientOperation.Kind, at member: SimulatedMember) throws(Violation) -> CallID {
         try send(kind, of: member, timeout: Self.never)
         return nextNumber
     }
 
-    private func beginPut(at member: SimulatedMember) throws(Violation) -> CallID {
+    func beginPut(at member: SimulatedMember) throws(Violation) -> CallID {
         try begin(.put(PutRequest(key: randomKey(), value: Bytes("value-\(newNumber())"))), at: member)
     }
 
-    private func requireSuccess(of calls: [CallID], at member: SimulatedMember) throws(Violation) {
+    func requireSuccess(of calls: [CallID], at member: SimulatedMember) throws(Violation) {
         try wait("the calls have ended") { calls.allSatisfy { operations[$0] == nil } }
         let errors = calls.compactMap { member.errors[$0]?.message }
         try require("all calls succeed, instead of \(errors.prefix(3))", errors.isEmpty)

@@ -14,6 +14,7 @@
 //     Simulation+Damage             damaged databases, and the queries for hashes and copies
 //     Simulation+Overload           callers that compete for one resource
 //     Simulation+Scenarios          scripted faults that once showed a bug
+//     Simulation+Roles              scenarios with priorities and read replicas
 //     Simulation+Timeouts           scenarios about when a write ends
 //     Simulation+Checks             the checks after every step, and at the end
 

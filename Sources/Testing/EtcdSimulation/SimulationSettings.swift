@@ -96,6 +96,8 @@ package struct SimulationSettings: Sendable {
     /// The resource for which callers compete once. Needs a run without faults and tokens.
     var overloaded: Resource?
     var scenario: Scenario?
+    /// Whether members have priorities, and those that are added are read replicas.
+    var hasRoles = false
     /// Whether a candidate's neighbour campaigns at the same time. By chance, that happens in less than one run of a hundred.
     package var hasRivalCandidates = false
     /// The maximal time between faults, in milliseconds.

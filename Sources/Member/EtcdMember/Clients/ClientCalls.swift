@@ -254,7 +254,7 @@ extension MemberServices {
     var memberStatus: MemberStatus {
         MemberStatus(
             versionReport: member.versionReport, alarms: member.alarms, raft: member.raftStatus,
-            isLearner: member.membership.isLocalLearner, refusesWrites: member.quota.refusesWrites, corruption: member.corruption,
+            isLearner: member.servesAsLearner, refusesWrites: member.quota.refusesWrites, corruption: member.corruption,
             databaseDamage: maintenance.databaseCheck.report)
     }
 }

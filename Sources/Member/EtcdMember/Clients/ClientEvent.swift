@@ -81,6 +81,7 @@ package struct MemberStatus: Sendable {
     package let versionReport: Bytes
     package let alarms: AlarmSet
     package let raft: RaftBasicStatus
+    /// False for a read replica.
     package let isLearner: Bool
     /// Whether the member refuses ordinary writes because only the reserve of the quota is left.
     package let refusesWrites: Bool

@@ -108,7 +108,7 @@ extension Member {
             tasks.hasReportedV2Keys = true
         }
         state.record(.event(event))
-        services.isLearner = state.membership.isLocalLearner
+        services.isLearner = state.servesAsLearner
         switch event {
         case .memberPublished(let member) where member.id == state.settings.services.memberID: published(member)
         case .alarmsChanged:

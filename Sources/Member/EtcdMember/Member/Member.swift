@@ -32,7 +32,7 @@ package struct Member: ~Copyable {
     ) {
         let state = MemberState(settings, replica, statistics: statistics, clock: clock)
         let services = MemberServices(state)
-        services.isLearner = state.membership.isLocalLearner
+        services.isLearner = state.servesAsLearner
         if let problem = state.replica.repair.loadProblem {
             services.maintenance.databaseCheck.foundUnusable(.changed(path: "at the start", reason: problem))
         }
@@ -120,19 +120,21 @@ package struct Member: ~Copyable {
         case .finished(let token, let result, let nanoseconds): services.jobDone(token, result, nanoseconds: nanoseconds)
         case .messages(let messages):
             for message in messages {
-                if let copy = RepairCopy(message) { services.damage.repair.arrived(copy) } else { state.replica.receive(message) }
+                if let copy = RepairCopy(message) { services.damage.repair.arrived(copy) } else { receiveFromPeer(message) }
             }
         case .peerAnswered(let query, let answer): services.damage.answered(query, answer)
         case .unreachable(let id): state.replica.consensus.reportUnreachable(id)
         case .snapshotReported(let id, let succeeded): state.replica.reportSnapshot(id, success: succeeded, now: state.now)
         case .forwarded(let token, let request): services.respond(to: request, token: token)
         case .leaderResponded(let token, let response): services.leaderResponded(token, response)
-        case .tick(let connections):
+        case .tick(let connections, let roles):
             state.connections = connections
+            state.roles.merge(roles) { $1 }
             state.replica.tick(now: state.now)
             recordStall()
             services.maintenance.databaseCheck.tick()
             controlDamage()
+            tickLeadership()
             services.expire(now: state.now)
         case .seal: if state.replica.apply.hasUnsealedChanges { state.replica.apply.seal() }
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
@@ -150,7 +152,9 @@ package struct Member: ~Copyable {
         case .limitsChanged(let limits): services.admission.set(limits)
         case .request(let token, let request): services.begin(request, token: token)
         case .propose(let body): services.proposeInternally(body)
-        case .beginDraining: services.beginDraining()
+        case .beginDraining:
+            state.leadership.isDraining = true
+            services.beginDraining()
         }
     }
 
@@ -269,6 +273,7 @@ package struct Member: ~Copyable {
         swap(&effects.log, &out.log)
         swap(&effects.commit, &out.commit)
         swap(&effects.messages, &out.peers)
+        state.leadership.choice.mark(&effects.messages, now: state.now)
         for snapshot in out.snapshots { services.maintenance.databaseCheck.run(on: snapshot) }
         effects.measurements.applied = out.applied
         effects.measurements.changes = out.changes
@@ -304,7 +309,7 @@ package struct Member: ~Copyable {
         if !out.refused.isEmpty { services.refused(out.refused) }
         if let index = out.snapshotInstalled {
             state.record(.snapshotInstalled(index))
-            services.isLearner = state.membership.isLocalLearner
+            services.isLearner = state.servesAsLearner
             state.quota.alarmReplaced(isRaised: state.hasNoSpaceAlarm)
             publishedBySnapshot()
         }

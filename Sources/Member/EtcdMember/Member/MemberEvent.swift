@@ -35,8 +35,10 @@ package enum MemberEvent: Sendable {
     /// The answer to one of `Effects.queries`.
     case peerAnswered(AddressedQuery, PeerAnswer)
     /// A heartbeat interval has passed.
-    /// - Parameter connections: the other members that are connected, and since when.
-    case tick(connections: [MemberID: Instant])
+    /// - Parameters:
+    ///   - connections: the other members that are connected, and since when.
+    ///   - roles: what the other members have said when they last connected.
+    case tick(connections: [MemberID: Instant], roles: [MemberID: MemberRole] = [:])
     /// The batch interval has passed, so the changes are written to the database.
     case seal
     /// Half a second has passed.
@@ -108,6 +110,10 @@ package enum MemberNotice: Sendable {
     case stallChanged
     /// Leadership is being transferred to another member, because this member's disk hangs.
     case transferBegins(to: MemberID)
+    /// Leadership is being transferred to a member with a higher priority, which may be this one.
+    case priorityTransfer(to: MemberID)
+    /// This member has a vote, although it runs with `--read-replica`.
+    case readReplicaVotes
     /// As leader, this member has applied everything that earlier leaders have committed.
     case leadershipSettled
     /// The cluster knows this member's name and client URLs. The member serves clients from now on.

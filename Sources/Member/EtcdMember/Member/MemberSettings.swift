@@ -26,6 +26,7 @@ package struct MemberSettings: Sendable {
     package var repairsDatabase = false
     /// How often the keys are compared with those of the voters; nil for never, not even after a start.
     package var comparisonInterval: Duration?
+    package var role = MemberRole()
 
     package init(
         _ services: ServiceSettings, name: String, clientURLs: [String], walDirectory: String, clientLoops: Int = 1,

@@ -59,6 +59,9 @@ package final class MemberState {
     package internal(set) var corruption: MemberCorruption?
     /// The other members that are connected, and since when.
     var connections: [MemberID: Instant] = [:]
+    /// What the other members have said when they last connected.
+    package internal(set) var roles: [MemberID: MemberRole] = [:]
+    var leadership: Leadership
     /// Notices and responses that the host gets with the next effects.
     var effects = ServiceEffects()
     /// The time of the current step.
@@ -73,6 +76,7 @@ package final class MemberState {
         _ settings: MemberSettings, _ replica: consuming Replica, statistics: DatabaseStatistics, clock: @escaping @Sendable () -> Instant
     ) {
         self.settings = settings
+        leadership = Leadership(settings)
         quota = QuotaMonitor(
             settings.services.quota, isAlarmRaised: replica.apply.state.alarms.isRaised(.noSpace, by: settings.services.memberID))
         self.replica = replica

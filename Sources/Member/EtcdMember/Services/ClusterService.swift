@@ -145,6 +145,8 @@ final class ClusterService {
         do throws(EtcdError) {
             if forwarder.isStopped { throw .stopped }
             try member.authorize(.administration, promotion.metadata)
+            // Followers check this, too, because a leader of Go etcd would not.
+            if member.isReadReplica(id) { throw .promotesReadReplica }
             if member.now >= promotion.deadline { throw member.leaderTimeoutError }
             if status.lead == 0 { return forwarder.retry(.promotion(promotion)) }
             guard member.isLeader else {
@@ -184,7 +186,7 @@ final class ClusterService {
     /// The errors of a leader that another attempt would get again. A leader that was restarted has forgotten simple tokens, and the
     /// client logs in again only if it gets that error. Go's leaders don't name these errors.
     private static let lastingRefusals: [EtcdError] = [
-        .invalidAuthToken, .authOldRevision, .userEmpty, .permissionDenied, .memberNotEnoughStarted,
+        .invalidAuthToken, .authOldRevision, .userEmpty, .permissionDenied, .memberNotEnoughStarted, .promotesReadReplica,
     ]
 
     /// The HTTP response to a promotion that another member has forwarded, in etcd's format.
@@ -306,4 +308,9 @@ final class ClusterService {
         writer.field(5, member.isLearner)
         return writer.bytes
     }
+}
+
+extension EtcdError {
+    static let promotesReadReplica = EtcdError(
+        code: .failedPrecondition, message: "etcdserver: cannot promote a read replica; restart it without --read-replica first")
 }

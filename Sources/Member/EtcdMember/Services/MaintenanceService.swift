@@ -222,6 +222,7 @@ final class MaintenanceService {
         let target = try decode(request, Etcdserverpb_MoveLeaderRequest.init(decoding:)).targetID
         if !member.isLeader { throw .notLeader }
         guard let transferee = member.membership.member(target), !transferee.isLearner else { throw .badLeaderTransferee }
+        member.leadership.choice.operatorChose(target, now: member.now)
         forwarder.transferLeadership(to: target)
         awaitLeader(target, writer, deadline: member.now + member.settings.services.requestTimeout)
     }

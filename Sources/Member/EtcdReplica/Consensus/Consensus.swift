@@ -280,6 +280,11 @@ package struct Consensus: ~Copyable {
         raft.transferLeadership(to: target)
     }
 
+    /// Makes a follower forget its leader until the next message from one.
+    package mutating func forgetLeader() {
+        try? raft.forgetLeader()
+    }
+
     /// Tells Raft that the connection to a member is broken, so that the last messages may be lost.
     package mutating func reportUnreachable(_ peer: MemberID) {
         raft.reportUnreachable(peer)

@@ -20,6 +20,8 @@ final class Peer {
     private(set) var status = PeerStatus()
     /// Whether the peer supported checkpoints of leases when it last accepted a request for a stream. False before that.
     var supportsCheckpoints = false
+    /// The role that the peer named then; empty if it named none, and nil before that.
+    var role: String?
     private(set) var isPaused = false
     private var writers: [StreamWriter] = []
     private var readers: [StreamReader] = []

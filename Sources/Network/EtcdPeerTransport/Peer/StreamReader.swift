@@ -120,6 +120,7 @@ final class StreamReader: StreamingRequestObserver {
         state = .streaming(request)
         decoder = Decoder(kind, local: peer.settings.localID, remote: peer.id)
         peer.supportsCheckpoints = head.headers.contains(name: PeerHeader.leaseCheckpoints)
+        peer.role = head.headers.first(name: PeerHeader.role) ?? ""
         peer.activated()
         peer.log(.info, "established TCP streaming connection with remote peer", readerField)
     }

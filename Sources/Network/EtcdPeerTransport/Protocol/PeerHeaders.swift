@@ -20,6 +20,8 @@ enum PeerHeader {
     /// In the response to a request for a stream: the member supports checkpoints of leases, whatever its flags are. Go's members do
     /// not send this header.
     static let leaseCheckpoints = "X-Lease-Checkpoints"
+    /// In the response to a request for a stream: `PeerTransportSettings.role`. Go's members do not send this header.
+    static let role = "X-Member-Role"
 
     /// The version of a member that sends no version header: the first release had none.
     static let oldestVersion = SemanticVersion(2, 0, 0)

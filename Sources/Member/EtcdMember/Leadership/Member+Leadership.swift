@@ -1,0 +1,102 @@
+// Connects `LeaderChoice` and `LeaderSilence` with Raft.
+
+package import EtcdBase
+import EtcdMembership
+import EtcdMessages
+import EtcdRaft
+import EtcdRaftMessages
+import EtcdReplica
+import EtcdStateMachine
+
+/// The state of `--leader-priority` and `--read-replica`.
+struct Leadership {
+    var choice: LeaderChoice
+    var silence: LeaderSilence
+    var isDraining = false
+    var hasReportedVote = false
+
+    init(_ settings: MemberSettings) {
+        let timeout = settings.services.electionTimeout
+        choice = LeaderChoice(id: settings.services.memberID, role: settings.role, electionTimeout: timeout)
+        silence = LeaderSilence(electionTimeout: timeout)
+    }
+}
+
+extension MemberState {
+    /// Whether this member is an ordinary learner, which refuses most calls.
+    var servesAsLearner: Bool { membership.isLocalLearner && !settings.role.isReadReplica }
+
+    /// Whether the member is a learner that ran with `--read-replica` when it was last connected.
+    package func isReadReplica(_ id: MemberID) -> Bool {
+        let role = id == settings.services.memberID ? settings.role : roles[id]
+        return role?.isReadReplica == true && membership.member(id)?.isLearner == true
+    }
+}
+
+extension Member {
+    /// Passes a message of another member to Raft.
+    func receiveFromPeer(_ message: Message) {
+        switch message.type {
+        case .append: state.leadership.choice.leaderCommitted(message.commit)
+        case .vote, .timeoutNow: state.leadership.choice.electionBegins(message, situation(), now: state.now)
+        case .transferLeader where message.context == LeaderChoice.requestContext:
+            let situation = situation(hearing: message.from)
+            if message.term == situation.raft.term, state.leadership.choice.grants(message.from, situation, now: state.now) {
+                giveWay(to: message.from)
+            }
+            return
+        default: break
+        }
+        if state.settings.role.isReadReplica { state.leadership.silence.received(message, state.raftStatus) }
+        state.replica.receive(message)
+    }
+
+    /// Called with every tick.
+    func tickLeadership() {
+        if state.settings.role.isReadReplica { tickReadReplica() }
+        let situation = situation()
+        switch state.leadership.choice.tick(situation, now: state.now) {
+        case .ask(let leader):
+            // With the term, a member that no longer leads drops the request instead of passing it on.
+            state.replica.outbox.peers.append(
+                Message(
+                    type: .transferLeader, to: leader, from: situation.raft.id, term: situation.raft.term,
+                    context: LeaderChoice.requestContext))
+            // Our leaders write the line themselves, if they agree.
+            if state.roles[leader]?.knowsPriorities == false { state.record(.priorityTransfer(to: situation.raft.id)) }
+        case .handOn(let target): giveWay(to: target)
+        case nil: break
+        }
+    }
+
+    private func giveWay(to target: MemberID) {
+        state.record(.priorityTransfer(to: target))
+        state.replica.consensus.transferLeadership(to: target)
+    }
+
+    private func tickReadReplica() {
+        if state.membership.isLocalLearner {
+            if state.leadership.silence.isTooLong(now: state.now) { state.replica.consensus.forgetLeader() }
+        } else if tasks.hasPublished, !state.leadership.hasReportedVote, state.membership.local != nil {
+            state.leadership.hasReportedVote = true
+            state.record(.readReplicaVotes)
+        }
+    }
+
+    /// - Parameter sender: a member that is active for certain. For Raft, none is right after a check of the quorum.
+    private func situation(hearing sender: MemberID = 0) -> LeaderChoice.Situation {
+        let raft = state.fullRaftStatus
+        let isDamaged =
+            state.corruption != nil || services.databaseProblem != nil || state.replica.hasStoppedApplying
+            || state.alarms.isRaised(.corrupt, by: raft.basic.id)
+        var situation = LeaderChoice.Situation(
+            raft: raft.basic, applied: state.appliedIndex,
+            isHealthy: tasks.hasPublished && !isDamaged && !state.isStalled && !state.leadership.isDraining,
+            voters: state.membership.voters.map(\.id), connections: state.connections, roles: state.roles)
+        for position in raft.progress.indices {
+            let (id, progress) = (raft.progress.id(at: position), raft.progress[position: position])
+            if progress.state == .replicate, progress.isRecentlyActive || id == sender { situation.matches[id] = progress.match }
+        }
+        return situation
+    }
+}

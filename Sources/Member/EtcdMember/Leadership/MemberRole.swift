@@ -1,0 +1,27 @@
+// What a member tells the others about its flags whenever they connect. It is not in the log, so a restart can change it.
+
+package struct MemberRole: Sendable, Equatable {
+    /// `--leader-priority`.
+    package var leaderPriority: Int64
+    /// `--read-replica`. It has an effect only while the member is a learner.
+    package var isReadReplica: Bool
+    /// False for members of Go etcd, which neither ask for leadership nor refuse it to anybody.
+    package private(set) var knowsPriorities = true
+
+    package init(leaderPriority: Int64 = 1, isReadReplica: Bool = false) {
+        self.leaderPriority = leaderPriority
+        self.isReadReplica = isReadReplica
+    }
+
+    /// The form on the wire, such as `priority=1,replica`.
+    package var text: String { "priority=\(leaderPriority)" + (isReadReplica ? ",replica" : "") }
+
+    /// Skips words that a later release may add.
+    /// - Parameter text: empty for a member of Go etcd.
+    package init(text: String) {
+        let words = text.split(separator: ",")
+        let priority = words.first { $0.hasPrefix("priority=") }.flatMap { Int64($0.dropFirst("priority=".count)) }
+        self.init(leaderPriority: max(0, priority ?? 1), isReadReplica: words.contains("replica"))
+        knowsPriorities = priority != nil
+    }
+}

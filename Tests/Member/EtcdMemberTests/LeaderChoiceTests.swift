@@ -1,0 +1,209 @@
+import EtcdBase
+import EtcdRaft
+import EtcdRaftMessages
+import Testing
+
+@testable import EtcdMember
+
+/// One of the members 1, 2 and 3, with an election timeout of a second. All are connected and have caught up.
+private struct Voter {
+    var choice: LeaderChoice
+    var situation: LeaderChoice.Situation
+    var now = Instant(nanoseconds: 0)
+
+    /// - Parameter priorities: nil for a member of Go etcd.
+    init(_ id: MemberID, _ priorities: [Int64?], leader: MemberID) {
+        var roles: [MemberID: MemberRole] = [:]
+        for (position, priority) in priorities.enumerated() {
+            roles[MemberID(position + 1)] = priority.map { MemberRole(leaderPriority: $0) } ?? MemberRole(text: "")
+        }
+        choice = LeaderChoice(id: id, role: roles.removeValue(forKey: id) ?? MemberRole(), electionTimeout: .seconds(1))
+        situation = LeaderChoice.Situation(
+            raft: RaftBasicStatus(id: id, commit: 10), applied: 10, isHealthy: true, voters: [1, 2, 3],
+            connections: roles.mapValues { _ in Instant(nanoseconds: 0) }, roles: roles, matches: roles.mapValues { _ in 10 })
+        elect(leader)
+    }
+
+    mutating func elect(_ leader: MemberID) {
+        situation.raft.term += 1
+        situation.raft.lead = leader
+        situation.raft.role = leader == situation.raft.id ? .leader : .follower
+        _ = choice.tick(situation, now: now)
+    }
+
+    /// Ticks once a second, and returns the first step with the seconds until it.
+    @discardableResult
+    mutating func run(_ seconds: Int = 300) -> (step: LeaderChoice.Step, after: Int)? {
+        for second in 1...seconds {
+            now = now + .seconds(1)
+            if let step = choice.tick(situation, now: now) { return (step, second) }
+        }
+        return nil
+    }
+
+    /// The seconds until this leader gives way to a follower that asks all the time.
+    mutating func secondsUntilGranting(_ follower: MemberID) -> Int? {
+        for second in 0...300 {
+            if choice.grants(follower, situation, now: now) { return second }
+            run(1)
+        }
+        return nil
+    }
+
+    mutating func seeTransfer(to target: MemberID, context: Bytes = Bytes()) {
+        let message =
+            target == situation.raft.id
+            ? Message(type: .timeoutNow, from: situation.raft.lead, context: context)
+            : Message(type: .vote, from: target, context: "CampaignTransfer")
+        choice.electionBegins(message, situation, now: now)
+        elect(target)
+    }
+}
+
+@Suite("Priorities of leaders")
+struct LeaderChoiceTests {
+    @Test(arguments: [[1, 1, 1], [0, 0, 0], [5, 5, 1], [nil, 1, nil]] as [[Int64?]]) func tiesMoveNothing(priorities: [Int64?]) {
+        var follower = Voter(2, priorities, leader: 1), leader = Voter(1, priorities, leader: 1)
+        #expect(follower.run()?.step == nil)
+        #expect(leader.run()?.step == nil)
+        #expect(leader.secondsUntilGranting(2) == nil)
+    }
+
+    @Test func theBestFollowerAsksFirst() {
+        var (best, second) = (Voter(2, [1, 5, 3], leader: 1), Voter(3, [1, 5, 3], leader: 1))
+        let (first, later) = (best.run(), second.run())
+        #expect(first?.step == .ask(leader: 1) && first?.after == 5)
+        #expect(later?.after == 7)
+        var (one, other) = (Voter(2, [1, 5, 5], leader: 1), Voter(3, [1, 5, 5], leader: 1))
+        #expect([one.run()?.after, other.run()?.after] == [7, 5])
+    }
+
+    enum Flaw: CaseIterable { case unhealthy, behind, alone, learner, unknownLeader }
+
+    @Test(arguments: Flaw.allCases) func aFollowerAsksOnlyAfterBeingFitForAWhile(flaw: Flaw) {
+        var follower = Voter(2, [1, 5, 1], leader: 1)
+        let fit = follower.situation
+        follower.run(1)
+        switch flaw {
+        case .unhealthy: follower.situation.isHealthy = false
+        case .behind: follower.choice.leaderCommitted(11)
+        case .alone: follower.situation.voters = [1, 2, 4, 5]
+        case .learner: follower.situation.voters = [1, 3]
+        case .unknownLeader: follower.situation.roles[1] = nil
+        }
+        #expect(follower.run()?.step == nil)
+        follower.situation = fit
+        follower.situation.applied = 11
+        #expect(follower.run()?.after == 6)
+    }
+
+    @Test func theTimeOfASuspendedProcessDoesNotCount() {
+        var follower = Voter(2, [1, 5, 1], leader: 1)
+        follower.now = follower.now + .seconds(30)
+        #expect(follower.run()?.after == 6)
+    }
+
+    @Test func aLeaderGivesWayOnlyToAFollowerThatHasCaughtUp() {
+        var leader = Voter(1, [1, 5, 1], leader: 1)
+        leader.run(2)
+        for match in [9, nil] as [LogIndex?] {
+            leader.situation.matches[2] = match
+            #expect(leader.secondsUntilGranting(2) == nil)
+        }
+        leader.situation.matches[2] = 10
+        #expect(leader.secondsUntilGranting(2) == 0)
+    }
+
+    @Test func priorityZeroHandsOn() {
+        var follower = Voter(2, [0, 1, 0], leader: 1)
+        #expect(follower.run()?.after == 1)
+        var amongOurs = Voter(1, [0, 1, 1], leader: 1)
+        #expect(amongOurs.run()?.step == nil)
+        var besideGo = Voter(1, [0, 0, nil], leader: 1)
+        let step = besideGo.run()
+        #expect(step?.step == .handOn(to: 3) && step?.after == 1)
+        var besideBoth = Voter(1, [0, 5, nil], leader: 1)
+        #expect(besideBoth.run()?.after == 3)
+    }
+
+    @Test func aMemberThatKeepsFailingPausesLongerEachTime() {
+        var other = Voter(1, [1, 5, 1], leader: 2)
+        var pauses: [Int?] = []
+        for _ in 0..<7 {
+            other.elect(1)
+            pauses.append(other.secondsUntilGranting(2))
+            other.elect(2)
+        }
+        #expect(pauses == [5, 10, 20, 40, 80, 160, 160])
+        other.run(600)
+        other.elect(1)
+        #expect(other.secondsUntilGranting(2) == 5)
+    }
+
+    @Test func failedTransfersAreRepeatedEverMoreRarely() {
+        var leader = Voter(1, [1, 5, 1], leader: 1)
+        #expect((0..<4).map { _ in leader.secondsUntilGranting(2) } == [0, 5, 10, 20])
+        var underGo = Voter(2, [nil, 5, nil], leader: 1)
+        #expect((0..<4).map { _ in underGo.run()?.after } == [5, 6, 10, 20])
+    }
+
+    @Test func theChoiceOfAnOperatorStandsForAMinute() {
+        var former = Voter(2, [0, 5, 3], leader: 2)
+        former.choice.operatorChose(1, now: former.now)
+        var messages = [Message(type: .timeoutNow, to: 1), Message(type: .heartbeat, to: 1), Message(type: .timeoutNow, to: 3)]
+        former.choice.mark(&messages, now: former.now)
+        #expect(messages.map(\.context) == [LeaderChoice.moveContext, Bytes(), Bytes()])
+        former.elect(1)
+        #expect(former.run()?.after == 61)
+        var target = Voter(1, [0, 5, 3], leader: 2)
+        target.seeTransfer(to: 1, context: messages[0].context)
+        #expect(target.secondsUntilGranting(3) == 60)
+    }
+
+    @Test func theChoiceEndsWithItsLeader() {
+        var former = Voter(2, [1, 5, 1], leader: 2)
+        former.choice.operatorChose(1, now: former.now)
+        former.elect(1)
+        former.elect(3)
+        #expect(former.run()?.after == 5)
+    }
+
+    @Test func otherTransfersAmongOurMembersAreNoChoice() {
+        var target = Voter(1, [1, 5, 3], leader: 2)
+        target.seeTransfer(to: 1)
+        #expect(target.secondsUntilGranting(3) == 0)
+    }
+
+    @Test func aTransferBesideGoCountsAsAChoiceUnlessTheFormerLeaderStops() {
+        var follower = Voter(3, [nil, nil, 5], leader: 1)
+        follower.seeTransfer(to: 2)
+        var afterStop = follower
+        #expect(follower.run()?.after == 65)
+        afterStop.situation.connections[1] = nil
+        #expect(afterStop.run()?.after == 6)
+        var afterRise = Voter(3, [nil, 2, 5], leader: 1)
+        afterRise.seeTransfer(to: 2)
+        #expect(afterRise.run()?.after == 5)
+    }
+
+    @Test func rolesOnTheWire() {
+        let role = MemberRole(leaderPriority: 7, isReadReplica: true)
+        #expect(role.text == "priority=7,replica")
+        #expect(MemberRole(text: "later," + role.text) == role)
+        for text in ["", "priority=", "priority=99999999999999999999"] {
+            #expect(MemberRole(text: text).leaderPriority == 1 && !MemberRole(text: text).knowsPriorities)
+        }
+    }
+
+    @Test func onlyMessagesOfALeaderEndItsSilence() {
+        var silence = LeaderSilence(electionTimeout: .seconds(1))
+        let status = RaftBasicStatus(id: 4, term: 2, lead: 1)
+        func isTooLong(atMilliseconds time: UInt64) -> Bool { silence.isTooLong(now: Instant(nanoseconds: time * 1_000_000)) }
+        #expect([0, 900].map(isTooLong) == [false, false])
+        silence.received(Message(type: .heartbeat, from: 2, term: 1), status)
+        silence.received(Message(type: .preVote, from: 2, term: 3), status)
+        #expect(isTooLong(atMilliseconds: 1000))
+        silence.received(Message(type: .heartbeat, from: 1, term: 2), status)
+        #expect([5000, 5900, 6000].map(isTooLong) == [false, false, true])
+    }
+}
