@@ -127,7 +127,7 @@ let modules: [Target] = [
         "EtcdTransportSecurity", in: "Network",
         [
             "EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", "EtcdServiceLookup", "EtcdCertificates", nioCore, nioPosix, nioSSL, nioTLS,
-            x509, swiftASN1, crypto,
+            x509, swiftASN1, crypto, "EtcdFileIO",
         ]),
     module("EtcdGRPCClient", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", nioCore, nioPosix]),
     module(
@@ -200,11 +200,14 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup",
             "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdServerLog",
-            "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", protobuf, crypto,
+            "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", "EtcdTransportSecurity", protobuf, crypto,
         ]),
     module(
         "EtcdProgram", in: "Tools",
-        ["EtcdThreads", "EtcdFileIO", "EtcdServerLog", "EtcdServerConfiguration", "EtcdServer", "EtcdCommandLineKit", "EtcdGRPCProxy"]),
+        [
+            "CEtcdSystem", "EtcdBase", "EtcdGoCompatibility", "EtcdThreads", "EtcdFileIO", "EtcdListener", "EtcdTransportSecurity",
+            "EtcdServerLog", "EtcdServerConfiguration", "EtcdServer", "EtcdCommandLineKit", "EtcdGRPCProxy", nioCore,
+        ]),
     program("EtcdctlMain", in: "Tools", ["EtcdCommandLineKit", "Etcdctl"]),
     program("EtcdutlMain", in: "Tools", ["EtcdCommandLineKit", "Etcdutl"]),
     program("EtcdMain", in: "Tools", ["EtcdCommandLineKit", "EtcdProgram"]),

@@ -103,7 +103,7 @@ final class IdentityCheck: ChannelDuplexHandler {
 
     /// Throws an error if any certificate of a chain was revoked. Authorities are checked, too, because a certificate is invalid if
     /// the certificate of its authority was revoked.
-    private static func check(_ certificates: [ParsedCertificate], against revoked: Set<[UInt8]>) throws {
+    static func check(_ certificates: [ParsedCertificate], against revoked: Set<[UInt8]>) throws {
         for certificate in certificates {
             let serial = certificate.serialNumber
             guard revoked.contains(serial) else { continue }
@@ -112,20 +112,33 @@ final class IdentityCheck: ChannelDuplexHandler {
         }
     }
 
-    /// As in etcd, the certificate must contain the client's address, or a name that belongs to it (`HostNames.isAddress`).
-    private func compareAddress(_ certificate: ParsedCertificate, _ context: ChannelHandlerContext) {
-        guard let remote = context.remoteAddress?.ipAddress.flatMap({ IPAddress($0) }) else { return }
+    /// Why a certificate that lacks its client's address is refused.
+    struct AddressMismatch {
+        let reason: String
+        /// The client is accepted all the same if its address belongs to one of these names (`HostNames.isAddress`).
+        var names: [String] = []
+    }
+
+    /// As in etcd, the certificate must contain the client's address, or a name that belongs to it, or neither addresses nor names.
+    static func mismatch(of certificate: ParsedCertificate, with remote: IPAddress) -> AddressMismatch? {
         let (addresses, names) = (certificate.addresses, certificate.dnsNames)
-        if addresses.isEmpty && names.isEmpty { return }
-        if addresses.contains(remote) { return }
+        if addresses.isEmpty && names.isEmpty || addresses.contains(remote) { return nil }
         if names.isEmpty {
             let list = addresses.map(\.description).joined(separator: ", ")
-            return refuse(context, "x509: certificate is valid for \(list), not \(remote)")
+            return AddressMismatch(reason: "x509: certificate is valid for \(list), not \(remote)")
         }
+        return AddressMismatch(reason: "tls: \"\(remote)\" does not match any of DNSNames \(names)", names: names)
+    }
+
+    private func compareAddress(_ certificate: ParsedCertificate, _ context: ChannelHandlerContext) {
+        guard let remote = context.remoteAddress?.ipAddress.flatMap({ IPAddress($0) }),
+            let mismatch = Self.mismatch(of: certificate, with: remote)
+        else { return }
+        if mismatch.names.isEmpty { return refuse(context, mismatch.reason) }
         // Data that arrives while names are resolved waits.
         pauseReads()
-        HostNames().isAddress(remote, of: names, on: context.eventLoop).assumeIsolated().whenSuccess { isMatch in
-            self.resumeReads(context, isMatch ? nil : "tls: \"\(remote)\" does not match any of DNSNames \(names)")
+        HostNames().isAddress(remote, of: mismatch.names, on: context.eventLoop).assumeIsolated().whenSuccess { isMatch in
+            self.resumeReads(context, isMatch ? nil : mismatch.reason)
         }
     }
 

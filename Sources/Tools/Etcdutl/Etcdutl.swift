@@ -22,10 +22,10 @@ package enum Etcdutl {
         root.commands = [
             BackupCommands.command, BBoltCommands.command, CheckCommand.command, completion, DefragCommand.command, HashKVCommand.command,
             MigrateCommand.command, RecoverCommand.command, RepairKeysCommand.command, SnapshotCommands.command, version,
-            WALCommands.command,
+            WALCommands.command, CertificateCommands.command,
         ]
         root.commands.sort { $0.name < $1.name }
-        root.additions = ["backup", "bbolt", "check", "recover", "repair-keys", "wal"]
+        root.additions = ["backup", "bbolt", "cert", "check", "recover", "repair-keys", "wal"]
         root.addHelp("Help about any command", text: Etcdutl.help, usage: Etcdutl.help)
         return root
     }()

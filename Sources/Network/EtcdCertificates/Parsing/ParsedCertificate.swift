@@ -36,6 +36,7 @@ package struct ParsedCertificate: Sendable {
 
     package var commonName: String { subject.commonName }
     var isSelfIssued: Bool { issuer.encoded == subject.encoded }
+    package var issuerName: String { issuer.commonName }
 
     /// Whether the certificate looks like those of `--auto-tls`, which are their own issuers and have no common name.
     package var isSelfMade: Bool { isSelfIssued && commonName.isEmpty }

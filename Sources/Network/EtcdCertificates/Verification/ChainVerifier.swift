@@ -125,7 +125,7 @@ package struct ChainVerifier: Sendable {
 
 extension ParsedCertificate {
     /// The rules for every certificate of a chain, also for its anchor.
-    func checkAlone(now: Int64) throws(CertificateError) {
+    package func checkAlone(now: Int64) throws(CertificateError) {
         if let id = extensions.unhandledCritical { throw CertificateError("x509: unhandled critical extension \(id)") }
         guard now < notBefore || now > notAfter else { return }
         let limit = now < notBefore ? "before \(Self.text(notBefore))" : "after \(Self.text(notAfter))"
