@@ -1,7 +1,14 @@
-# Three members on one host, with TLS for clients and between members. First make the certificates, as root, so that the image's
-# user can read them:
+# Three members on one host, with TLS. Clients and peers have separate authorities, so that no client can use the peer port. First
+# make the certificates, and give them to the image's user:
+#   etcdutl cert ca --dir=container/certificates
+#   for member in etcd-1 etcd-2 etcd-3; do
+#     etcdutl cert member $member --dir=container/certificates
+#     etcdutl cert client client --dir=container/certificates --out=container/certificates/$member
+#   done
+#   sudo chown -R 65532:65532 container/certificates/etcd-?
+# Without etcdutl, this does the same with openssl:
 #   sudo container/make-certificates.sh container/certificates etcd-1 etcd-2 etcd-3
-# then: docker compose -f container/compose.yaml up -d, and ask with
+# Then: docker compose -f container/compose.yaml up -d, and ask with
 #   docker compose -f container/compose.yaml exec etcd-1 etcdctl --endpoints=https://etcd-1:2379 \
 #     --cacert=/etc/etcd/ca.crt --cert=/etc/etcd/client.crt --key=/etc/etcd/client.key endpoint health --cluster
 name: etcd
@@ -42,9 +49,9 @@ x-settings: &settings
   ETCD_KEY_FILE: /etc/etcd/server.key
   ETCD_TRUSTED_CA_FILE: /etc/etcd/ca.crt
   ETCD_CLIENT_CERT_AUTH: "true"
-  ETCD_PEER_CERT_FILE: /etc/etcd/server.crt
-  ETCD_PEER_KEY_FILE: /etc/etcd/server.key
-  ETCD_PEER_TRUSTED_CA_FILE: /etc/etcd/ca.crt
+  ETCD_PEER_CERT_FILE: /etc/etcd/peer.crt
+  ETCD_PEER_KEY_FILE: /etc/etcd/peer.key
+  ETCD_PEER_TRUSTED_CA_FILE: /etc/etcd/peer-ca.crt
   ETCD_PEER_CLIENT_CERT_AUTH: "true"
 
 services:

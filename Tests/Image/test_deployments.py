@@ -75,7 +75,7 @@ def test_the_kubernetes_objects_are_valid():
 
 def test_the_comment_names_all_hosts_that_the_certificate_needs():
     text = (CONTAINER / "kubernetes/etcd.yaml").read_text()
-    names = re.search(r"names: (.*?);", text.replace("\n#", ""))[1].split(", ")
+    names = re.search(r"--hosts='(.*?)'", text)[1].split(",")
     # Members connect to each other with the names in their flags. The other side then looks up the name of the caller's address.
     hosts = {*re.findall(r"etcd-\d=https://([^:]+)", text), "etcd-0.etcd-peers.etcd.svc.cluster.local"}
     assert len(hosts) == 4

@@ -370,7 +370,10 @@ def test_settings_of_all_deployments_are_accepted(runtime, start, volume, argume
     assert runtime.wait(name) == 1
     log = runtime.log(name)
     fatal = [line for line in log.splitlines() if '"level":"fatal"' in line]
-    assert "/etc/etcd/server.crt" in fatal[-1], log[-2000:]
+    # The peer port's certificate is read first.
+    settings = dict(word.split("=", 1) for word in arguments + environment if "=" in word)
+    certificate = settings.get("--peer-cert-file") or settings["ETCD_PEER_CERT_FILE"]
+    assert certificate in fatal[-1], log[-2000:]
     assert "unrecognized" not in log and "not defined" not in log
 
 

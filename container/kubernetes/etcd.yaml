@@ -1,6 +1,10 @@
-# Three members with TLS in namespace etcd. The secret etcd-tls holds ca.crt, server.crt, server.key (names: *.etcd-peers,
-# *.etcd-peers.etcd.svc, *.etcd-peers.etcd.svc.cluster.local, etcd, etcd.etcd.svc, localhost; for server and client use), client.crt
-# and client.key. The long name is necessary: a member looks up the name of the address from which another one connects.
+# Three members with TLS in namespace etcd. Clients and peers have separate authorities, so that no client can use the peer port.
+# The pods wait for the secret etcd-tls, with ca.crt, server.crt, server.key, peer-ca.crt, peer.crt, peer.key, client.crt and client.key:
+#   etcdutl cert ca
+#   etcdutl cert member etcd --hosts='*.etcd-peers,*.etcd-peers.etcd.svc,*.etcd-peers.etcd.svc.cluster.local,etcd.etcd.svc'
+#   etcdutl cert client client --out=certificates/etcd
+#   kubectl --namespace=etcd create secret generic etcd-tls --from-file=certificates/etcd
+# The long name is necessary: a member looks up the name of the address from which another one connects.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -152,9 +156,9 @@ spec:
             - --key-file=/etc/etcd/server.key
             - --trusted-ca-file=/etc/etcd/ca.crt
             - --client-cert-auth
-            - --peer-cert-file=/etc/etcd/server.crt
-            - --peer-key-file=/etc/etcd/server.key
-            - --peer-trusted-ca-file=/etc/etcd/ca.crt
+            - --peer-cert-file=/etc/etcd/peer.crt
+            - --peer-key-file=/etc/etcd/peer.key
+            - --peer-trusted-ca-file=/etc/etcd/peer-ca.crt
             - --peer-client-cert-auth
             # Probes and metrics in the clear, on a port of their own that serves no data.
             - --listen-metrics-urls=http://0.0.0.0:2381
