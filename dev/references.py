@@ -97,7 +97,7 @@ def flags(program: Path) -> list[str]:
         found = re.findall(r"(?m)^  (--\S+) '(.*)'\n((?:    .*\n)+)", text)
         rows = ((f"`{name}`", f"`{default}`" if default else "", plain(meaning)) for name, default, meaning in found)
         parts += [f"## {group}", table(["Flag", "Default", "Meaning"], rows)]
-    return [*parts, *commands(program, "gateway", "start"), *commands(program, "grpc-proxy", "start")]
+    return [*parts, *commands(program, "dev"), *commands(program, "gateway", "start"), *commands(program, "grpc-proxy", "start")]
 
 
 def tool(program: Path) -> list[str]:

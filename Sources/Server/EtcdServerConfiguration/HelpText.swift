@@ -19,6 +19,9 @@ package enum HelpText {
             Read all settings from a YAML or JSON file. Other flags and environment variables are then ignored.
             Durations in the file are in nanoseconds (600000000000 for 10m).
 
+          etcd dev
+            Start a cluster of three on this machine, for development and tests.
+
           etcd gateway
             Forward TCP connections to etcd servers.
 

@@ -1,4 +1,4 @@
-// The program `etcd`: reads its settings and runs a member until a signal ends it, or runs one of the proxies.
+// The program `etcd`: reads its settings and runs a member until a signal ends it, or runs a proxy or `etcd dev`.
 
 import EtcdCommandLineKit
 import EtcdFileIO
@@ -23,6 +23,7 @@ package enum EtcdProgram {
     package static func main(_ arguments: [String], usesPeerDefaults: Bool = true) -> Never {
         signal(SIGPIPE, SIG_IGN)
         if ProxyProgram.isRequested(by: arguments) { ProxyProgram.main(arguments) }
+        if arguments.dropFirst().first == DevCommand.name { exit(DevCommand.run(Array(arguments.dropFirst()))) }
         let environment = ProcessInfo.processInfo.environment
         switch ServerConfiguration.parse(
             arguments: arguments,
