@@ -19,7 +19,7 @@ IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
 .PHONY: record-release help tools build run install test test-release test-long test-quick test-page unit extra-builds \
 	interfaces interop interop-tools interop-debug interop-release \
-	crash power faults simulate simulation-suite planted-bugs bench microbench load \
+	crash power faults simulate simulation-suite planted-bugs model bench microbench load \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
 
 help: ## Show this list
@@ -88,8 +88,8 @@ test-release: ## Test the optimised programs, simulator, images, package and sta
 	@MAKE="$(MAKE)" dev/steps.sh programs simulation-suite interop-release image-test test-page extra-builds
 	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
 
-test-long: ## Use the project outside its checkout, plant bugs, simulate 5,000 clusters and fuzz; takes hours
-	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh test-install test-dependent planted-bugs simulate fuzz
+test-long: ## Use the project outside its checkout, search the model, plant bugs, simulate 5,000 clusters and fuzz; takes hours
+	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh test-install test-dependent model planted-bugs simulate fuzz
 
 test-page: programs ## Test the status page in Chromium, and save screenshots in .build/status-page
 	@dev/install-tools.sh page
@@ -112,6 +112,10 @@ simulation-suite: tools ## Run the simulator's tests that need many seeds, optim
 
 planted-bugs: ## Plant bugs in a copy of the services, and check that the simulator finds each
 	SWIFT="$(SWIFT)" dev/planted-bugs.py
+
+model: ## Search all states of the model of --initial-cluster-state=auto with spin, also with planted errors
+	@dev/install-tools.sh model
+	dev/check-model.sh
 
 bench: ## Compare with Go etcd 3.7 in the folder ETCD_GO_PROGRAMS, and write the figures into the pages
 	@test -x "$(ETCD_GO_PROGRAMS)/etcd" || { echo "Set ETCD_GO_PROGRAMS to the folder with the programs of Go etcd 3.7." >&2; exit 2; }

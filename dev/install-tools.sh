@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the missing Debian packages for one purpose: `install-tools.sh build`, `… lint`, `… test`, `… image`, `… page` or `… arm64`.
+# Installs the missing Debian packages for one purpose: `install-tools.sh build`, `… lint`, `… test`, `… image`, `… page`, `… model` or `… arm64`.
 set -eu
 cd "$(dirname "$0")/.."
 case "${1:-build}" in
@@ -8,8 +8,9 @@ lint) list=dev/debian-packages-lint.txt ;;
 test) list=dev/debian-packages-test.txt ;;
 image) list=dev/debian-packages-image.txt ;;
 page) list=dev/debian-packages-page.txt ;;
+model) list=dev/debian-packages-model.txt ;;
 arm64) list=dev/debian-packages-arm64.txt ;;
-*) echo "usage: $0 build|lint|test|image|page|arm64" >&2; exit 2 ;;
+*) echo "usage: $0 build|lint|test|image|page|model|arm64" >&2; exit 2 ;;
 esac
 missing=""
 for package in $(grep -v '^#' "$list"); do

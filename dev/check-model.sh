@@ -1,0 +1,37 @@
+#!/bin/sh
+# Searches all states of Tests/Model/members.pml with spin, and checks that each planted error breaks the promise that it should.
+# After a failure, `spin -t -p DEFINES members.pml` in .build/model prints the steps.
+set -eu
+cd "$(dirname "$0")/.."
+mkdir -p .build/model
+cp Tests/Model/members.pml .build/model
+cd .build/model
+
+# search ERRORS DEFINE…
+search() {
+    expected=$1
+    shift
+    spin "$@" -a members.pml >spin.log || { cat spin.log; exit 1; }
+    # The searches that find an error are short, so compiling takes most of their time.
+    gcc "-O$((1 - expected))" -w -DSAFETY -DNOREDUCE -DNOFAIR -DMEMLIM=2048 -o pan pan.c
+    ./pan -E -n -m200000 -w24 >pan.log || true
+    if [ "$expected" = 1 ]; then
+        grep -q '^pan:1: assertion violated' pan.log
+    else
+        grep -q 'errors: 0$' pan.log && ! grep -q 'Search not completed\|max search depth too small' pan.log
+    fi || { cat pan.log; echo "The search with $* should have found $expected errors." >&2; exit 1; }
+    echo "$*: errors: $expected, states: $(awk '/states, stored/ {print $1}' pan.log)"
+}
+
+search 0 -DN=3
+search 0 -DN=4
+search 1 -DONLY=ONE_CLUSTER -DMAJORITY_FOUNDS
+search 1 -DONLY=ONE_CLUSTER -DONE_ROUND -DN=4
+search 1 -DONLY=ONE_CLUSTER -DCOPY_IS_NO_DATA
+search 1 -DONLY=ONE_CLUSTER -DASKED_IS_NO_DATA
+search 1 -DONLY=ONE_CLUSTER -DPROMOTES_BY_URL
+search 1 -DONLY=OWN_LOG -DTAKES_OLD_ID
+search 1 -DONLY=WRITES -DTAKES_OLD_ID
+search 1 -DONLY=HEALS -DREMOVES_BY_URL
+search 1 -DONLY=HEALS -DOWN_PLACE_IS_TAKEN
+search 1 -DONLY=HEALS -DEVICTED_STAYS_OUT
