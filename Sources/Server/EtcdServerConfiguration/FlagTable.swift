@@ -240,6 +240,18 @@ enum FlagTable {
             "Ask for votes before raising the term, so that a returning member does not disturb the cluster."
         ),
         .init(
+            "leader-priority",
+            .int(\.cluster.leaderPriority),
+            .clustering,
+            "Leadership moves to the healthy voter with the highest priority; one with 0 hands it on. Not a flag of Go's etcd."
+        ),
+        .init(
+            "read-replica",
+            .bool(\.cluster.isReadReplica),
+            .clustering,
+            "Stay a learner, and serve all client calls. Not a flag of Go's etcd."
+        ),
+        .init(
             "auto-compaction-retention",
             .string(\.storage.autoCompactionRetentionText),
             .clustering,

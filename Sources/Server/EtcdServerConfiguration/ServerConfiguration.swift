@@ -65,6 +65,10 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var strictReconfigCheck = true
     package var maxLearners: Int64 = 1
     package var forceNewCluster = false
+    /// Whether this member stays a learner, and serves all client calls.
+    package var isReadReplica = false
+    /// Leadership moves to the voter with the highest priority.
+    package var leaderPriority: Int64 = 1
     package var downgradeCheckTime = GoDuration.seconds(5)
     package var discovery = DiscoveryConfiguration()
     /// Accepted, but without effect: etcd 3.7 always behaves as with the default.

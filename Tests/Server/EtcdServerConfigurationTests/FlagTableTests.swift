@@ -15,7 +15,7 @@ import Testing
                     "backup-command", "backup-every", "backup-keep", "backup-key-file", "backup-to", "client-limits",
                     "cluster-version-ceiling", "config-file", "enable-status-page", "lease-checkpoint-interval",
                     "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "version", "test.coverprofile",
-                    "test.outputdir",
+                    "test.outputdir", "leader-priority", "read-replica",
                 ]
         )
     }
