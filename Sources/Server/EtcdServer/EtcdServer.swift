@@ -479,6 +479,10 @@ extension MemberHost {
                     .string("cluster-id", hexadecimal(cluster)), .string("local-member-id", hexadecimal(member)),
                     .uint("wal-commit-index", walCommit), .uint("commit-index", commit),
                 ])
+        case .recovered(let lost, let commit):
+            logger.warn(
+                "removed the lost voter without a quorum, and kept the whole log",
+                [.string("removed-member-id", hexadecimal(lost)), .uint("commit-index", commit)])
         case .databaseAheadOfLog(let applied, let logEnd):
             logger.warn(
                 "the WAL lacks entries that the database has applied: the disk lost them, or the directory was copied from a "

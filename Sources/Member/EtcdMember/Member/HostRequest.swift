@@ -14,6 +14,8 @@ package import EtcdStateMachine
 package enum HostRequest: Sendable {
     /// Proposes a request with the permissions of root. The response is `applied`.
     case propose(InternalRaftRequest.Body)
+    /// Proposes a change of the members that `Doorkeeper` has decided on. The response is `applied`.
+    case changeMembers(Doorkeeper.Change)
     /// Waits until everything that is committed now is applied here. The response is `current`.
     case readIndex
     /// Waits until the database has everything that is applied now. The response is `database`.
@@ -50,6 +52,7 @@ extension MemberServices {
     func begin(_ request: HostRequest, token: UInt64) {
         switch request {
         case .propose(let body): shared.proposer.proposeInternally(body, then: .host(token: token))
+        case .changeMembers(let change): shared.proposer.propose(change.confChange, then: .host(token: token))
         case .readIndex: shared.reads.wait(then: .host(token: token), now: now)
         case .readDatabase: shared.jobs.flush(then: .host(token: token))
         case .hash(let view, let revision): hasher.hash(view, at: revision, then: .host(token: token))

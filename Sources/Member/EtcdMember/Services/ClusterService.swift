@@ -25,8 +25,6 @@ struct Promotion {
 final class ClusterService {
     /// A learner can be promoted when its log has reached this share of the leader's.
     private static let readyShare = 0.9
-    /// The time for which members must have been connected before the membership may change, as in etcd.
-    private static let healthInterval: Duration = .seconds(5)
 
     private let member: MemberState
     private let proposer: RequestProposer
@@ -212,28 +210,17 @@ final class ClusterService {
         return change.error
     }
 
+    private var quorumChecks: QuorumChecks { QuorumChecks(member.membership, connections: member.connections, now: member.now) }
+
     private func checkAddition(of added: ClusterMember) throws(EtcdError) {
         guard member.settings.services.checksReconfiguration else { return }
-        let voters = member.membership.voters
-        let started = voters.count { $0.isStarted }
-        // A cluster of one may always add its second member, because it cannot grow otherwise.
-        if !added.isLearner, !(started == 1 && voters.count == 1), started < (voters.count + 1) / 2 + 1 {
-            throw refuse(.addition(added, .memberNotEnoughStarted))
-        }
-        if voters.count > 1, connectedVoters(voters) < (voters.count + 1) / 2 + 1 { throw refuse(.addition(added, .unhealthy)) }
+        if let error = quorumChecks.refusal(ofAddingLearner: added.isLearner) { throw refuse(.addition(added, error)) }
     }
 
     private func checkRemoval(_ id: MemberID) throws(EtcdError) {
         guard member.settings.services.checksReconfiguration else { return }
-        if member.membership.member(id)?.isLearner == true { return }
-        let voters = member.membership.voters
-        let (left, connected) = (voters.filter { $0.id != id }, connectedVoters(voters))
-        if left.count(where: { $0.isStarted }) < left.count / 2 + 1 {
-            throw refuse(.removal(id, .memberNotEnoughStarted, connected: connected))
-        }
-        // A disconnected member is not part of the current quorum, so removing it does no harm.
-        if id != member.settings.services.memberID, member.activeSince(id) == nil { return }
-        if connected - 1 < 1 + (voters.count - 1) / 2 { throw refuse(.removal(id, .unhealthy, connected: connected)) }
+        let checks = quorumChecks
+        if let error = checks.refusal(ofRemoving: id) { throw refuse(.removal(id, error, connected: checks.connectedVoters)) }
     }
 
     private func checkPromotion(_ id: MemberID) throws(EtcdError) {
@@ -243,17 +230,7 @@ final class ClusterService {
             throw refuse(.lateLearner(share: Double(learner.match) / Double(leader.match), required: Self.readyShare))
         }
         guard member.settings.services.checksReconfiguration else { return }
-        let voters = member.membership.voters
-        if voters.count(where: { $0.isStarted }) + 1 < (voters.count + 1) / 2 + 1 {
-            throw refuse(.promotion(id, .memberNotEnoughStarted))
-        }
-    }
-
-    private func connectedVoters(_ voters: [ClusterMember]) -> Int {
-        // The clock may count from the start of the machine. Shortly after that, `now` is less than the interval, and the
-        // subtraction would overflow.
-        let interval = min(UInt64(Self.healthInterval.wholeNanoseconds), member.now.nanoseconds)
-        return member.connectedCount(voters, since: Instant(nanoseconds: member.now.nanoseconds - interval))
+        if let error = quorumChecks.refusalOfPromotion { throw refuse(.promotion(id, error)) }
     }
 
     // MARK: Messages

@@ -42,6 +42,9 @@ extension Bootstrap {
             hardState: contents.hardState, entries: contents.entries, start: position, applied: meta.consistentIndex)
         if isAhead { plan.beginAtDatabase(term: meta.term) }
         if forcing { plan.forceNewCluster(identity.memberID) }
+        if let lost = settings.lostVoter, try plan.recover(identity.memberID, without: lost) {
+            record(.recovered(without: lost, commit: plan.hardState.commit))
+        }
         record(
             forcing
                 ? .forcingRestart(
@@ -96,7 +99,11 @@ extension Bootstrap {
     }
 
     func mapLogError<R: ~Copyable>(_ failure: String, _ body: () throws(WALError) -> R) throws(BootstrapError) -> R {
-        do throws(WALError) { return try body() } catch { throw BootstrapError("\(failure): \(error)") }
+        do throws(WALError) {
+            return try body()
+        } catch {
+            throw BootstrapError("\(failure): \(error)", isLogDamaged: error.isDamage)
+        }
     }
 
     private func storedMeta(_ reader: ReadTransaction) throws(BootstrapError) -> StoredMeta {
@@ -120,7 +127,7 @@ extension Bootstrap {
         do throws(WireError) {
             return try LogMetadata(decoding: scanned.metadata)
         } catch {
-            throw BootstrapError("failed to read WAL: its metadata in \(settings.walDirectory) is malformed")
+            throw BootstrapError("failed to read WAL: its metadata in \(settings.walDirectory) is malformed", isLogDamaged: true)
         }
     }
 
@@ -141,7 +148,7 @@ extension Bootstrap {
         if oldest.index <= meta.consistentIndex {
             throw BootstrapError(
                 "no snapshot in \(settings.walDirectory) or \(settings.snapshotDirectory) up to index \(meta.consistentIndex) says "
-                    + "who belonged to the cluster")
+                    + "who belonged to the cluster", isLogDamaged: true)
         }
         throw BootstrapError(
             "\(settings.databasePath) has applied up to index \(meta.consistentIndex), but the WAL in "
@@ -176,7 +183,7 @@ extension Bootstrap {
                         + "\(settings.walDirectory) has other entries there: this member has lost the end of its log. Nothing was "
                         + "changed. Remove the member from the cluster and add it again with an empty data directory. If no other "
                         + "member is left, restore the database as a snapshot: etcdutl snapshot restore \(settings.databasePath) "
-                        + "--skip-hash-check --data-dir <new directory>")
+                        + "--skip-hash-check --data-dir <new directory>", isLogDamaged: true)
             }
         }
         record(.databaseAheadOfLog(applied: applied, logEnd: scanned.coveredIndex))
@@ -231,7 +238,7 @@ extension Bootstrap {
         do throws(StorageError) {
             try storage.append(plan.entries)
         } catch {
-            throw BootstrapError("the WAL's entries do not follow the snapshot at index \(plan.start.index)")
+            throw BootstrapError("the WAL's entries do not follow the snapshot at index \(plan.start.index)", isLogDamaged: true)
         }
         return storage
     }
@@ -262,6 +269,16 @@ extension Bootstrap {
             try log.save(plan.forced, plan.hardState)
         } catch {
             throw BootstrapError("failed to save hard state and entries: \(error)")
+        }
+    }
+}
+
+extension WALError {
+    /// Whether the log's contents cause the error, and not the system or another process.
+    fileprivate var isDamage: Bool {
+        switch self {
+        case .noFiles, .noFile, .sequenceGap, .snapshotNotFound, .snapshotMismatch, .damaged: true
+        case .file, .exists, .locked, .unusable: false
         }
     }
 }

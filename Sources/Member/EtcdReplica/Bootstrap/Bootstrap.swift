@@ -26,6 +26,8 @@ package enum BootstrapEvent: Sendable {
     case startingLocalMember(MemberID, ClusterID)
     case restartingLocalMember(MemberID, ClusterID, commit: LogIndex)
     case forcingRestart(MemberID, ClusterID, walCommit: LogIndex, commit: LogIndex)
+    /// The lost one of two voters was removed, and the log up to `commit` counts as committed.
+    case recovered(without: MemberID, commit: LogIndex)
     case repairedLog(String)
     /// The key index was read from its own file.
     /// - Parameter isComplete: false if newer rows of the database had to be added.
@@ -196,7 +198,7 @@ package struct Bootstrap {
             "\(settings.databasePath) has applied up to index \(applied), but \(settings.walDirectory) has no WAL. If the WAL is in "
                 + "another directory, set --wal-dir. If it is lost, replace the member. If no other member is left, restore the "
                 + "database as a snapshot: etcdutl snapshot restore \(settings.databasePath) --skip-hash-check --data-dir "
-                + "<new directory>")
+                + "<new directory>", isLogDamaged: true)
     }
 
     var logOptions: WriteAheadLog.Options {

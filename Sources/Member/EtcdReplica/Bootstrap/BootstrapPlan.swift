@@ -46,6 +46,8 @@ package struct BootstrapSettings: Sendable {
     package var databaseShrinking = ShrinkOptions()
     /// Whether a member with a damaged database goes on without it, so that it can get another member's copy.
     package var repairsDatabase = false
+    /// The other one of two voters, which is lost. A restart removes it without a quorum, and keeps the whole log.
+    package var lostVoter: MemberID?
 
     package init(
         name: String, memberDirectory: String, walDirectory: String, snapshotDirectory: String,
@@ -113,8 +115,11 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package var description: String
     /// Whether another database would remove the reason.
     let isDatabaseDamaged: Bool
+    /// Whether the log is damaged or missing, so that the member cannot go on under its ID.
+    package let isLogDamaged: Bool
 
-    package init(_ description: String, isDatabaseDamaged: Bool = false) {
+    package init(_ description: String, isDatabaseDamaged: Bool = false, isLogDamaged: Bool = false) {
+        self.isLogDamaged = isLogDamaged
         self.description = description
         self.isDatabaseDamaged = isDatabaseDamaged
     }

@@ -16,7 +16,7 @@ struct RestartPlan {
     private(set) var newSnapshot: SnapshotMetadata?
     /// Configuration changes that this start commits without a quorum.
     private(set) var forced: [Entry] = []
-    private let raisesCommitIndex: Bool
+    private var raisesCommitIndex: Bool
 
     init(hardState: HardState, entries: [Entry], start: SnapshotMetadata, applied: LogIndex) {
         self.hardState = hardState
@@ -46,9 +46,9 @@ struct RestartPlan {
     /// Drops uncommitted entries, and removes every member except `localID`.
     mutating func forceNewCluster(_ localID: MemberID) {
         // The only member of a cluster is a quorum by itself, so all entries of its log are committed.
-        if members.all == [localID], let last = entries.last { hardState.commit = max(hardState.commit, last.index) }
+        if members().all == [localID], let last = entries.last { hardState.commit = max(hardState.commit, last.index) }
         entries.removeAll { $0.index > hardState.commit }
-        let members = members
+        let members = members()
         // This member becomes a voter before the others are removed, because Raft allows no configuration without voters.
         if !members.all.contains(localID) {
             let member = ClusterMember(id: localID, peerURLs: ["http://localhost:2380"])
@@ -62,6 +62,31 @@ struct RestartPlan {
         start.confState = ConfState(voters: [localID])
     }
 
+    /// Removes the other one of two voters, and commits the whole log. Each committed entry is in the logs of both, but this member may
+    /// not have heard of the commit. Learners stay.
+    /// - Returns: false if `lost` is no other voter, as at each start after the recovery.
+    mutating func recover(_ localID: MemberID, without lost: MemberID) throws(BootstrapError) -> Bool {
+        let (committed, newest) = (voters(through: hardState.commit), voters(through: .max))
+        guard lost != localID, committed.contains(localID), committed.union(newest).contains(lost) else { return false }
+        guard newest.contains(localID), committed == [localID, lost] || newest.isSubset(of: [localID, lost]) else {
+            throw BootstrapError(
+                "--recover-without is for the survivor of two voters, but the voters are "
+                    + "\(newest.sorted().map { hexadecimal($0) }.joined(separator: ", ")). Nothing was changed. If a majority of them "
+                    + "has its data, start these; if not, restore a backup or use --force-new-cluster")
+        }
+        // A learner may have other entries of the old term at the next indexes.
+        hardState = HardState(term: hardState.term + 1, vote: localID, commit: max(hardState.commit, entries.last?.index ?? 0))
+        raisesCommitIndex = true
+        // A third voter whose promotion ends the log may have gone on with the lost one, so its log cannot be trusted to fit.
+        for id in newest.sorted() where id != localID { force(ConfChange(type: .removeNode, nodeID: id)) }
+        return true
+    }
+
+    private func voters(through index: LogIndex) -> Set<MemberID> {
+        let members = members(through: index)
+        return members.all.subtracting(members.learners)
+    }
+
     private mutating func force(_ change: ConfChange) {
         hardState.commit += 1
         let entry = Entry(term: hardState.term, index: hardState.commit, type: .confChange, data: change.encoded())
@@ -69,12 +94,11 @@ struct RestartPlan {
         entries.append(entry)
     }
 
-    /// The members of the cluster after the last entry of the log. The configuration of `start` includes all changes up to
-    /// `applied`.
-    private var members: (all: Set<MemberID>, learners: Set<MemberID>) {
+    /// The members of the cluster after the entry at `index`. The configuration of `start` includes all changes up to `applied`.
+    private func members(through index: LogIndex = .max) -> (all: Set<MemberID>, learners: Set<MemberID>) {
         var learners = Set(start.confState.learners)
         var members = learners.union(start.confState.voters)
-        for entry in entries where entry.index > applied && entry.type == .confChange {
+        for entry in entries where entry.index > applied && entry.index <= index && entry.type == .confChange {
             guard let change = try? ConfChange(decoding: entry.data) else { continue }
             switch change.type {
             case .addNode:

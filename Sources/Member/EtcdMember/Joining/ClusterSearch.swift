@@ -1,0 +1,188 @@
+// What a member without usable data does with the answers of the others: it founds the cluster, asks to join it, or waits.
+//
+// Two rules carry the safety. Such a member never takes an ID that exists, because it may have voted under it. And only the first
+// listed member founds, as a cluster of one with a random token, so that founders need no agreement and IDs never repeat.
+
+package import EtcdBase
+import EtcdMembership
+
+package struct ClusterSearch: Sendable {
+    package struct Settings: Sendable {
+        package var local: ListedMember
+        /// The members of the list in their given order. It may lack the local one.
+        package var listed: [ListedMember]
+        /// False with `join`, for a read replica, and if the list comes from SRV records.
+        package var mayFound: Bool
+        package var token: String
+        package var traits: MemberTraits
+        package var electionTimeout: Duration
+        /// See `Standing.obstacle`.
+        package var obstacle: String?
+        /// Whether the member has a damaged log, which it has not set aside yet.
+        package var hasDamagedLog = false
+
+        package init(
+            local: ListedMember, listed: [ListedMember], mayFound: Bool, token: String, traits: MemberTraits, electionTimeout: Duration
+        ) {
+            self.local = local
+            self.listed = listed
+            self.mayFound = mayFound
+            self.token = token
+            self.traits = traits
+            self.electionTimeout = electionTimeout
+        }
+    }
+
+    package enum Step: Sendable, Equatable {
+        /// Found a cluster of one with a random token, and store the gate before the log.
+        case found(FounderGate)
+        /// Send the request to this voter, and pass its answer to `answered`.
+        case ask(ListedMember, ClusterID, JoinRequest)
+        /// The text says for whom or for what.
+        case wait(String)
+    }
+
+    /// A founder listens for this many election timeouts. In that time, a member that it does not list would call it.
+    package static let listeningTimeouts = 5
+
+    package var settings: Settings
+    package private(set) var number: UInt64
+    private let begun: Instant
+    /// The members that have called, or have answered with data. Silence does not clear them, because a partition looks the same.
+    private var witnesses: Set<MemberID> = []
+    private var hasHeardCluster = false
+    /// The numbers of the others, if none of them had data in the last round.
+    private var emptyNumbers: [UInt64]?
+    /// Members that the cluster has and the list lacks. One of them may be the only voter that admits.
+    private var unlisted: [ListedMember] = []
+    /// How many requests got no answer. The next one goes to another voter.
+    private var silences = 0
+
+    /// - Parameter number: random, and not 0. A member that has had a log under its number needs a new search with a new one.
+    package init(_ settings: Settings, number: UInt64, now: Instant) {
+        self.settings = settings
+        self.number = number
+        begun = now
+    }
+
+    private var others: [ListedMember] { settings.listed.filter { $0.name != settings.local.name } }
+    private var wouldFound: Bool { settings.mayFound && !settings.hasDamagedLog && settings.listed.first?.name == settings.local.name }
+
+    /// The members to ask in the next round.
+    package var targets: [ListedMember] { others + unlisted }
+
+    /// This member's answer to the others.
+    package var standing: Standing {
+        var standing = Standing(
+            name: settings.local.name, number: number, holding: settings.hasDamagedLog ? .damagedLog : .nothing, traits: settings.traits)
+        standing.wouldFound = wouldFound
+        standing.obstacle = settings.obstacle
+        return standing
+    }
+
+    /// To be called for each Raft request that arrives.
+    package mutating func heardRaft(from sender: MemberID) { witnesses.insert(sender) }
+
+    /// - Parameter answers: those of one round of questions to `targets`, which began after the last round had ended. Silent members
+    ///   are missing.
+    package mutating func decide(_ answers: [ListedMember: Standing], now: Instant) -> Step {
+        let heard = targets.compactMap { member in answers[member].map { (member: member, standing: $0) } }
+        let earlierNumbers = emptyNumbers.take()
+        for (_, standing) in heard where standing.holding == .nothing { witnesses.remove(standing.number) }
+        let views = heard.compactMap { member, standing in standing.cluster.map { (member: member, id: standing.number, view: $0) } }
+        guard let first = views.first else { return decideAlone(answers, earlierNumbers, now) }
+        hasHeardCluster = true
+        if let other = views.first(where: { $0.view.id != first.view.id }) {
+            return .wait(
+                "\(first.member.label) is in the cluster \(hexadecimal(first.view.id)), but \(other.member.label) is in the cluster "
+                    + "\(hexadecimal(other.view.id)); stop the members of the wrong one")
+        }
+        noteUnlisted(views.flatMap(\.view.members))
+        // All askers prefer the same voter, which makes one change at a time.
+        let voters = views.filter(\.view.admits).sorted { Self.rank($0.id, $0.view) < Self.rank($1.id, $1.view) }
+        if voters.isEmpty {
+            return .wait(
+                "waiting for a voter of the cluster \(hexadecimal(first.view.id)) that runs with --initial-cluster-state=auto or join; "
+                    + "only such a voter admits members")
+        }
+        let voter = voters[silences % voters.count]
+        let former = voter.view.members.first { $0.id != number && settings.local.sharesURL(with: $0.peerURLs) }
+        let request = JoinRequest(
+            settings.hasDamagedLog ? .assurance : .admission(replacing: former?.id), asker: settings.local, number: number,
+            token: settings.token, traits: settings.traits)
+        return .ask(voter.member, voter.view.id, request)
+    }
+
+    /// To be called after each `Step.ask`. If the wish is granted, the member starts with `number` as its ID, or sets its damaged log
+    /// aside.
+    /// - Parameters:
+    ///   - answer: nil if there was none.
+    ///   - freshNumber: random, and not 0. It replaces a number that the cluster has removed.
+    package mutating func answered(_ answer: JoinAnswer?, freshNumber: UInt64) {
+        if answer == nil { silences += 1 }
+        if answer == .removed { number = freshNumber }
+    }
+
+    /// A leader comes first, then the voters that know one.
+    private static func rank(_ id: MemberID, _ view: ClusterView) -> (Int, MemberID) {
+        (view.leader == id ? 0 : view.leader != 0 ? 1 : 2, id)
+    }
+
+    private mutating func noteUnlisted(_ members: [ClusterMember]) {
+        unlisted = []
+        for member in members where !member.isLearner {
+            if (targets + [settings.local]).contains(where: { $0.sharesURL(with: member.peerURLs) }) { continue }
+            unlisted.append(ListedMember(name: member.name, peerURLs: member.peerURLs))
+        }
+    }
+
+    // MARK: No cluster answers
+
+    private mutating func decideAlone(_ answers: [ListedMember: Standing], _ earlierNumbers: [UInt64]?, _ now: Instant) -> Step {
+        let silent = others.filter { answers[$0] == nil }
+        let missing = silent.isEmpty ? nil : "waiting for an answer from " + silent.map(\.label).joined(separator: " and ")
+        if settings.hasDamagedLog { return .wait(missing ?? "waiting for other members that have a quorum") }
+        if let reason = objection(answers) { return .wait(missing.map { "\($0); \(reason)" } ?? reason) }
+        if let missing { return .wait(missing) }
+        guard wouldFound else {
+            let founder = others.first { answers[$0]?.wouldFound == true }
+            return .wait(
+                founder.map { "waiting for \($0.label) to found the cluster" }
+                    ?? "waiting for a cluster: no listed member has data, and none founds one. Only the first member of "
+                    + "--initial-cluster does, with --initial-cluster-state=auto")
+        }
+        if hasHeardCluster || !witnesses.isEmpty {
+            let callers = witnesses.sorted().map { hexadecimal($0) }.joined(separator: ", ")
+            return .wait(
+                "waiting for the cluster that was heard since this start"
+                    + (callers.isEmpty ? "" : ", from the members \(callers)")
+                    + "; add its members to --initial-cluster, or start this member again if they are gone for good")
+        }
+        // The answers of one round are from different moments. If two rounds have the same numbers, all were empty between them.
+        emptyNumbers = others.compactMap { answers[$0]?.number }
+        guard emptyNumbers == earlierNumbers, now - begun >= settings.electionTimeout * Self.listeningTimeouts else {
+            return .wait("no listed member has data; listening for other members before founding the cluster")
+        }
+        return .found(FounderGate(listedVoters: 1 + others.count { answers[$0]?.traits?.wantsVote == true }))
+    }
+
+    /// What forbids a new cluster among the answers.
+    private func objection(_ answers: [ListedMember: Standing]) -> String? {
+        let refusal = "no cluster is founded, because "
+        if let obstacle = settings.obstacle { return refusal + "this member \(obstacle)" }
+        for member in others {
+            guard let standing = answers[member] else { continue }
+            if standing.name != member.name {
+                return refusal + "\(member.label) answers with the name \"\(standing.name)\"; correct --initial-cluster or --name"
+            }
+            if standing.holding == .damagedLog { return refusal + "\(member.label) has a damaged log" }
+            if standing.holding == .removedMember { return refusal + "\(member.label) has the data of a removed member" }
+            if let obstacle = standing.obstacle { return refusal + "\(member.label) \(obstacle)" }
+            if wouldFound, standing.wouldFound {
+                return refusal
+                    + "\(member.label) is the first in its list, too; give all members the same --initial-cluster, in the same order"
+            }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,39 @@
+// What the decisions about joining need to know of a running member.
+
+import EtcdAuth
+package import EtcdBase
+import EtcdLease
+import EtcdMembership
+import EtcdMessages
+import EtcdRaftMessages
+import EtcdReplica
+import EtcdStateMachine
+
+extension MemberState {
+    package var joinSituation: JoinSituation {
+        JoinSituation(membership: membership, connections: connections, isAuthEnabled: isAuthEnabled, now: now)
+    }
+
+    /// Whether the store or the log has something that a client wrote. In doubt, it has.
+    package var holdsClientWrite: Bool {
+        if latestRevision > 1 || authRevision > 1 || lessor.leases.count > 0 || replica.hasStoppedApplying { return true }
+        let window = replica.consensus.window
+        // A snapshot is not installed yet.
+        if window.first > appliedIndex + 1 { return true }
+        return replica.consensus.entries(from: appliedIndex + 1, through: window.last).contains { entry in
+            guard entry.type == .normal, !entry.data.isEmpty else { return false }
+            switch (try? InternalRaftRequest(decoding: entry.data))?.body {
+            case .clusterVersionSet, .clusterMemberAttributesSet: return false
+            default: return true
+            }
+        }
+    }
+}
+
+extension Standing {
+    /// Whether a learner that answers "no data" must drop its log and search again: its own cluster is silent, and another one answers.
+    package static func supersede(_ cluster: ClusterID, _ answers: [Standing]) -> Bool {
+        let heard = answers.compactMap(\.cluster?.id)
+        return !heard.isEmpty && !heard.contains(cluster)
+    }
+}

@@ -1,0 +1,89 @@
+// What a member tells another one about itself on the peer port, for `--initial-cluster-state=auto` and `join`.
+
+package import EtcdBase
+package import EtcdMembership
+
+/// A member of `--initial-cluster`.
+package struct ListedMember: Sendable, Hashable {
+    package let name: String
+    package let peerURLs: [String]
+
+    package init(name: String, peerURLs: [String]) {
+        self.name = name
+        self.peerURLs = peerURLs
+    }
+
+    /// The name and the URLs, for messages.
+    package var label: String { (name.isEmpty ? "" : name + " at ") + peerURLs.joined(separator: ",") }
+
+    /// Whether one of the URLs is among `urls`, even if an IPv6 address in it is spelled differently.
+    package func sharesURL(with urls: [String]) -> Bool {
+        let own = Set(peerURLs.map { IPAddress.normalized(inURL: $0) })
+        return urls.contains { own.contains(IPAddress.normalized(inURL: $0)) }
+    }
+}
+
+/// The settings of a member that decide about learners.
+package struct MemberTraits: Sendable, Equatable {
+    package var learnersMax: Int
+    /// Whether the member asks for its promotion while it is a learner. A read replica does not, nor does a member that was started
+    /// with `new` or `existing`.
+    package var wantsVote: Bool
+
+    package init(learnersMax: Int, wantsVote: Bool) {
+        self.learnersMax = learnersMax
+        self.wantsVote = wantsVote
+    }
+}
+
+/// A cluster as one of its members sees it.
+package struct ClusterView: Sendable, Equatable {
+    package var id: ClusterID
+    package var members: [ClusterMember]
+    /// 0 if there is none, or if it is unknown.
+    package var leader: MemberID
+    /// Whether this member is a voter that was started with `auto` or `join`.
+    package var admits: Bool
+
+    package init(id: ClusterID, members: [ClusterMember], leader: MemberID = 0, admits: Bool = false) {
+        self.id = id
+        self.members = members
+        self.leader = leader
+        self.admits = admits
+    }
+}
+
+package struct Standing: Sendable, Equatable {
+    package enum Holding: Sendable, Equatable {
+        /// No data. Also the answer of a learner that never asked for its promotion and holds no client's write.
+        case nothing
+        /// A log that is damaged.
+        case damagedLog
+        /// The data of a member that was removed.
+        case removedMember
+        case cluster(ClusterView)
+    }
+
+    /// Empty for a member of Go etcd.
+    package var name: String
+    /// The member's ID, or the random number of a waiting member. 0 for a member of Go etcd.
+    package var number: UInt64
+    package var holding: Holding
+    /// Nil for a member of Go etcd.
+    package var traits: MemberTraits?
+    /// Whether the member has no data, and is the first in its own list.
+    package var wouldFound = false
+    /// What this member has that forbids a new cluster, as the end of a sentence that begins with its name.
+    package var obstacle: String?
+    /// The traits that this member has last heard from others, so that they outlive a restart of the one who needs them.
+    package var heard: [MemberID: MemberTraits] = [:]
+
+    package init(name: String, number: UInt64, holding: Holding, traits: MemberTraits?) {
+        self.name = name
+        self.number = number
+        self.holding = holding
+        self.traits = traits
+    }
+
+    package var cluster: ClusterView? { if case .cluster(let view) = holding { view } else { nil } }
+}
