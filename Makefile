@@ -19,7 +19,7 @@ IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
 .PHONY: record-release help tools build run install test test-release test-long test-quick test-page unit extra-builds \
 	interfaces interop interop-tools interop-debug interop-release \
-	crash power faults simulate simulation-suite planted-bugs bench microbench load \
+	auto-members crash power faults simulate simulation-suite planted-bugs bench microbench load \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
 
 help: ## Show this list
@@ -89,7 +89,7 @@ test-release: ## Test the optimised programs, simulator, images, package and sta
 	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
 
 test-long: ## Use the project outside its checkout, plant bugs, simulate 5,000 clusters and fuzz; takes hours
-	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh test-install test-dependent planted-bugs simulate fuzz
+	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh test-install test-dependent auto-members planted-bugs simulate fuzz
 
 test-page: programs ## Test the status page in Chromium, and save screenshots in .build/status-page
 	@dev/install-tools.sh page
@@ -98,6 +98,9 @@ test-page: programs ## Test the status page in Chromium, and save screenshots in
 
 crash: build interop-tools ## Kill a member with SIGKILL, 200 times at random and 210 times at named steps
 	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_CRASH_ROUNDS=200 ETCD_CRASH_POINT_ROUNDS=15 .venv/bin/python -m pytest Tests/Interop/test_disk.py Tests/Interop/test_crash_points.py -k 'kill_rounds or every_step'
+
+auto-members: build interop-tools ## Interrupt and damage clusters that run with --initial-cluster-state=auto
+	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_LONG_TESTS=1 .venv/bin/python -m pytest Tests/Interop/test_auto.py
 
 power: build interop-tools ## Simulate 50 power failures on a loop-mounted file system; needs root
 	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_POWER_ROUNDS=50 .venv/bin/python -m pytest Tests/Interop/test_faults.py -k power

@@ -19,7 +19,7 @@ package final class Listener: Sendable {
     /// The address with the port that the system has chosen, if port 0 was requested.
     package let address: SocketAddress
     private let descriptor: Int32
-    /// Two connected sockets. `close` shuts down the second one, which wakes the thread.
+    /// Two connected sockets. `close` shuts down the second one and `pause` writes to it, which wakes the thread.
     private let wake: (watched: Int32, closed: Int32)
     /// The number of the file of a Unix socket.
     private let fileNumber: ino_t?
@@ -59,7 +59,7 @@ package final class Listener: Sendable {
 
     deinit { close() }
 
-    /// Accepts connections until `close`.
+    /// Accepts connections until `close` or `pause`.
     /// - Parameters:
     ///   - group: the event loops that take the connections in turn.
     ///   - failed: receives each error of `accept`, after which the listener pauses and goes on.
@@ -102,6 +102,16 @@ package final class Listener: Sendable {
             }
         }
         return true
+    }
+
+    /// Ends `accept`, so that new connections wait in the backlog until it is called again. Blocks until the thread has ended.
+    package func pause() {
+        isClosed.withLock { isClosed in
+            var byte: UInt8 = 0
+            guard !isClosed, write(wake.closed, &byte, 1) == 1 else { return }
+            thread.wait()
+            _ = read(wake.watched, &byte, 1)
+        }
     }
 
     /// Closes the port, and removes the file of a Unix socket. Accepted connections stay open. Blocks until the thread has ended.

@@ -77,6 +77,9 @@ package final class EtcdServer {
         logger.info("configuring peer listeners", [.strings("listen-peer-urls", listen.peerURLs.map(\.description))])
         let peerTLS = try loggingFailure { try self.peerTLS() }
         try checkSettings()
+        if configuration.cluster.looksAfterMembers, callbacks.startsOver == nil {
+            throw ServerStartError(description: "an embedded member cannot use --initial-cluster-state=auto or join")
+        }
         let descriptors = DescriptorBudget.raisingProcessLimit(eventLoops: ClientLoops.count + 1)
         try bindPeers()
         logger.info("configuring client listeners", [.strings("listen-client-urls", listen.clientURLs.map(\.description))])
@@ -99,25 +102,33 @@ package final class EtcdServer {
         } catch {
             throw ServerStartError(description: "\(error)")
         }
-        var settings = try loggingFailure { try bootstrapSettings(isInitialized: isInitialized, peerTLS) }
+        let waiting = configuration.cluster.looksAfterMembers ? try WaitingPorts(self, peerTLS, clientTLS, descriptors) : nil
+        var settings = try loggingFailure { try bootstrapSettings(looksUpCluster: !isInitialized && waiting == nil, peerTLS) }
         settings.hashPassword = { password, salt in authenticator.hash(password, salt: salt) }
-        let (ready, isStopped, callbacks) = (ready, isStopped, callbacks)
-        let (configuration, logger, loop, chosen) = (configuration, logger, loop, settings)
+        let startsOver = Flag()
+        let (ready, isStopped, callbacks) = (ready, isStopped, callbacks.startingOver(if: startsOver))
+        let (configuration, logger, loop) = (configuration, logger, loop)
         let peerAddress = peerAddress
-        let bootstrapped = try loggingFailure {
+        let bootstrap = { (chosen: BootstrapSettings) in
             try loop.submit {
                 NIOLoopBound(try MemberHost.bootstrap(chosen, configuration, authenticator, logger, loop), eventLoop: loop)
             }.wait()
         }
+        let bootstrapped = try loggingFailure {
+            try waiting.map { try AutomaticStart(self, $0, peerTLS).enter(&settings, bootstrap: bootstrap) } ?? bootstrap(settings)
+        }
+        let joined = settings.existingCluster
         member = try loop.submit {
             let member = bootstrapped.value
-            member.whenReady = { ready.signal() }
             member.callbacks = callbacks
             member.start()
-            member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: chosen.existingCluster?.members ?? [])
+            member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: joined?.members ?? [])
+            let keeper = try member.transport.map { try MembershipKeeper(member, $0, waiting, startsOver: startsOver) }
+            member.peerComponents?.keeper = keeper
+            member.whenReady = { keeper?.afterGate { ready.signal() } }
             return NIOLoopBound(member, eventLoop: loop)
         }.wait()
-        if isInitialized, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially() }
+        if isInitialized, joined == nil, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially() }
         let peerAddresses = peerPorts.map(\.listener.address.hostAndPort)
         _ = try loop.submit { [member] in
             guard let member = member?.value else { return }
@@ -135,12 +146,19 @@ package final class EtcdServer {
         let service = ClientService(
             ports: clientPorts, connections: try ClientConnections(try startClientLoops(), clientTLS, logger),
             descriptors: descriptors, configuration: configuration, logger: logger, whenServing: callbacks.serving)
-        service.serveMetrics()
+        // `WaitingPorts` answers until the member serves clients, because only it can say what the member waits for.
+        let waitingClients = waiting?.hasClientPorts == true ? waiting : nil
+        if waitingClients == nil { service.serveMetrics() }
         // No later step can fail. Otherwise the process could end while `--backup-command` runs.
         _ = try loop.submit { [member] in try member?.value.startBackups() }.wait()
         startThread {
             ready.wait()
-            if !isStopped.isSet { service.begin() }
+            if isStopped.isSet { return }
+            if let waitingClients {
+                waitingClients.returnClientPorts()
+                service.serveMetrics()
+            }
+            service.begin()
         }
     }
 
@@ -198,7 +216,8 @@ package final class EtcdServer {
     /// - Parameters:
     ///   - handsOver: whether to transfer leadership to another member first; false for a member that was removed.
     ///   - processGoesOn: whether to wait for reads of the whole database, which end with the process otherwise.
-    package func stop(handsOver: Bool = true, processGoesOn: Bool = false) {
+    ///   - closesLog: false if the next server uses the same logger.
+    package func stop(handsOver: Bool = true, processGoesOn: Bool = false, closesLog: Bool = true) {
         let fields: [LogField] = [
             .string("name", configuration.name), .string("data-dir", configuration.dataDirectory),
             .strings("advertise-peer-urls", configuration.listen.advertisePeerURLs.map(\.description)),
@@ -217,7 +236,7 @@ package final class EtcdServer {
         }
         exporter?.stop(within: Self.lastSpansTimeout)
         logger.info("closed etcd server", fields)
-        logger.close()
+        if closesLog { logger.close() }
     }
 
     /// Ends the threads that `stop` leaves running. Only needed if the process goes on.
@@ -278,8 +297,8 @@ package final class EtcdServer {
         return type
     }
 
-    private func bootstrapSettings(isInitialized: Bool, _ tls: NIOLoopBound<PeerTLS>) throws -> BootstrapSettings {
-        let (initial, existing, token) = isInitialized ? ([], nil, "") : try lookUpCluster(tls)
+    private func bootstrapSettings(looksUpCluster: Bool, _ tls: NIOLoopBound<PeerTLS>) throws -> BootstrapSettings {
+        let (initial, existing, token) = looksUpCluster ? try lookUpCluster(tls) : ([], nil, "")
         let members = initial.map { (name: $0.name, peerURLs: $0.peerURLs.map(\.description)) }
         let raft = configuration.raft
         // The shortest time to live of a lease is one and a half election timeouts, in ticks rounded down, and then in seconds rounded up.
@@ -295,6 +314,7 @@ package final class EtcdServer {
             learnersMax: Int(configuration.cluster.maxLearners), minimumLeaseTTL: minimumTTL,
             seed: .random(in: 0...UInt64.max), unsafeNoSync: configuration.storage.unsafeNoFsync)
         settings.existingCluster = existing
+        settings.lostVoters = configuration.cluster.lostVoters ?? []
         // An operator who asks for a number of entries gets it, also with the flag's older name.
         settings.catchUpBytes = configuration.requests.pools.followerEntries
         let gates = configuration.featureGates
@@ -322,6 +342,14 @@ package final class EtcdServer {
         return settings
     }
 
+    /// A client for requests to other members before this one runs. The caller must stop it.
+    func peerClient(_ tls: NIOLoopBound<PeerTLS>) throws -> NIOLoopBound<PeerHTTPClient> {
+        try loop.submit { [loop, peerAddress] in
+            NIOLoopBound(
+                PeerHTTPClient(eventLoop: loop, dialOptions: DialOptions(tls: tls.value, localAddress: peerAddress)), eventLoop: loop)
+        }.wait()
+    }
+
     /// The members with which a new log begins, and the existing cluster if this member joins one.
     private func lookUpCluster(
         _ tls: NIOLoopBound<PeerTLS>
@@ -329,16 +357,13 @@ package final class EtcdServer {
         let loop = loop
         var configuration = configuration
         try findMembers(&configuration)
-        let peerAddress = peerAddress
-        let client = try loop.submit {
-            let dialOptions = DialOptions(tls: tls.value, localAddress: peerAddress)
-            return NIOLoopBound(PeerHTTPClient(eventLoop: loop, dialOptions: dialOptions), eventLoop: loop)
-        }.wait()
+        let client = try peerClient(tls)
         defer { _ = try? loop.submit { client.value.stop() }.wait() }
         let lookup = ClusterLookup(client, loop, logger)
         let cluster = configuration.cluster
         let election = TimeAmount.milliseconds(Int64(configuration.raft.electionMilliseconds))
         switch cluster.initialClusterState {
+        case .auto, .join: preconditionFailure("AutomaticStart finds the cluster")
         case .existing:
             let members = try configuration.checkedJoinMembers()
             return (
@@ -482,7 +507,11 @@ extension MemberHost {
         case .recovered(let lost, let commit):
             logger.warn(
                 "removed the lost voter without a quorum, and kept the whole log",
-                [.string("removed-member-id", hexadecimal(lost)), .uint("commit-index", commit)])
+                [.strings("removed-member-ids", lost.sorted().map { hexadecimal($0) }), .uint("commit-index", commit)])
+        case .notRecovered(let lost):
+            logger.warn(
+                "--recover-without has no effect, because it names no other voter",
+                [.strings("member-ids", lost.sorted().map { hexadecimal($0) })])
         case .databaseAheadOfLog(let applied, let logEnd):
             logger.warn(
                 "the WAL lacks entries that the database has applied: the disk lost them, or the directory was copied from a "

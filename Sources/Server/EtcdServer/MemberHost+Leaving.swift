@@ -111,6 +111,7 @@ extension MemberHost {
         guard lifecycle.remove() else { return }
         logger.warn("server error", [.error("the member has been permanently removed from the cluster")])
         logger.warn("data-dir used by this member must be removed")
+        peerComponents?.keeper?.removed()
         callbacks.removed()
     }
 

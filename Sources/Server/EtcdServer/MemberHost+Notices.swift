@@ -98,7 +98,9 @@ extension MemberHost {
             // The key index may be the reason, so the next start must not use it.
             threads.keyIndexFile?.discard()
             fail("failed to apply an entry: \(error)")
-        case .failed(.log(let error)): fail("\(error)")
+        case .failed(.log(let error)):
+            peerComponents?.keeper?.startOver(as: .damaged(reason: "\(error)"))
+            fail("\(error)")
         case .failed(.snapshot(let error)): fail("failed to recover from a received snapshot: \(error)")
         }
     }

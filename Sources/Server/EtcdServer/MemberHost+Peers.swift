@@ -29,6 +29,7 @@ struct PeerComponents {
     let selfCheck: SelfCheck
     var heartbeats = HeartbeatMonitor()
     let pool: NIOThreadPool
+    var keeper: MembershipKeeper?
 }
 
 extension Effects {

@@ -16,6 +16,10 @@ extension MemberHost {
         request(.propose(body)) { if case .applied(let outcome) = $0 { finish(outcome) } }
     }
 
+    func changeMembers(_ change: Doorkeeper.Change, _ finish: @escaping (Result<Reply, EtcdError>) -> Void) {
+        request(.changeMembers(change)) { if case .applied(let outcome) = $0 { finish(outcome) } }
+    }
+
     func whenCurrent(_ finish: @escaping (Result<Void, EtcdError>) -> Void) {
         request(.readIndex) { if case .current(let outcome) = $0 { finish(outcome) } }
     }

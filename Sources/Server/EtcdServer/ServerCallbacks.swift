@@ -15,6 +15,9 @@ package struct ServerCallbacks: Sendable {
     package var failed: @Sendable (_ reason: String) -> Void
     /// Called when the member begins to serve clients, with its URLs. If nil, the member notifies systemd instead.
     package var serving: (@Sendable (_ endpoints: [String]) -> Void)?
+    /// Called instead of `removed` or `failed` with `--initial-cluster-state=auto` or `join`. The program should stop the server and start
+    /// a new one, which waits or joins again. If nil, these states are refused.
+    package var startsOver: (@Sendable () -> Void)?
 
     package init(
         removed: @escaping @Sendable () -> Void = {}, failed: @escaping @Sendable (_ reason: String) -> Void = { _ in exit(1) },

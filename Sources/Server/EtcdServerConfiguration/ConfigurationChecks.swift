@@ -24,6 +24,7 @@ struct ConfigurationChecks {
         loggingPassed = true
         try checkURLs(configuration.listen)
         try checkBootstrap(configuration.cluster)
+        try configuration.cluster.checkJoining()
         try checkTiming(configuration.raft)
         if !configuration.listen.clientURLs.isEmpty, configuration.listen.advertiseClientURLs.isEmpty {
             throw .unsetAdvertiseClientURLs

@@ -211,9 +211,22 @@ enum FlagTable {
         ),
         .init(
             "initial-cluster-state",
-            .choice(\.cluster.initialClusterStateText, ["new", "existing"]),
+            .choice(\.cluster.initialClusterStateText, ["new", "existing", "auto", "join"]),
             .clustering,
-            "'new' to bootstrap a cluster, 'existing' to join one. Has no effect once the member has data."
+            "'new' to bootstrap a cluster, 'existing' to join one; neither has an effect once the member has data. 'auto' founds, "
+                + "joins or heals by itself, and 'join' does so but never founds; Go's etcd has neither."
+        ),
+        .init(
+            "allow-unverified-join",
+            .bool(\.cluster.allowsUnverifiedJoin),
+            .clustering,
+            "Admit members although authentication is enabled and the peer port verifies no certificates. Not a flag of Go's etcd."
+        ),
+        .init(
+            "recover-without",
+            .string(\.cluster.lostVoterText),
+            .clustering,
+            "ID of the lost one of two voters. The survivor removes it, and keeps its whole log. Not a flag of Go's etcd."
         ),
         .init(
             "initial-cluster-token",

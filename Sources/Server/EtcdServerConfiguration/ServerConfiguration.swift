@@ -53,7 +53,7 @@ package struct ListenConfiguration: Sendable, Equatable {
 }
 
 package enum InitialClusterState: String, Sendable {
-    case new, existing
+    case new, existing, auto, join
 }
 
 /// Bootstrap and membership.
@@ -65,6 +65,9 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var strictReconfigCheck = true
     package var maxLearners: Int64 = 1
     package var forceNewCluster = false
+    /// Text of `--recover-without`, empty if not set.
+    package var lostVoterText = ""
+    package var allowsUnverifiedJoin = false
     /// Whether this member stays a learner, and serves all client calls.
     package var isReadReplica = false
     /// Leadership moves to the voter with the highest priority.

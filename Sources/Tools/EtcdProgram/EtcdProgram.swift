@@ -68,7 +68,13 @@ package enum EtcdProgram {
 
         let termination = Termination()
         termination.watch(signals)
-        let callbacks = ServerCallbacks(removed: { termination.end(.removed) })
+        while true { runServer(configuration, logger, termination) }
+    }
+
+    /// Ends the process, unless the member starts over.
+    private static func runServer(_ configuration: ServerConfiguration, _ logger: ServerLogger, _ termination: Termination) {
+        var callbacks = ServerCallbacks(removed: { termination.end(.removed) })
+        callbacks.startsOver = { termination.end(.startsOver) }
         let server = EtcdServer(configuration: configuration, logger: logger, callbacks: callbacks)
         do {
             try server.start()
@@ -80,6 +86,10 @@ package enum EtcdProgram {
         switch termination.wait() {
         case .removed:
             server.stop(handsOver: false)
+        case .startsOver:
+            server.stop(handsOver: false, processGoesOn: true, closesLog: false)
+            server.endThreads()
+            return termination.memberStopped()
         case .signal(let received):
             logger.info(
                 "received signal; shutting down",

@@ -14,6 +14,8 @@ import Musl
 enum TerminationReason: Sendable {
     case signal(Int32)
     case removed
+    /// The member has to wait or to join again, so it stops, and the program goes on.
+    case startsOver
 }
 
 /// Waits for signals on a separate thread. If there are several reasons to end the program, only the first one counts.
@@ -21,14 +23,19 @@ final class Termination: Sendable {
     private struct State {
         var reason: TerminationReason?
         var hasStarted = false
+        /// A signal also counts if it is not the first reason.
+        var signal: Int32?
     }
 
     private let state = Mutex(State())
     private let semaphore = DispatchSemaphore(value: 0)
 
     func end(_ why: TerminationReason) {
-        state.withLock { if $0.reason == nil { $0.reason = why } }
-        semaphore.signal()
+        state.withLock { state in
+            guard state.reason == nil else { return }
+            state.reason = why
+            semaphore.signal()
+        }
     }
 
     /// Starts a thread that waits for `signals`, which must be blocked in all threads, and sets up the other signals.
@@ -40,13 +47,22 @@ final class Termination: Sendable {
             sigwait(&signals, &received)
             // Before the member runs, there is nothing to shut down, so the process ends at once. Waiting until the member has
             // started could take forever, because another process may have locked the files.
-            if !state.withLock({ $0.hasStarted }) { Self.endProcess(by: received) }
+            let hasStarted = state.withLock { [received] state in
+                state.signal = received
+                return state.hasStarted
+            }
+            if !hasStarted { Self.endProcess(by: received) }
             end(.signal(received))
         }
     }
 
     /// Records that the member runs. From now on a signal shuts it down gracefully.
     func memberStarted() { state.withLock { $0.hasStarted = true } }
+
+    /// Records that the member has stopped in order to start over. Ends the process if a signal has arrived meanwhile.
+    func memberStopped() {
+        if let received = state.withLock({ exchange(&$0, with: State()).signal }) { Self.endProcess(by: received) }
+    }
 
     func wait() -> TerminationReason {
         semaphore.wait()

@@ -45,6 +45,9 @@ package struct ClusterSearch: Sendable {
     /// A founder listens for this many election timeouts. In that time, a member that it does not list would call it.
     package static let listeningTimeouts = 5
 
+    /// Anybody can send requests. No cluster has this many members.
+    private static let witnessesMax = 256
+
     package var settings: Settings
     package private(set) var number: UInt64
     private let begun: Instant
@@ -81,7 +84,9 @@ package struct ClusterSearch: Sendable {
     }
 
     /// To be called for each Raft request that arrives.
-    package mutating func heardRaft(from sender: MemberID) { witnesses.insert(sender) }
+    package mutating func heardRaft(from sender: MemberID) {
+        if witnesses.count < Self.witnessesMax { witnesses.insert(sender) }
+    }
 
     /// - Parameter answers: those of one round of questions to `targets`, which began after the last round had ended. Silent members
     ///   are missing.
@@ -95,7 +100,7 @@ package struct ClusterSearch: Sendable {
         if let other = views.first(where: { $0.view.id != first.view.id }) {
             return .wait(
                 "\(first.member.label) is in the cluster \(hexadecimal(first.view.id)), but \(other.member.label) is in the cluster "
-                    + "\(hexadecimal(other.view.id)); stop the members of the wrong one")
+                    + "\(hexadecimal(other.view.id)); stop the members of the wrong one, and empty their data directories")
         }
         noteUnlisted(views.flatMap(\.view.members))
         // All askers prefer the same voter, which makes one change at a time.
@@ -103,7 +108,7 @@ package struct ClusterSearch: Sendable {
         if voters.isEmpty {
             return .wait(
                 "waiting for a voter of the cluster \(hexadecimal(first.view.id)) that runs with --initial-cluster-state=auto or join; "
-                    + "only such a voter admits members")
+                    + "only such a voter admits members. If all voters are lost, recover from a learner, or empty the data directories")
         }
         let voter = voters[silences % voters.count]
         let former = voter.view.members.first { $0.id != number && settings.local.sharesURL(with: $0.peerURLs) }

@@ -93,6 +93,9 @@ package struct Doorkeeper: Sendable {
     package func refusal(of request: JoinRequest, _ situation: JoinSituation) -> String? {
         if situation.membership.local?.isLearner != false { return "is no voter" }
         if request.token != token { return "has another --initial-cluster-token" }
+        if !ClusterService.arePeerURLs(request.asker.peerURLs) { return "finds the peer URLs of this member invalid" }
+        // Raft has no member 0, and uses the two highest IDs itself.
+        if request.number == 0 || request.number > .max - 2 { return "finds the number of this member invalid" }
         if situation.isAuthEnabled, !trustsPeers {
             return "has authentication enabled, and its peer port verifies no certificates; start the voters with "
                 + "--peer-client-cert-auth and https peer URLs, or with --allow-unverified-join"
@@ -183,10 +186,11 @@ package struct Doorkeeper: Sendable {
             return .propose(.removeSilentLearner(silent.id))
         }
         return Self.refuse(
-            "has no place for a learner: it needs --max-learners=\(needed) on all members"
+            "has no place for a learner"
+                + (learners.isEmpty ? "" : " beside \(learners.map(Self.label).joined(separator: ", ")), which may still be joining")
+                + "; a further place needs --max-learners=\(needed) on all members"
                 + (request.traits.wantsVote ? "" : ", because read replicas leave one place free")
-                + ", and counts \(lowest.value) for \(lowest.of)"
-                + (learners.isEmpty ? "" : "; the learners are \(learners.map(Self.label).joined(separator: ", "))"))
+                + ", and it counts \(lowest.value) for \(lowest.of)")
     }
 
     private func hasGivenUp(_ learner: ClusterMember, _ now: Instant) -> Bool {

@@ -12,7 +12,7 @@ package struct JoinRequest: Sendable, Equatable {
         /// To become a voter.
         /// - Parameter members: the members as the asker has applied them.
         case promotion(members: [MemberID])
-        /// To hear that the others have a quorum, and would let the asker in, before it sets its damaged log aside.
+        /// To hear that the others have a quorum and have not removed the asker, before it sets its damaged log aside.
         case assurance
     }
 

@@ -237,7 +237,7 @@ final class ClusterService {
 
     /// Whether a member can listen at these URLs. Invalid URLs must not enter the log: members of Go etcd crash when they apply a
     /// change with an invalid URL or without any, and again at each start.
-    private static func arePeerURLs(_ urls: [String]) -> Bool { !urls.isEmpty && urls.allSatisfy(isPeerURL) }
+    static func arePeerURLs(_ urls: [String]) -> Bool { !urls.isEmpty && urls.allSatisfy(isPeerURL) }
 
     /// Checks a URL by a simple form of etcd's rule: one for HTTP needs a host and a port, and must not have a path.
     private static func isPeerURL(_ text: String) -> Bool {

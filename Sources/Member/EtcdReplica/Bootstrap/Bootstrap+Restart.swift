@@ -42,8 +42,9 @@ extension Bootstrap {
             hardState: contents.hardState, entries: contents.entries, start: position, applied: meta.consistentIndex)
         if isAhead { plan.beginAtDatabase(term: meta.term) }
         if forcing { plan.forceNewCluster(identity.memberID) }
-        if let lost = settings.lostVoter, try plan.recover(identity.memberID, without: lost) {
-            record(.recovered(without: lost, commit: plan.hardState.commit))
+        if case let lost = settings.lostVoters, !lost.isEmpty {
+            let isRecovered = try plan.recover(identity.memberID, without: lost)
+            record(isRecovered ? .recovered(without: lost, commit: plan.hardState.commit) : .notRecovered(without: lost))
         }
         record(
             forcing

@@ -27,7 +27,9 @@ package enum BootstrapEvent: Sendable {
     case restartingLocalMember(MemberID, ClusterID, commit: LogIndex)
     case forcingRestart(MemberID, ClusterID, walCommit: LogIndex, commit: LogIndex)
     /// The lost one of two voters was removed, and the log up to `commit` counts as committed.
-    case recovered(without: MemberID, commit: LogIndex)
+    case recovered(without: Set<MemberID>, commit: LogIndex)
+    /// `BootstrapSettings.lostVoters` has no other voter, or this member is none.
+    case notRecovered(without: Set<MemberID>)
     case repairedLog(String)
     /// The key index was read from its own file.
     /// - Parameter isComplete: false if newer rows of the database had to be added.

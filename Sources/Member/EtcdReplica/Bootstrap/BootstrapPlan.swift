@@ -46,8 +46,8 @@ package struct BootstrapSettings: Sendable {
     package var databaseShrinking = ShrinkOptions()
     /// Whether a member with a damaged database goes on without it, so that it can get another member's copy.
     package var repairsDatabase = false
-    /// The other one of two voters, which is lost. A restart removes it without a quorum, and keeps the whole log.
-    package var lostVoter: MemberID?
+    /// The other one of two voters, which is lost; see `RestartPlan.recover`. A restart removes it without a quorum, and keeps the whole log.
+    package var lostVoters: Set<MemberID> = []
 
     package init(
         name: String, memberDirectory: String, walDirectory: String, snapshotDirectory: String,

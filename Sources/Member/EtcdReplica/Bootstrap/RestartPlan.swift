@@ -64,20 +64,26 @@ struct RestartPlan {
 
     /// Removes the other one of two voters, and commits the whole log. Each committed entry is in the logs of both, but this member may
     /// not have heard of the commit. Learners stay.
-    /// - Returns: false if `lost` is no other voter, as at each start after the recovery.
-    mutating func recover(_ localID: MemberID, without lost: MemberID) throws(BootstrapError) -> Bool {
+    /// - Parameter lost: must also name a third voter whose promotion or removal ends the log. That one may have gone on with the lost one.
+    /// - Returns: false if `lost` has no other voter, as at each start after the recovery.
+    mutating func recover(_ localID: MemberID, without lost: Set<MemberID>) throws(BootstrapError) -> Bool {
         let (committed, newest) = (voters(through: hardState.commit), voters(through: .max))
-        guard lost != localID, committed.contains(localID), committed.union(newest).contains(lost) else { return false }
-        guard newest.contains(localID), committed == [localID, lost] || newest.isSubset(of: [localID, lost]) else {
+        let others = committed.union(newest).subtracting([localID])
+        guard committed.contains(localID), !lost.contains(localID), !lost.isDisjoint(with: others) else { return false }
+        let names = others.sorted().map { hexadecimal($0) }.joined(separator: ",")
+        guard newest.contains(localID), min(committed.count, newest.count) <= 2 else {
             throw BootstrapError(
-                "--recover-without is for the survivor of two voters, but the voters are "
-                    + "\(newest.sorted().map { hexadecimal($0) }.joined(separator: ", ")). Nothing was changed. If a majority of them "
-                    + "has its data, start these; if not, restore a backup or use --force-new-cluster")
+                "--recover-without is for the survivor of two voters, but the other voters are \(names). Nothing was changed. If a "
+                    + "majority has its data, start these members without the flag; if not, use etcdutl recover")
+        }
+        guard others.isSubset(of: lost) else {
+            throw BootstrapError(
+                "the log ends with a change of the voters, so a third one may have newer writes. Nothing was changed. Start all members "
+                    + "that have data, without --recover-without. Only if they elect no leader, use --recover-without=\(names)")
         }
         // A learner may have other entries of the old term at the next indexes.
         hardState = HardState(term: hardState.term + 1, vote: localID, commit: max(hardState.commit, entries.last?.index ?? 0))
         raisesCommitIndex = true
-        // A third voter whose promotion ends the log may have gone on with the lost one, so its log cannot be trusted to fit.
         for id in newest.sorted() where id != localID { force(ConfChange(type: .removeNode, nodeID: id)) }
         return true
     }

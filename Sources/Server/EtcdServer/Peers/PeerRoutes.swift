@@ -33,6 +33,8 @@ final class PeerRoutes {
         case "/version": reply(version(request))
         case StatusReports.path: reply(status(request))
         case HistoryKeeper.path: reply(member.peerComponents?.history.response(request) ?? .notFound)
+        case Standing.path: reply(member.peerComponents?.keeper?.response(request) ?? .notFound)
+        case JoinRequest.path: member.peerComponents?.keeper?.joins.respond(request, reply)
         case "/leases", "/leases/internal": lease(request, reply)
         case "/members/hashkv": hash(request, reply)
         case CopyRequest.path: copy(request, reply)

@@ -35,7 +35,7 @@ extension EtcdServer {
                 message: "refusing to start on an unfinished restore")
         }
         try refuseOldLog()
-        for name in names where name != "member" && name != "proxy" {
+        for name in names where name != "member" && name != "proxy" && !name.hasPrefix(MemberFiles.copyPrefix) {
             logger.warn(
                 "found invalid file under data directory",
                 [.string("filename", name), .string("data-dir", configuration.dataDirectory)])
@@ -74,7 +74,7 @@ extension EtcdServer {
     }
 
     /// Nil if the database cannot be read, which the start reports later.
-    private func storedConsistentIndex() -> LogIndex? {
+    func storedConsistentIndex() -> LogIndex? {
         var options = DatabaseOptions()
         options.readOnly = true
         guard let database = try? Database.open(configuration.snapshotDirectory + "/db", fileSystem: POSIXFileSystem(), options: options)

@@ -1,0 +1,220 @@
+// The two requests on the peer port with which members found and join a cluster, and their JSON. Go etcd has neither.
+//
+//     GET  /members/standing    the response is a `Standing`
+//     POST /members/join        a `JoinRequest`; the response is a `JoinAnswer`
+
+import EtcdBase
+import EtcdMember
+import EtcdMembership
+import EtcdPeerTransport
+import EtcdServerConfiguration
+import NIOCore
+import NIOHTTP1
+
+extension MemberTraits {
+    init(_ cluster: ClusterConfiguration) {
+        self.init(learnersMax: Int(cluster.maxLearners), wantsVote: cluster.looksAfterMembers && !cluster.isReadReplica)
+    }
+
+    fileprivate var json: JSONValue { .object(["learnersMax": .unsigned(UInt64(max(0, learnersMax))), "wantsVote": .bool(wantsVote)]) }
+
+    fileprivate init?(json: JSONValue?) {
+        guard let limit = json?["learnersMax"]?.unsigned, let wantsVote = json?["wantsVote"]?.bool else { return nil }
+        self.init(learnersMax: Int(clamping: limit), wantsVote: wantsVote)
+    }
+}
+
+/// Nil unless each element is a member.
+private func members(in json: JSONValue?) -> [ClusterMember]? {
+    guard let elements = json?.array else { return nil }
+    let members = elements.compactMap { ClusterMember(json: $0) }
+    return members.count == elements.count ? members : nil
+}
+
+extension Standing {
+    static let path = "/members/standing"
+
+    var encoded: Bytes {
+        let holds =
+            switch holding {
+            case .nothing: "nothing"
+            case .damagedLog: "damaged"
+            case .removedMember: "removed"
+            case .cluster: "cluster"
+            }
+        let view = cluster.map { view in
+            JSONValue.object([
+                "id": .unsigned(view.id), "members": .array(view.members.map(\.json)), "leader": .unsigned(view.leader),
+                "admits": .bool(view.admits),
+            ])
+        }
+        let others = heard.sorted { $0.key < $1.key }.map { JSONValue.Member(key: String($0.key), value: $0.value.json) }
+        return Bytes(
+            JSONValue.object([
+                "name": .string(name), "number": .unsigned(number), "holds": .string(holds), "cluster": view ?? .null,
+                "traits": traits?.json ?? .null, "wouldFound": .bool(wouldFound), "obstacle": obstacle.map { .string($0) } ?? .null,
+                "heard": .object(others),
+            ]).encoded)
+    }
+
+    init?(decoding body: Bytes) {
+        guard let json = try? JSONValue(parsing: body), let name = json["name"]?.string, let number = json["number"]?.unsigned,
+            let traits = MemberTraits(json: json["traits"]), let wouldFound = json["wouldFound"]?.bool
+        else { return nil }
+        let holding: Holding
+        switch json["holds"]?.string {
+        case "nothing": holding = .nothing
+        case "damaged": holding = .damagedLog
+        case "removed": holding = .removedMember
+        case "cluster":
+            guard let view = json["cluster"], let id = view["id"]?.unsigned, let members = members(in: view["members"]) else { return nil }
+            holding = .cluster(
+                ClusterView(id: id, members: members, leader: view["leader"]?.unsigned ?? 0, admits: view["admits"]?.bool ?? false))
+        default: return nil
+        }
+        self.init(name: name, number: number, holding: holding, traits: traits)
+        self.wouldFound = wouldFound
+        obstacle = json["obstacle"]?.string
+        for entry in json["heard"]?.members ?? [] {
+            if let id = UInt64(entry.key) { heard[id] = MemberTraits(json: entry.value) }
+        }
+    }
+
+    /// The standing of a member of Go etcd, from its response to `/members`.
+    fileprivate init?(memberList response: PeerResponse) {
+        guard let id = response.headers.first(name: "X-Etcd-Cluster-ID").flatMap({ UInt64($0, radix: 16) }),
+            let members = members(in: try? JSONValue(parsing: response.body))
+        else { return nil }
+        self.init(name: "", number: 0, holding: .cluster(ClusterView(id: id, members: members)), traits: nil)
+    }
+}
+
+extension JoinRequest {
+    static let path = "/members/join"
+    /// The voter calls each URL of the asker. A member has one for each of its networks.
+    private static let urlsMax = 16
+
+    var encoded: Bytes {
+        let (kind, ids): (String, [MemberID]) =
+            switch wish {
+            case .admission(let former): ("admission", former.map { [$0] } ?? [])
+            case .promotion(let members): ("promotion", members)
+            case .assurance: ("assurance", [])
+            }
+        return Bytes(
+            JSONValue.object([
+                "wish": .string(kind), "members": .array(ids.map { .unsigned($0) }), "name": .string(asker.name),
+                "peerURLs": .array(asker.peerURLs.map { .string($0) }), "number": .unsigned(number), "token": .string(token),
+                "traits": traits.json, "version": .string(version.description),
+            ]).encoded)
+    }
+
+    init?(decoding body: Bytes) {
+        guard let json = try? JSONValue(parsing: body), let name = json["name"]?.string, let token = json["token"]?.string,
+            let urls = json["peerURLs"]?.array?.compactMap(\.string), urls.count <= Self.urlsMax, let number = json["number"]?.unsigned,
+            let ids = json["members"]?.array?.compactMap(\.unsigned), let traits = MemberTraits(json: json["traits"]),
+            let version = json["version"]?.string.flatMap({ SemanticVersion($0) })
+        else { return nil }
+        let wish: Wish
+        switch json["wish"]?.string {
+        case "admission": wish = .admission(replacing: ids.first)
+        case "promotion": wish = .promotion(members: ids)
+        case "assurance": wish = .assurance
+        default: return nil
+        }
+        self.init(wish, asker: ListedMember(name: name, peerURLs: urls), number: number, token: token, traits: traits, version: version)
+    }
+}
+
+extension JoinAnswer {
+    var encoded: Bytes {
+        switch self {
+        case .granted(let members): Bytes(JSONValue.object(["granted": .array(members.map(\.json))]).encoded)
+        case .removed: Bytes(JSONValue.object(["removed": .bool(true)]).encoded)
+        case .refused(let reason): Bytes(JSONValue.object(["refused": .string(reason)]).encoded)
+        }
+    }
+
+    init?(decoding body: Bytes) {
+        guard let json = try? JSONValue(parsing: body) else { return nil }
+        if let members = members(in: json["granted"]) {
+            self = .granted(members)
+        } else if let reason = json["refused"]?.string {
+            self = .refused(reason)
+        } else if json["removed"]?.bool == true {
+            self = .removed
+        } else {
+            return nil
+        }
+    }
+}
+
+/// The answers of one round of questions.
+struct StandingRound: Sendable {
+    var answers: [ListedMember: Standing] = [:]
+    /// Why the others gave none.
+    var failures: [ListedMember: String] = [:]
+}
+
+/// Sends these requests. Confined to the client's event loop.
+struct JoinClient {
+    private let client: PeerHTTPClient
+    private let standingTimeout: TimeAmount
+    private let joinTimeout: TimeAmount
+
+    init(_ client: PeerHTTPClient, _ raft: RaftConfiguration) {
+        self.client = client
+        // The time to connect, as for Raft's messages.
+        standingTimeout = .seconds(1) + .milliseconds(Int64(raft.electionMilliseconds))
+        // The voter calls back, waits for a read index, and makes up to two changes.
+        joinTimeout = standingTimeout + TimeAmount(raft.requestTimeout) * 3
+    }
+
+    /// Asks all members at once.
+    func standings(of members: [ListedMember], _ done: @escaping (StandingRound) -> Void) {
+        var (round, missing) = (StandingRound(), members.count)
+        if members.isEmpty { return done(round) }
+        for member in members {
+            standing(at: member.peerURLs[...]) { standing, failure in
+                round.answers[member] = standing
+                round.failures[member] = failure
+                missing -= 1
+                if missing == 0 { done(round) }
+            }
+        }
+    }
+
+    /// Tries one URL after the other.
+    private func standing(at urls: ArraySlice<String>, failure: String = "no valid URL", _ done: @escaping (Standing?, String?) -> Void) {
+        guard let text = urls.first else { return done(nil, failure) }
+        let next = { (failure: String) in standing(at: urls.dropFirst(), failure: failure, done) }
+        guard let url = PeerURL(text) else { return next(failure) }
+        func get(_ path: String, _ use: @escaping (PeerResponse) -> Void) {
+            client.request("GET", url, path: path, timeout: standingTimeout).assumeIsolated().whenComplete { result in
+                switch result {
+                case .success(let response): use(response)
+                case .failure(let error): next("\(error)")
+                }
+            }
+        }
+        func finish(_ standing: Standing?, _ status: Int) {
+            if status == 200, let standing {
+                done(standing, nil)
+            } else {
+                next("it does not tell its standing (HTTP status \(status))")
+            }
+        }
+        get(Standing.path) { response in
+            guard response.status == 404 else { return finish(Standing(decoding: response.body), response.status) }
+            get("/members") { finish(Standing(memberList: $0), $0.status) }
+        }
+    }
+
+    /// - Parameter done: gets nil if there is no answer.
+    func send(_ request: JoinRequest, to voter: ListedMember, of cluster: ClusterID, _ done: @escaping (JoinAnswer?) -> Void) {
+        client.request(
+            "POST", oneOf: voter.peerURLs, path: JoinRequest.path, headers: ["X-Etcd-Cluster-ID": hexadecimal(cluster)],
+            body: request.encoded, timeout: joinTimeout
+        ) { response in done(response.flatMap { $0.status == 200 ? JoinAnswer(decoding: $0.body) : nil }) }
+    }
+}

@@ -1,0 +1,157 @@
+// Answers on the ports of a member that waits: `/members/standing` for other members, and `/livez` and `/readyz` for probes. It takes no
+// Raft message and no call of a client.
+
+import EtcdBase
+import EtcdClientListener
+import EtcdListener
+import EtcdMember
+import EtcdPeerTransport
+import EtcdServerLog
+import EtcdTransportSecurity
+import NIOCore
+import NIOHTTP1
+import Synchronization
+
+/// The thread that starts the member takes and returns the ports. Their connections run on the member's event loop.
+final class WaitingPorts: Sendable {
+    private struct State {
+        /// Nil as soon as the member may have data, because a connection can outlast the search.
+        var search: ClusterSearch?
+        /// The answer of a member that does not search.
+        var standing: Standing?
+        var reason = "asking the other members"
+        var hasPeerPorts = false
+        var hasClientPorts = false
+    }
+
+    private let state = Mutex(State())
+    private let peerPorts: [(listener: Listener, isSecure: Bool)]
+    private let clientPorts: [ClientPort]
+    private let peerTLS: NIOLoopBound<PeerTLS>
+    private let clientTLS: NIOLoopBound<ServerTLS?>
+    private let descriptors: DescriptorBudget
+    private let logger: ServerLogger
+
+    init(_ server: EtcdServer, _ peerTLS: NIOLoopBound<PeerTLS>, _ clientTLS: TLSSettings?, _ descriptors: DescriptorBudget) throws {
+        (peerPorts, clientPorts, logger) = (server.peerPorts, server.clientPorts, server.logger)
+        self.peerTLS = peerTLS
+        self.descriptors = descriptors
+        var settings = clientTLS
+        settings?.protocols = ["http/1.1"]
+        self.clientTLS = try server.loop.submit { [settings, loop = server.loop] in
+            NIOLoopBound(try settings.map { try ServerTLS($0) }, eventLoop: loop)
+        }.wait()
+    }
+
+    /// Sets the text of `/readyz`.
+    func explain(_ reason: String) { state.withLock { $0.reason = reason } }
+
+    func withSearch<Value: Sendable>(_ body: (inout ClusterSearch?) -> Value) -> Value { state.withLock { body(&$0.search) } }
+
+    func answer(with standing: Standing?) { state.withLock { $0.standing = standing } }
+
+    // MARK: Ports
+
+    var hasClientPorts: Bool { state.withLock { $0.hasClientPorts } }
+
+    func takePeerPorts() {
+        guard !state.withLock({ exchange(&$0.hasPeerPorts, with: true) }) else { return }
+        let limit = descriptors.peerLimit()
+        for (listener, isSecure) in peerPorts {
+            listener.accept(on: peerTLS.eventLoop, limit: limit, failed: logger.acceptFailed(listener)) { [self] channel in
+                if isSecure { try peerTLS.value.server(channel) }
+                try OneResponse.add(to: channel, respond(toPeer:))
+            }
+        }
+    }
+
+    /// Takes the ports for clients and for metrics.
+    func takeClientPorts() {
+        guard !state.withLock({ exchange(&$0.hasClientPorts, with: true) }) else { return }
+        for port in clientPorts {
+            let failed = logger.acceptFailed(port.listener)
+            port.listener.accept(on: peerTLS.eventLoop, limit: descriptors.metricsLimit(), failed: failed) { [self] channel in
+                let prepare = { [self] (isSecure: Bool) in
+                    if isSecure { try clientTLS.value?.secure(channel, identified: { _ in }, rejected: { _ in }) }
+                    try OneResponse.add(to: channel, respond(toClient:))
+                }
+                guard port.schemes == .both else { return try prepare(port.schemes == .secure) }
+                try channel.pipeline.syncOperations.addHandler(SchemeSniffer(prepare))
+            }
+        }
+    }
+
+    /// New connections wait in the backlog again.
+    func returnPeerPorts() {
+        if state.withLock({ exchange(&$0.hasPeerPorts, with: false) }) { for port in peerPorts { port.listener.pause() } }
+    }
+
+    func returnClientPorts() {
+        if state.withLock({ exchange(&$0.hasClientPorts, with: false) }) { for port in clientPorts { port.listener.pause() } }
+    }
+
+    // MARK: Responses
+
+    private func respond(toPeer head: HTTPRequestHead) -> PeerResponse {
+        state.withLock { state in
+            if head.uri == Standing.path, let standing = state.search?.standing ?? state.standing { return .json(200, standing.encoded) }
+            // Probes name no sender, but their member also asks for streams.
+            if head.uri.hasPrefix("/raft"), let sender = head.headers.first(name: "X-Server-From").flatMap({ UInt64($0, radix: 16) }) {
+                state.search?.heardRaft(from: sender)
+            }
+            return .text(503, "this member is not part of a cluster")
+        }
+    }
+
+    private func respond(toClient head: HTTPRequestHead) -> PeerResponse {
+        let reason = state.withLock { $0.reason }
+        switch head.uri.prefix(while: { $0 != "?" }).split(separator: "/").first {
+        case "livez": return .text(200, "ok")
+        case "readyz": return .text(503, "[-]membership failed: \(reason)\n")
+        case "health": return .json(503, Bytes(JSONValue.object(["health": .string("false"), "reason": .string(reason)]).encoded))
+        default: return .text(503, "this member serves no clients: \(reason)")
+        }
+    }
+}
+
+/// Responds to the first request of a connection, whose body it ignores, and closes the connection.
+private final class OneResponse: ChannelInboundHandler {
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundOut = HTTPServerResponsePart
+
+    /// Probes and members send their requests at once.
+    private static let lifetime = TimeAmount.seconds(10)
+
+    private let respond: (HTTPRequestHead) -> PeerResponse
+    private var head: HTTPRequestHead?
+
+    private init(_ respond: @escaping (HTTPRequestHead) -> PeerResponse) { self.respond = respond }
+
+    static func add(to channel: any Channel, _ respond: @escaping (HTTPRequestHead) -> PeerResponse) throws {
+        try channel.pipeline.syncOperations.configureHTTPServerPipeline(withErrorHandling: true)
+        try channel.pipeline.syncOperations.addHandler(OneResponse(respond))
+        let timer = channel.eventLoop.scheduleTask(in: lifetime) { channel.close(promise: nil) }
+        channel.closeFuture.whenComplete { _ in timer.cancel() }
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        switch unwrapInboundIn(data) {
+        case .head(let head): self.head = head
+        case .body: break
+        case .end:
+            guard let head = head.take() else { return }
+            let response = respond(head)
+            var headers = response.headers
+            headers.add(name: "Content-Length", value: String(response.body.count))
+            headers.add(name: "Connection", value: "close")
+            let status = HTTPResponseStatus(statusCode: response.status)
+            context.write(wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: status, headers: headers))), promise: nil)
+            if head.method != .HEAD {
+                context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(bytes: response.body.array)))), promise: nil)
+            }
+            context.writeAndFlush(wrapOutboundOut(.end(nil))).whenComplete { [channel = context.channel] _ in channel.close(promise: nil) }
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+}
