@@ -108,6 +108,7 @@ power: build interop-tools ## Simulate 50 power failures on a loop-mounted file 
 simulate: ## Simulate clusters under faults: SEEDS=number of runs (default 100)
 	$(SWIFT) build $(OPTIMISED) --product simulate
 	$(RELEASE)/simulate --seed 1 --seeds $(or $(SEEDS),100)
+	$(RELEASE)/simulate --joining random --seed 1 --seeds $(or $(SEEDS),100)
 
 simulation-suite: tools ## Run the simulator's tests that need many seeds, optimised
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) programs simulate

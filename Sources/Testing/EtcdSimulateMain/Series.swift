@@ -14,7 +14,7 @@ struct Series {
 
     /// Runs all series, and prints what each has found. Returns whether all have passed.
     static func runSuite() -> Bool {
-        let all = faults + plantedBugs
+        let all = faults + joining + plantedBugs
         var failed = 0
         for series in all {
             var findings = Findings()
@@ -38,9 +38,9 @@ struct Findings {
 
     /// Runs a cluster, which must keep every promise.
     @discardableResult
-    mutating func run(_ settings: SimulationSettings) -> SimulationCounts {
+    mutating func run(_ settings: SimulationSettings, _ name: String? = nil) -> SimulationCounts {
         let result = Simulation(settings).run()
-        if let violation = result.violation { problems.append("seed \(settings.seed): \(violation)") }
+        if let violation = result.violation { problems.append("\(name ?? "seed \(settings.seed)"): \(violation)") }
         return result.counts
     }
 

@@ -11,6 +11,7 @@ var seconds: Int?
 var bug: PlantedBug?
 var scenario: Scenario?
 var damage: DatabaseDamage?
+var joining: JoiningPlan?
 var trace: (@Sendable (String) -> Void)?
 var arguments = CommandLine.arguments.dropFirst()
 
@@ -47,10 +48,17 @@ while let flag = arguments.popFirst() {
             exit(2)
         }
         damage = named
+    case "--joining":
+        guard let named = arguments.popFirst().flatMap(JoiningPlan.init(named:)) else {
+            print("--joining needs random, one of \(JoiningPlan.Script.allCases.map(\.rawValue).joined(separator: " ")),")
+            print("or STEP:BLOW, where BLOW is crashAll, crash:SLOT, loseDisk:SLOT or failPower:OPERATIONS")
+            exit(2)
+        }
+        joining = named
     case "--trace": trace = { print($0) }
     default:
         print("usage: simulate --seed N [--seeds COUNT] [--members 3|5|7] [--time SECONDS] [--bug NAME] [--scenario NAME]")
-        print("                [--damage NAME] [--trace]")
+        print("                [--damage NAME] [--joining PLAN] [--trace]")
         exit(2)
     }
 }
@@ -64,7 +72,8 @@ func processorSeconds() -> Double {
 
 var failures: [UInt64] = []
 for seed in first..<first + seeds {
-    var one = scenario?.settings(seed: seed) ?? damage.map { .damaged($0, seed: seed) } ?? .varied(seed: seed)
+    var one =
+        joining?.settings(seed: seed) ?? scenario?.settings(seed: seed) ?? damage.map { .damaged($0, seed: seed) } ?? .varied(seed: seed)
     one.members = members ?? one.members
     one.seconds = seconds ?? one.seconds
     if let bug {
@@ -81,6 +90,12 @@ for seed in first..<first + seeds {
             + "members +\(counts.membershipChanges) -\(counts.removals) learners \(counts.learners) promoted \(counts.promotions) expired \(counts.leasesExpired) checkpoints \(counts.leaseCheckpoints) defragmented \(counts.defragmentations) shrunk \(counts.shrunkFiles) watched \(counts.watchEvents) progress \(counts.watchProgress) walks \(counts.catchUpScans) locks \(counts.locks) kept alive \(counts.keepAlives) by followers \(counts.followerKeepAlives) "
             + "logins \(counts.logins) access changes \(counts.accessChanges) refused \(counts.refusals) repaired \(counts.repairs)/\(counts.damages)"
     )
+    if joining != nil {
+        print(
+            "seed \(seed) founded \(counts.foundings) steps \(counts.joiningSteps) lost disks \(counts.lostDisks) set aside \(counts.logsSetAside) "
+                + "evicted \(counts.evictedLearners) superseded \(counts.supersededLearners) recovered \(counts.recoveries) "
+                + "refused \(counts.refusedRecoveries) restarted \(counts.founderRestarts) healed \(counts.healedClusters)")
+    }
     if let violation = result.violation {
         failures.append(seed)
         print("seed \(seed) FAILED: \(violation)")

@@ -29,6 +29,8 @@ extension Simulation {
     ///   - unapplied: the result of `unobservedEntries` before the step.
     ///   - isElected: whether the member became leader in this step.
     func observe(_ member: SimulatedMember, unapplied: [Entry], isElected: Bool) throws(Violation) {
+        // A learner may outlive its cluster for a while.
+        if let cluster = member.state?.membership.clusterID, joining.earlierClusters.contains(cluster) { return }
         guard let status = member.state?.raftStatus, let applied = member.state?.appliedIndex,
             let window = member.state?.replica.consensus.window
         else { return }
@@ -67,6 +69,7 @@ extension Simulation {
         }
         while let entry = checkers.committed.takeNext() {
             checkers.membership.applied(entry)
+            checkers.histories.applied(entry)
             let request = try checkers.reference.apply(entry)
             let number = checkers.access.isSimulated ? ClientNumber.find(in: entry.data) : nil
             try checkers.access.applied(entry.index, number, checkers.reference)
@@ -121,7 +124,7 @@ extension Simulation {
     private func digest(_ bytes: Bytes) -> UInt64 { bytes.withUnsafeBytes { fnv1a64($0) } }
 
     private func compareLogs(_ member: SimulatedMember) throws(Violation) {
-        let others = members.filter { $0.isRunning && $0.slot != member.slot }
+        let others = members.filter { $0.state?.membership.clusterID == member.state?.membership.clusterID && $0.slot != member.slot }
         guard let other = others.randomElement(using: &rng) else { return }
         try checkers.matching.compare(entries(member), entries(other), "\(member.name) and \(other.name)")
     }

@@ -37,7 +37,7 @@ extension Simulation {
     }
 
     private var servingMembers: [SimulatedMember] {
-        members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now && !$0.isInDoubt }
+        members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now && !$0.isInDoubt && $0.marks.gate == nil }
     }
 
     func startOperation(of client: Int) throws(Violation) {
@@ -358,7 +358,8 @@ extension Simulation {
     private func finish(_ number: UInt64) {
         guard let operation = operations.removeValue(forKey: number), operation.client >= 0 else { return }
         let pause = UInt64.random(in: 1_000_000...40_000_000, using: &clientRNG)
-        scheduler.schedule(.client(operation.client), after: pause)
+        // Joining takes many seconds, and busy clients would take most of the processor time.
+        scheduler.schedule(.client(operation.client), after: settings.joining == nil ? pause : 10 * pause)
     }
 
     /// The client cancels the request after its timeout.

@@ -160,7 +160,7 @@ extension Simulation {
     /// Adds, promotes or removes a member as a careful operator would: usually with all members up, and only removing one of
     /// more than three.
     private func changeMembers(_ running: [SimulatedMember]) throws(Violation) {
-        guard let leader = running.first(where: \.isLeader), let membership = leader.state?.membership,
+        guard settings.joining == nil, let leader = running.first(where: \.isLeader), let membership = leader.state?.membership,
             let requested = running.randomElement(using: &rng)
         else { return }
         startForgotten(membership)

@@ -33,14 +33,16 @@ extension Simulation {
     }
 
     private func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {
-        let initial = member.existingCluster == nil ? Array(members.prefix(settings.members)) : [member]
+        let initial = member.existingCluster == nil && settings.joining == nil ? Array(members.prefix(settings.members)) : [member]
         var result = BootstrapSettings(
             name: member.name, memberDirectory: "d/member", walDirectory: "d/member/wal", snapshotDirectory: "d/member/snap",
-            initialMembers: initial.map { ($0.name, [$0.peerURL]) }, token: "simulated",
+            initialMembers: initial.map { ($0.name, [$0.peerURL]) }, token: member.clusterToken ?? "simulated",
             isNewCluster: member.existingCluster == nil, forcesNewCluster: false, electionTicks: 10, preVote: true,
             snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: 1, minimumLeaseTTL: 2,
             seed: rng.next(), unsafeNoSync: false)
         result.existingCluster = member.existingCluster
+        result.lostVoters = member.lostVoters
+        if settings.bug == .recoverByForce, !member.lostVoters.isEmpty { (result.lostVoters, result.forcesNewCluster) = ([], true) }
         result.repairsDatabase = settings.damage != nil
         result.logSegmentSizeBytes = 64 << 10
         result.databaseGrowStepBytes = 64 << 10
@@ -89,9 +91,16 @@ extension Simulation {
             return scheduleRestart(member)
         } catch {
             if isDiskDown(member) { return crash(member, "while starting") }
+            if !member.lostVoters.isEmpty {
+                member.lostVoters = []
+                counts.refusedRecoveries += 1
+                record("\(member.name) refuses the recovery: \(error)")
+                return scheduleRestart(member)
+            }
             throw Violation(checker: "durability", text: "\(member.name) cannot start: \(error)")
         }
         member.id = bootstrapped.localID
+        if self.settings.joining != nil { try began(member, in: bootstrapped.clusterID) }
         let (wasInitialized, statistics) = (bootstrapped.wasInitialized, bootstrapped.statistics)
         let unsearchedDatabase = bootstrapped.unsearchedDatabase
         member.keyIndexFile = bootstrapped.keyIndexFile
@@ -216,7 +225,7 @@ extension Simulation {
         scheduleRestart(member)
     }
 
-    private func stop(_ member: SimulatedMember) {
+    func stop(_ member: SimulatedMember) {
         member.dropProcess()
         unwritten[member.slot] = nil
         network.resetAll(of: member.slot)
@@ -227,13 +236,14 @@ extension Simulation {
     /// Stops a removed member for good, even if it never learned of its removal.
     func retire(_ slot: Int) {
         let member = members[slot]
-        guard !member.isRemoved else { return }
+        // A member that joins by itself also looks after its own removal.
+        guard !member.isRemoved, settings.joining == nil else { return }
         record("\(member.name) is retired")
         member.isRemoved = true
         stop(member)
     }
 
-    private func scheduleRestart(_ member: SimulatedMember) {
+    func scheduleRestart(_ member: SimulatedMember) {
         guard !member.isRemoved, !member.isRestartScheduled else { return }
         member.isRestartScheduled = true
         let delay = isHealed ? UInt64.milliseconds(100) : UInt64.random(in: 50_000_000...3_000_000_000, using: &rng)
@@ -244,7 +254,7 @@ extension Simulation {
         let member = members[slot]
         member.isRestartScheduled = false
         guard !member.isRunning, !member.isRemoved else { return }
-        try start(member)
+        if settings.joining == nil { try start(member) } else { try launch(member) }
     }
 
     // MARK: Time
@@ -373,6 +383,7 @@ extension Simulation {
         for case (let token, .finished(let problem)) in effects.hostResponses {
             finished(DatabaseTask(rawValue: token), problem, of: member)
         }
+        for (token, response) in effects.hostResponses { continueJoining(token, response, of: member) }
         if settings.bug == .progressBeforeEvents, !effects.measurements.changes.isEmpty { try reportProgressEarly(member) }
         if settings.scenario != nil {
             for case .end(let call, let error?) in effects.responses.flatMap(\.responses) { member.errors[call] = error }

@@ -17,6 +17,7 @@ extension Simulation {
 
     func send(_ message: Message, from source: SimulatedMember) {
         checkers.durability.sent(message)
+        if settings.joining != nil { overhear(message, from: source) }
         guard let target = member(message.to), target.slot != source.slot else { return }
         let isForAppends = message.type == .append
         let id = LinkID(source: source.slot, target: target.slot, isForAppends: isForAppends)
@@ -124,6 +125,7 @@ extension Simulation {
         guard target.isRunning, target.pausedUntil <= now, !network.isCut(post.source, post.target), !network.roll(0.1) else {
             return report(false)
         }
+        guard target.id == message.to else { return report(false) }
         do throws(FileError) {
             try receive(post.database, message, on: target, number: UInt64(number))
         } catch {

@@ -16,6 +16,9 @@
 //     Simulation+Scenarios          scripted faults that once showed a bug
 //     Simulation+Timeouts           scenarios about when a write ends
 //     Simulation+Checks             the checks after every step, and at the end
+//     Simulation+Search             members with `--initial-cluster-state=auto`, from an empty disk to a vote
+//     Simulation+Admission          their requests, and the voters that answer them
+//     Simulation+LostDisks          their faults, and whether they heal
 
 import EtcdBase
 import EtcdMember
@@ -59,6 +62,7 @@ package final class Simulation {
     /// The next requests of each contender, by client.
     var plans: [Int: [ClientOperation.Kind]] = [:]
     var access: SimulatedAccess
+    var joining = SimulatedJoining()
 
     package init(_ settings: SimulationSettings) {
         self.settings = settings
@@ -91,6 +95,7 @@ package final class Simulation {
 
     private func runAll() throws(Violation) {
         for slot in 0..<settings.members { addMember(slot) }
+        if let plan = settings.joining { return try run(plan) }
         for member in members { try start(member) }
         for client in 0..<settings.clients { scheduler.schedule(.client(client), after: .milliseconds(1500)) }
         startWatching()
@@ -177,6 +182,7 @@ package final class Simulation {
         case .askAboutLeases(let slot): try askAboutLeases(members[slot])
         case .restart(let slot): try restart(slot)
         case .retire(let slot): retire(slot)
+        case .joining(let number): try runAction(number)
         case .heal: heal()
         }
     }
@@ -194,7 +200,7 @@ package final class Simulation {
     var summary: String {
         members.map { member in
             guard let status = member.state?.raftStatus, let applied = member.state?.appliedIndex else {
-                return "\(member.name) \(member.isRemoved ? "removed" : "down")"
+                return "\(member.name) \(member.isRemoved ? "removed" : member.isUp ? "searching" : "down")"
             }
             return
                 "\(member.name) \(status.role) term \(status.term) lead \(hexadecimal(status.lead)) commit \(status.commit) applied \(applied)"

@@ -60,6 +60,16 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case ignoreWeights
     /// The calls of a light caller count as those of a heavy one.
     case mixUpCallers
+    /// A member that does not answer counts as one without data.
+    case takeSilenceForNoData
+    /// Data that was set aside does not forbid founding.
+    case overlookCopies
+    /// A member that has lost its disk starts under its former ID.
+    case takeFormerID
+    /// Voters do not remove the former self of a member that has lost its disk.
+    case keepFormerSelf
+    /// The survivor of two voters recovers with `--force-new-cluster`.
+    case recoverByForce
 
     /// The kind of token that runs with this bug need.
     package var tokenKind: TokenKind {
@@ -112,6 +122,8 @@ package struct SimulationSettings: Sendable {
     package var tokenKind = TokenKind.none
     /// What happens to the database of one member, up to twice. Members then compare their keys and repair themselves.
     package var damage: DatabaseDamage?
+    /// If set, the members start with `--initial-cluster-state=auto`, and no operator changes them.
+    package var joining: JoiningPlan?
     package var bug: PlantedBug?
     /// Called with every line of the trace.
     package var trace: (@Sendable (String) -> Void)?
@@ -262,4 +274,18 @@ package struct SimulationCounts: Sendable, Hashable {
     package var stallTransfers = 0
     /// Successful keepalives while a disk had been hanging for at least three seconds.
     package var keepAlivesDuringHang = 0
+    package var foundings = 0
+    /// Steps of foundings and joins, after each of which a `JoiningPlan` can strike.
+    package var joiningSteps = 0
+    package var lostDisks = 0
+    package var logsSetAside = 0
+    /// Learners that have lost their places because they were silent, and those that have left a lost cluster for a new one.
+    package var evictedLearners = 0
+    package var supersededLearners = 0
+    /// What an operator had to do: recover the survivor of two voters, or restart a first member that had heard a lost cluster.
+    package var recoveries = 0
+    package var founderRestarts = 0
+    package var refusedRecoveries = 0
+    /// 1 if all members of a `JoiningPlan` were voters in the end, and served.
+    package var healedClusters = 0
 }

@@ -17,4 +17,5 @@ struct Checkers {
     var access = AccessControl()
     var shares = FairShares()
     var membership = MembershipChanges()
+    var histories = MemberHistories()
 }

@@ -78,5 +78,6 @@ enum Event {
     case askAboutLeases(slot: Int)
     case restart(slot: Int)
     case retire(slot: Int)
+    case joining(UInt64)
     case heal
 }

@@ -61,6 +61,16 @@ final class SimulatedMember {
     var nextDatabaseCheck: VirtualTime = 0
     /// The errors with which the member has ended calls. Only scenarios record them.
     var errors: [CallID: EtcdError] = [:]
+    var marks = JoiningMarks()
+    /// The search of a process that has no log to run.
+    var search: ClusterSearch?
+    var doorkeeper: Doorkeeper?
+    /// Whether it has proposed a change for a request to join, and waits for it.
+    var isChangingMembers = false
+    /// The random token with which it founds a cluster by itself.
+    var clusterToken: String?
+    /// The voters without which its next start recovers the cluster.
+    var lostVoters: Set<MemberID> = []
 
     init(slot: Int, disk: SimulatedDisk, clock: SimulatedClock) {
         self.slot = slot
@@ -124,5 +134,6 @@ final class SimulatedMember {
         isCommitBusy = false
         pausedUntil = 0
         replacedAt = 0
+        (search, doorkeeper, isChangingMembers) = (nil, nil, false)
     }
 }

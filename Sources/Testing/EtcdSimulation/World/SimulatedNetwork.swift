@@ -135,6 +135,9 @@ struct SimulatedNetwork {
         return nextPost
     }
 
+    /// A connection is tied to the IDs of its ends, so a member with a new ID needs new ones.
+    mutating func forgetLinks(of slot: Int) { links = links.filter { $0.key.source != slot && $0.key.target != slot } }
+
     /// Breaks all connections of a member.
     mutating func resetAll(of slot: Int) {
         for id in links.keys.sorted() where id.source == slot || id.target == slot { links[id]?.reset() }

@@ -1,0 +1,37 @@
+// Clusters whose members found and join by themselves: interrupted installations, lost disks, and the bugs that their checkers must find.
+
+import EtcdSimulation
+
+extension Series {
+    static var joining: [Series] {
+        [
+            Series("a first installation that is interrupted at any step gives one cluster", interruptions),
+            Series("members that lose their disks at random keep every promise, and heal", lostDisks),
+        ]
+    }
+
+    private static func interruptions(_ findings: inout Findings) {
+        let steps = findings.run(JoiningPlan.interrupt(step: .max, .crashAll).settings(seed: 1)).joiningSteps
+        findings.expect(steps >= 14, "an installation has only \(steps) steps")
+        var runs: [SimulationCounts] = []
+        for step in 0..<steps {
+            for blow in JoiningPlan.Blow.all + [.failPower(afterOperations: 3 + step)] {
+                let counts = findings.run(JoiningPlan.interrupt(step: step, blow).settings(seed: 1), "\(blow) after step \(step)")
+                runs.append(counts)
+                if case .loseDisk = blow { continue }
+                let isUnaided = counts.healedClusters == 1 && counts.recoveries + counts.founderRestarts == 0
+                findings.expect(isUnaided, "\(blow) after step \(step): the installation does not end by itself")
+            }
+        }
+        findings.expect("recoveries", \.recoveries, in: runs, atLeast: 1)
+        findings.expect("learners that leave a lost cluster", \.supersededLearners, in: runs, atLeast: 1)
+    }
+
+    private static func lostDisks(_ findings: inout Findings) {
+        let runs = (UInt64(1)...24).map { findings.run(JoiningPlan.random.settings(seed: $0)) }
+        findings.expect("healed clusters", \.healedClusters, in: runs, atLeast: 16)
+        findings.expect("lost disks", \.lostDisks, in: runs, atLeast: 24)
+        findings.expect("removals of former selves", \.removals, in: runs, atLeast: 12)
+        findings.expect("logs that were set aside", \.logsSetAside, in: runs, atLeast: 2)
+    }
+}

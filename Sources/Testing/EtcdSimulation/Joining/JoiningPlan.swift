@@ -1,0 +1,98 @@
+// The runs in which all members start with `--initial-cluster-state=auto`, and their state.
+
+import EtcdBase
+import EtcdMember
+
+/// What goes wrong in such a run.
+package enum JoiningPlan: Sendable, Equatable {
+    /// The usual faults, and lost disks and damaged logs at random, often right after a step of a join.
+    case random
+    /// One blow right after this step of the first installation, counted from 0.
+    case interrupt(step: Int, Blow)
+    case script(Script)
+
+    package enum Blow: Sendable, Equatable {
+        case crash(slot: Int)
+        case crashAll
+        case loseDisk(slot: Int)
+        /// The power fails during the next start of the member that has made the step, or soon after.
+        case failPower(afterOperations: Int)
+
+        /// The blows for a cluster of three, except those in the middle of a start.
+        package static let all = [.crashAll] + (0..<3).flatMap { [Blow.crash(slot: $0), .loseDisk(slot: $0)] }
+    }
+
+    /// Each begins when all members are voters.
+    package enum Script: String, Sendable, CaseIterable {
+        /// The first member loses its disk while it is cut off, for longer than a founder listens.
+        case founderCutOff
+        /// Two of five members lose their disks at once. One is the first.
+        case twoOfFive
+        /// Two of three do. The first must not found again, and the cluster cannot heal.
+        case twoOfThree
+        /// All do, so the first founds again.
+        case allDisks
+        /// The first member's log is damaged. When it has set the log aside, the others lose their disks. The copy forbids founding.
+        case onlyCopyLeft
+        /// A member sets its damaged log aside, and joins again.
+        case damagedLog
+        /// While a member is replaced, the leader of the other two acknowledges a write and loses its disk.
+        case survivorOfTwo
+        /// One of two voters goes down before it hears that the promotion of a third is committed. The others serve, and the leader loses
+        /// its disk. An operator takes the first for the survivor of two, and tries a recovery, which would drop those writes.
+        case laggingSurvivor
+        /// A joining learner is cut off until it has lost its place to another one.
+        case silentLearner
+    }
+
+    /// Reads the value of `simulate --joining`.
+    package init?(named name: String) {
+        let parts = name.split(separator: ":").map(String.init)
+        let (step, number) = (parts.first.flatMap { Int($0) }, parts.count == 3 ? Int(parts[2]) : nil)
+        switch (step, parts.dropFirst().first, number) {
+        case (let step?, "crashAll", nil): self = .interrupt(step: step, .crashAll)
+        case (let step?, "crash", let slot?) where (0..<3).contains(slot): self = .interrupt(step: step, .crash(slot: slot))
+        case (let step?, "loseDisk", let slot?) where (0..<3).contains(slot): self = .interrupt(step: step, .loseDisk(slot: slot))
+        case (let step?, "failPower", let count?): self = .interrupt(step: step, .failPower(afterOperations: count))
+        case _ where name == "random": self = .random
+        default:
+            guard let script = Script(rawValue: name) else { return nil }
+            self = .script(script)
+        }
+    }
+
+    package func settings(seed: UInt64) -> SimulationSettings {
+        var settings = SimulationSettings(seed: seed)
+        (settings.joining, settings.hasFaults, settings.checksReconfiguration, settings.clients) = (self, self == .random, true, 1)
+        (settings.seconds, settings.servingSeconds, settings.catchUpSeconds, settings.faultPauseMax) = (60, 3, 2, 5000)
+        switch self {
+        case .random: settings.members = [3, 5, 3, 4][Int(seed % 4)]
+        case .script(.twoOfFive), .script(.silentLearner): settings.members = 5
+        default: break
+        }
+        return settings
+    }
+}
+
+/// What the host of a member keeps on its disk, beside the log and the database.
+struct JoiningMarks {
+    var gate: FounderGate?
+    var hasNeverAsked = false
+    var wasVoter = false
+    var isLogDamaged = false
+    /// Whether data was set aside.
+    var hasCopy = false
+}
+
+struct SimulatedJoining {
+    /// The cluster that was founded last, which the checkers follow.
+    var clusterID: ClusterID = 0
+    var earlierClusters: Set<ClusterID> = []
+    var haveClientsBegun = false
+    /// Whether the history that clients know has ended, because all its voters have lost their disks.
+    var isHistoryLost = false
+    /// What happens at each `Event.joining`.
+    var actions: [UInt64: () throws -> Void] = [:]
+    /// What happens with the response to each `HostRequest`.
+    var continuations: [UInt64: (HostResponse) throws -> Void] = [:]
+}

@@ -1,0 +1,64 @@
+import Testing
+
+@testable import EtcdSimulation
+
+/// Each step of an installation, and more random runs, are in `simulate --suite`.
+@Suite("Simulated members that found and join by themselves")
+struct JoiningTests {
+    private func run(_ plan: JoiningPlan, seed: UInt64 = 1, bug: PlantedBug? = nil) -> SimulationResult {
+        var settings = plan.settings(seed: seed)
+        settings.bug = bug
+        return Simulation(settings).run()
+    }
+
+    @Test(
+        "a cluster heals by itself while a majority keeps its data",
+        arguments: [(JoiningPlan.Script.founderCutOff, 1), (.damagedLog, 1), (.twoOfFive, 2), (.silentLearner, 2)])
+    func heals(script: JoiningPlan.Script, replaced: Int) {
+        let result = run(.script(script)), counts = result.counts
+        #expect(result.violation == nil)
+        #expect(counts.healedClusters == 1 && counts.foundings == 1 && counts.removals == replaced && counts.recoveries == 0)
+        #expect(counts.evictedLearners == (script == .silentLearner ? 1 : 0))
+    }
+
+    @Test("only the loss of all data leads to another cluster", arguments: [JoiningPlan.Script.twoOfThree, .onlyCopyLeft, .allDisks])
+    func foundsAgain(script: JoiningPlan.Script) {
+        let result = run(.script(script))
+        #expect(result.violation == nil)
+        #expect(result.counts.healedClusters == 0 && result.counts.foundings == (script == .allDisks ? 2 : 1))
+    }
+
+    @Test("the survivor of two voters keeps a write whose commit it has not heard of")
+    func survivor() {
+        let result = run(.script(.survivorOfTwo))
+        #expect(result.violation == nil)
+        #expect(result.counts.healedClusters == 1 && result.counts.recoveries == 1)
+    }
+
+    @Test("a voter that only seems to be such a survivor refuses the recovery, and the cluster heals by itself")
+    func laggingSurvivor() {
+        let result = run(.script(.laggingSurvivor))
+        #expect(result.violation == nil)
+        #expect(result.counts.healedClusters == 1 && result.counts.refusedRecoveries == 1 && result.counts.recoveries == 0)
+    }
+
+    @Test("a random run keeps every promise, and its seed determines it")
+    func random() {
+        let (first, second) = (run(.random, seed: 2), run(.random, seed: 2))
+        #expect(first.violation == nil && first.counts.lostDisks > 0)
+        #expect(first.traceHash == second.traceHash)
+    }
+
+    @Test(
+        "the right checker finds each planted bug",
+        arguments: [
+            (PlantedBug.takeSilenceForNoData, JoiningPlan.Script.founderCutOff, "one cluster"),
+            (.overlookCopies, .onlyCopyLeft, "one cluster"),
+            (.takeFormerID, .founderCutOff, "own log"),
+            (.keepFormerSelf, .founderCutOff, "healing"),
+            (.recoverByForce, .survivorOfTwo, "state machine safety"),
+        ])
+    func plantedBugs(bug: PlantedBug, script: JoiningPlan.Script, checker: String) {
+        #expect(run(.script(script), bug: bug).violation?.checker == checker)
+    }
+}
