@@ -25,6 +25,7 @@ struct ConfigurationChecks {
         try checkURLs(configuration.listen)
         try checkBootstrap(configuration.cluster)
         try checkRole(configuration.cluster)
+        try configuration.cluster.checkJoining()
         try checkTiming(configuration.raft)
         if !configuration.listen.clientURLs.isEmpty, configuration.listen.advertiseClientURLs.isEmpty {
             throw .unsetAdvertiseClientURLs
