@@ -39,8 +39,8 @@ extension ServerConfiguration {
         guard cluster.isReadReplica else { return }
         guard let existing else {
             throw ServerStartError(
-                description: "--read-replica cannot found a cluster: add this member to one with etcdctl member add --learner, and start "
-                    + "it with --initial-cluster-state=existing")
+                description: "--read-replica cannot found a cluster: use --initial-cluster-state=auto, or add this member with "
+                    + "etcdctl member add --learner and use --initial-cluster-state=existing")
         }
         guard existing.members.contains(where: { $0.id == existing.localID && !$0.isLearner }) else { return }
         let id = hexadecimal(existing.localID)
