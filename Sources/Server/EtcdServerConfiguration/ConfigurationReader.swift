@@ -342,6 +342,7 @@ struct ConfigurationReader {
         var problem: ConfigurationError?
         do throws(ConfigurationError) {
             try checks.run(on: configuration)
+            try configuration.applyLeaderPriorities()
         } catch {
             problem = error
         }

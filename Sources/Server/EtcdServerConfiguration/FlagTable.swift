@@ -246,6 +246,12 @@ enum FlagTable {
             "Leadership moves to the healthy voter with the highest priority; one with 0 hands it on. Not a flag of Go's etcd."
         ),
         .init(
+            "leader-priorities",
+            .string(\.cluster.leaderPrioritiesText),
+            .clustering,
+            "Priorities by name, such as 'm1=2,m3=0'. A member's own entry replaces its --leader-priority. Not a flag of Go's etcd."
+        ),
+        .init(
             "read-replica",
             .bool(\.cluster.isReadReplica),
             .clustering,

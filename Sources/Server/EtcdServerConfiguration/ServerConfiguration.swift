@@ -69,6 +69,7 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var isReadReplica = false
     /// Leadership moves to the voter with the highest priority.
     package var leaderPriority: Int64 = 1
+    package var leaderPrioritiesText = ""
     package var downgradeCheckTime = GoDuration.seconds(5)
     package var discovery = DiscoveryConfiguration()
     /// Accepted, but without effect: etcd 3.7 always behaves as with the default.
