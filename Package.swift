@@ -331,6 +331,7 @@ let modules: [Target] = [
         "EtcdctlTests", in: "Tools",
         [
             "EtcdBase", "EtcdGoCompatibility", "EtcdMessages", "EtcdClient", "EtcdServerLog", "EtcdCommandLineKit", "Etcdctl", protobuf,
+            "EtcdFileIO", "EtcdSimulatedDisk",
         ]),
     tests(
         "EtcdutlTests", in: "Tools",

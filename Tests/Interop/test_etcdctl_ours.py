@@ -785,6 +785,9 @@ def test_examples_work_when_pasted(tmp_path):
             if path[:1] in (("auth",), ("check",), ("user",), ("role",), ("move-leader",), ("downgrade",), ("alarm",)) or not examples:
                 # These examples depend on each other. The rows above cover these commands.
                 continue
+            if path[:1] == ("kubernetes",):
+                # These examples need a pod. Tests/Chart runs the commands there.
+                continue
             for line in examples[1].splitlines():
                 if elsewhere.search(line):
                     skipped += 1

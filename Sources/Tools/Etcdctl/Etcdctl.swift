@@ -39,8 +39,9 @@ package enum Etcdctl {
             ]
             + ConcurrencyCommands.all + AuthCommands.all
             + [MirrorCommand.command, CheckCommand.command, TopCommand.command, UndoCommand.command, versionCommand, completion, options]
+        root.commands.append(KubernetesCommand.command)
         root.commands.sort { $0.name < $1.name }
-        root.additions = ["history", "top", "undo"]
+        root.additions = ["history", "kubernetes", "top", "undo"]
         root.addHelp(
             "Prints the help text of a command", group: "utility", text: { Help.text($0) + footer }, usage: { Help.usage($0) })
         return root

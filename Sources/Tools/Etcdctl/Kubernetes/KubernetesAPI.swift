@@ -1,0 +1,127 @@
+// Requests from inside a pod: to the API of Kubernetes as the pod's service account, and to plain HTTP servers.
+
+import EtcdBase
+import EtcdCertificates
+import EtcdClient
+import EtcdClientTLS
+import EtcdCommandLineKit
+import EtcdPeerTransport
+import EtcdThreads
+import FoundationEssentials
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import NIOSSL
+
+/// A failure that may pass, so that the step is tried again. A `CommandExit` ends the command.
+struct PassingFailure: Error, CustomStringConvertible {
+    let description: String
+}
+
+/// A server of HTTP/1.1. Each request has a connection of its own.
+struct HTTPEndpoint: Sendable {
+    let host: String
+    let port: Int
+    var tls: ClientTLSContext?
+
+    func send(_ method: String, _ path: String, headers: HTTPHeaders = [:], body: JSONValue? = nil, timeout: Duration) async throws
+        -> PeerResponse
+    {
+        let name = host.contains(":") ? "[\(host)]" : host
+        guard let url = PeerURL("\(tls == nil ? "http" : "https")://\(name):\(port)") else {
+            throw badArguments("\(name):\(port) is not an address of HTTP")
+        }
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let bytes = Bytes(body?.encoded ?? [])
+        return try await loop.flatSubmit { () -> EventLoopFuture<PeerResponse> in
+            let security = PeerTLS(client: { name in try tls.map { [try $0.handler(host: name)] } ?? [] }, server: { _ in })
+            let client = PeerHTTPClient(eventLoop: loop, dialOptions: DialOptions(tls: security))
+            var headers = headers
+            headers.add(name: "Connection", value: "close")
+            let response = client.request(method, url, path: path, headers: headers, body: bytes, timeout: TimeAmount(timeout))
+            response.assumeIsolated().whenComplete { _ in client.stop() }
+            return response
+        }.get()
+    }
+}
+
+struct KubernetesAPI: Sendable {
+    enum Kind: String {
+        case statefulSet = "statefulsets", pod = "pods", claim = "persistentvolumeclaims", configMap = "configmaps"
+        case podTemplate = "podtemplates"
+    }
+
+    private static let accountFolder = "/var/run/secrets/kubernetes.io/serviceaccount/"
+    /// Webhooks may delay a request by ten seconds each.
+    private static let timeout = Duration.seconds(30)
+
+    private let server: HTTPEndpoint
+    private let namespace: String
+
+    init() throws(CommandExit) {
+        let variables = ProcessEnvironment.variables
+        guard let host = variables["KUBERNETES_SERVICE_HOST"], let port = variables["KUBERNETES_SERVICE_PORT"].flatMap({ Int($0) }) else {
+            throw badArguments("this command runs in a hook of the Helm chart: KUBERNETES_SERVICE_HOST and _PORT are not set")
+        }
+        namespace = try Self.accountFile("namespace")
+        do {
+            let tls = try TransportSecurity(trustedAuthorityFile: Self.accountFolder + "ca.crt").context(protocols: [])
+            server = HTTPEndpoint(host: host, port: port, tls: tls)
+        } catch {
+            throw failed(error, ExitCode.io)
+        }
+    }
+
+    private static func accountFile(_ name: String) throws(CommandExit) -> String {
+        guard let data = FileManager.default.contents(atPath: accountFolder + name) else {
+            throw CommandExit(ExitCode.io, "cannot read \(accountFolder + name): the pod needs the token of its service account")
+        }
+        return String(decoding: data, as: UTF8.self).trimmingWhiteSpace
+    }
+
+    /// - Returns: nil if there is no such object.
+    func get(_ kind: Kind, _ name: String) async throws -> JSONValue? { try await send("GET", kind, "/" + name) }
+
+    /// - Parameter selector: a selector of labels, encoded for a URL.
+    func list(_ kind: Kind, selector: String? = nil) async throws -> [JSONValue] {
+        guard let items = try await send("GET", kind, selector.map { "?labelSelector=" + $0 } ?? "")?["items"]?.array else {
+            throw PassingFailure(description: "Kubernetes has sent no list of \(kind.rawValue)")
+        }
+        return items
+    }
+
+    func create(_ kind: Kind, _ object: JSONValue) async throws { _ = try await send("POST", kind, "", object) }
+
+    func patch(_ kind: Kind, _ name: String, _ change: JSONValue) async throws {
+        _ = try await send("PATCH", kind, "/" + name, change, type: "application/merge-patch+json")
+    }
+
+    /// - Parameter uid: keeps a successor of the same name from being deleted.
+    func delete(_ kind: Kind, _ name: String, uid: String) async throws {
+        _ = try await send("DELETE", kind, "/" + name, .object(["preconditions": .object(["uid": .string(uid)])]))
+    }
+
+    private func send(_ method: String, _ kind: Kind, _ rest: String, _ body: JSONValue? = nil, type: String = "application/json")
+        async throws -> JSONValue?
+    {
+        let path = "\(kind == .statefulSet ? "/apis/apps/v1" : "/api/v1")/namespaces/\(namespace)/\(kind.rawValue)\(rest)"
+        // The kubelet renews the token while the pod runs.
+        let headers: HTTPHeaders = [
+            "Authorization": "Bearer \(try Self.accountFile("token"))", "Accept": "application/json", "Content-Type": type,
+            "User-Agent": "etcdctl",
+        ]
+        let response: PeerResponse
+        do {
+            response = try await server.send(method, path, headers: headers, body: body, timeout: Self.timeout)
+        } catch let error as PeerRequestError {
+            throw PassingFailure(description: "\(method) \(path): \(error)")
+        }
+        let object = try? JSONValue(parsing: response.body)
+        if (200..<300).contains(response.status), let object { return object }
+        if response.status == 404, method == "GET" || method == "DELETE" { return nil }
+        let text = "\(method) \(path): status \(response.status): \(object?["message"]?.string ?? response.body.description)"
+        // A new role takes a moment to reach all API servers, so 403 may pass, too.
+        if [400, 401, 404, 422].contains(response.status) { throw CommandExit(ExitCode.error, text) }
+        throw PassingFailure(description: text)
+    }
+}

@@ -1,0 +1,91 @@
+// Decides whether a hook of the Helm chart restores the cluster, from a backup or from a survivor's volume.
+//
+// The values of a release keep asking for a restore after it is done. A ConfigMap therefore records each one, outside Helm's history.
+
+import EtcdBase
+
+struct RestoreRequest: Equatable {
+    let id: String
+    /// The ordinal of the pod whose data are recovered; nil for a backup, which is restored into the first pod.
+    var survivor: Int?
+
+    var ordinal: Int { survivor ?? 0 }
+    /// The name of the value, for messages.
+    var value: String { survivor == nil ? "restore.id" : "recovery.id" }
+    /// The key in the record.
+    var key: String { "\(survivor == nil ? "restore" : "recovery").\(id)" }
+}
+
+/// The contents of the ConfigMap.
+struct RestoreRecord: Equatable {
+    /// A restore whose new data are complete, and which may have set the data of some volumes aside.
+    struct Unfinished: Equatable {
+        let key: String
+        let ordinal: Int
+        /// The token of the new cluster, and the name of the folder with its data.
+        let token: String
+    }
+
+    var done: Set<String> = []
+    var unfinished: Unfinished?
+
+    var json: JSONValue {
+        let note = unfinished.map { JSONValue.string("\($0.key) \($0.ordinal) \($0.token)") } ?? .null
+        return .object(done.sorted().map { .init(key: $0, value: .string("done")) } + [.init(key: "unfinished", value: note)])
+    }
+}
+
+extension RestoreRecord {
+    /// - Parameter data: the field `data` of the ConfigMap. Returns nil if it is malformed.
+    init?(data: JSONValue?) {
+        done = Set((data?.members ?? []).filter { $0.value.string == "done" }.map(\.key))
+        guard let words = data?["unfinished"]?.string?.split(separator: " ").map(String.init) else { return }
+        guard words.count == 3, let ordinal = Int(words[1]), (0..<ReleaseState.Group.placesMax).contains(ordinal) else { return nil }
+        unfinished = Unfinished(key: words[0], ordinal: ordinal, token: words[2])
+    }
+}
+
+enum RestoreDecision: Equatable {
+    /// No restore is asked for, or it is done.
+    case skip
+    case refuse(String)
+    case wait(String)
+    case begin
+    case resume(RestoreRecord.Unfinished)
+
+    init(_ request: RestoreRequest?, _ record: RestoreRecord, _ state: ReleaseState) {
+        let hasVolumes = state.places.contains { $0.claim != nil }
+        // A release that is installed anew after the deletion of all volumes must not start empty because of an old record.
+        let isNew = !hasVolumes && state.voters.replicas == nil
+        guard let request, isNew || !record.done.contains(request.key) || record.unfinished?.key == request.key else {
+            // Some volumes may hold the old cluster and one the new cluster. Both would serve.
+            self = record.unfinished.map { .refuse("\($0.key) was interrupted. Repeat it with the same values, or with a new ID") } ?? .skip
+            return
+        }
+        if let place = state.places.first(where: { $0.pod?.answer.hasQuorum == true }) {
+            self = .refuse(
+                "\(request.value)=\(request.id) is refused, because a quorum answers at \(place.name). To give up the running cluster, "
+                    + "stop it first: kubectl scale statefulset \(state.voters.name) --replicas=0")
+        } else if let place = state.places.first(where: { $0.pod?.isMarkedReady == true && $0.pod?.isTerminating == false }) {
+            // The hook may be cut off from a cluster that works.
+            self = .wait("Kubernetes to confirm that \(place.name) is not ready")
+        } else if let unfinished = record.unfinished, unfinished.key == request.key, unfinished.ordinal == request.ordinal,
+            state.voters.places[unfinished.ordinal].claim != nil
+        {
+            self = .resume(unfinished)
+        } else {
+            self = request.survivor.flatMap { Self.objection(to: $0, state.voters) }.map { .refuse($0) } ?? .begin
+        }
+    }
+
+    private static func objection(to ordinal: Int, _ voters: ReleaseState.Group) -> String? {
+        let survivor = voters.places[ordinal]
+        guard survivor.claim?.isTerminating == false else {
+            return "recovery.survivor=\(ordinal) has no volume: the claim \(survivor.claimName) is missing or being deleted"
+        }
+        let known = voters.places.compactMap { place in place.pod?.commit.map { (place: place, commit: $0) } }
+        guard let best = known.max(by: { $0.commit < $1.commit }), let own = survivor.pod?.commit, own < best.commit else { return nil }
+        return "\(best.place.name) has committed entries up to \(best.commit), and \(survivor.name) only up to \(own). "
+            + "Set recovery.survivor=\(best.place.ordinal)"
+    }
+}
