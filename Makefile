@@ -84,12 +84,12 @@ test-quick: lint tools interop-tools ## Run what a change most likely breaks, be
 test: ## Check the format, and run the tests of the libraries and programs, with one debug build
 	@MAKE="$(MAKE)" dev/steps.sh lint unit interfaces interop-debug
 
-test-release: ## Test the optimised programs, simulator, images, package and status page, compile the fuzz targets and benchmarks, and report the audit
-	@MAKE="$(MAKE)" dev/steps.sh programs simulation-suite interop-release image-test test-page extra-builds
+test-release: ## Test the optimised programs, simulator, images, package, chart and status page, compile the fuzz targets and benchmarks, and report the audit
+	@MAKE="$(MAKE)" dev/steps.sh programs simulation-suite interop-release image-test test-chart test-page extra-builds
 	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
 
-test-long: ## Use the project outside its checkout, plant bugs, simulate 5,000 clusters and fuzz; takes hours
-	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh test-install test-dependent planted-bugs simulate fuzz
+test-long: ## Use the project outside its checkout, run the chart, plant bugs, simulate 5,000 clusters and fuzz; takes hours
+	@MAKE="$(MAKE)" SEEDS=$(or $(SEEDS),5000) dev/steps.sh test-install test-dependent test-chart-cluster planted-bugs simulate fuzz
 
 test-page: programs ## Test the status page in Chromium, and save screenshots in .build/status-page
 	@dev/install-tools.sh page

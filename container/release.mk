@@ -1,6 +1,7 @@
 # The targets that audit and publish a release. The Makefile includes this file.
 
-.PHONY: image-audit image-push release-files release release-index conda-tools test-install test-dependent test-arm
+.PHONY: image-audit image-push release-files release release-index conda-tools test-install test-dependent test-arm \
+	test-chart test-chart-cluster
 
 image-audit: ## Fail if Debian has newer versions of pinned packages, or of those in the built images
 	$(IMAGETOOL) audit
@@ -34,6 +35,17 @@ test-arm: programs ## Build for arm64 on x86-64, and run a cluster of both archi
 	dev/test-environment.sh
 	SWIFT="$(SWIFT)" container/cross-arm64.sh
 	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PYTHONPATH=Tests/Interop .venv/bin/python -m pytest -q -p verdicts --timeout 600 Tests/Image/emulated_arm64.py
+
+test-chart: ## Lint and render the Helm chart, also with wrong values
+	@dev/install-chart-tools.sh helm-4
+	dev/test-environment.sh chart
+	.venv/bin/python -m pytest -q -rs Tests/Chart/test_rendering.py
+
+test-chart-cluster: programs ## Install, scale, upgrade and restore the Helm chart on a real API server, with pods in namespaces; needs root
+	@dev/install-tools.sh test
+	@dev/install-chart-tools.sh helm-3 helm-4 cluster
+	dev/test-environment.sh chart
+	ETCD_UNDER_TEST=$(PROGRAMS)/etcd .venv/bin/python -m pytest -v -rs --timeout 1800 Tests/Chart/test_releases.py
 
 conda-tools:
 	@dev/install-conda-tools.sh

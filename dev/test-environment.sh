@@ -3,6 +3,7 @@
 #   test (default)  pytest, Go etcd 3.5.1 from PyPI, and client libraries
 #   image           the same, and public validators for SBOMs, Kubernetes manifests and compose files
 #   page            the same, and what controls a browser and checks the accessibility of a page
+#   chart           the same, and a reader of YAML
 #   lint            ruff and mypy
 set -eu
 cd "$(dirname "$0")/.."
@@ -15,8 +16,9 @@ for purpose in "$@"; do
     test) packages=$test ;;
     image) packages="$test kubernetes-validate check-jsonschema spdx-tools cyclonedx-python-lib[json-validation] PyYAML" ;;
     page) packages="$test playwright axe-playwright-python" ;;
+    chart) packages="$test PyYAML" ;;
     lint) packages="ruff mypy" ;;
-    *) echo "usage: $0 [test|image|page|lint]..." >&2; exit 2 ;;
+    *) echo "usage: $0 [test|image|page|chart|lint]..." >&2; exit 2 ;;
     esac
     # The stamp tells what was installed for this purpose, so that other packages or versions are installed again.
     stamp=.venv/$purpose.stamp

@@ -1,0 +1,169 @@
+"""Lints and renders the chart, without a cluster. test_releases.py runs it."""
+
+import base64
+import functools
+import json
+import re
+import subprocess
+
+import pytest
+import yaml
+from cryptography import x509
+
+from chart_tools import CHART, ROOT, tool
+
+ALL = (
+    "auth.enabled=true,backup.enabled=true,backup.remote=s3:b/e,backup.keySecret=key,restore.id=1,readReplicas=2,"
+    "monitoring.enabled=true,monitoring.dashboard=true,tls.source=cert-manager")
+
+
+def helm(*words):
+    return subprocess.run([tool("helm-4", "helm"), *words], capture_output=True, text=True)
+
+
+def parse(ended):
+    assert ended.returncode == 0, ended.stderr
+    objects = [each for each in yaml.safe_load_all(ended.stdout) if each]
+    found = {(each["kind"], each["metadata"]["name"]): each for each in objects}
+    assert len(found) == len(objects)
+    return found
+
+
+@functools.cache
+def render(values):
+    return parse(helm("template", "etcd", CHART, "--namespace=ns", f"--set={values}"))
+
+
+def pod(objects, kind, name):
+    return objects[kind, name].get("spec", objects[kind, name])["template"]
+
+
+@pytest.mark.parametrize("values", ["members=3", ALL])
+def test_lint_passes(values):
+    ended = helm("lint", "--strict", CHART, f"--set={values}")
+    assert ended.returncode == 0, ended.stdout
+
+
+def test_the_versions_are_those_of_the_image():
+    chart, recipe = yaml.safe_load((CHART / "Chart.yaml").read_text()), (ROOT / "container/imagetool/recipe.py").read_text()
+    assert f'\nVERSION = "{chart["appVersion"]}"' in recipe
+    assert f'= "{chart["version"]}"' in (ROOT / "Sources/Server/EtcdServerConfiguration/ProjectVersion.swift").read_text()
+
+
+def test_scaling_changes_the_list_and_no_pod():
+    three, five = render(ALL), render(ALL + ",members=5,readReplicas=1")
+    for name in ("etcd", "etcd-replica"):
+        assert pod(three, "StatefulSet", name) == pod(five, "StatefulSet", name)
+    listed = five["ConfigMap", "etcd-members"]["data"]["ETCD_INITIAL_CLUSTER"].split(",")
+    assert listed == [f"etcd-{number}=https://etcd-{number}.etcd-peers.ns.svc.cluster.local:2380" for number in range(5)]
+
+
+def test_clients_and_peers_have_different_authorities():
+    objects = render("tls.extraNames={etcd.example.com},tls.extraAddresses={192.0.2.1}")
+
+    def load(name, file="tls.crt"):
+        return x509.load_pem_x509_certificate(base64.b64decode(objects["Secret", f"etcd-{name}"]["data"][file]))
+
+    for leaf, authority in [("server", "client-ca"), ("client", "client-ca"), ("peer", "peer-ca")]:
+        load(leaf).verify_directly_issued_by(load(authority))
+        assert load(leaf, "ca.crt") == load(authority)
+    assert load("client-ca").public_key() != load("peer-ca").public_key()
+    names = {str(each.value) for each in load("server").extensions.get_extension_for_class(x509.SubjectAlternativeName).value}
+    assert {"etcd.ns.svc", "etcd-replicas.ns.svc", "*.etcd-peers.ns.svc.cluster.local", "etcd.example.com", "192.0.2.1"} <= names
+
+
+def test_cert_manager_writes_the_secrets_that_the_pods_mount():
+    objects = render(ALL)
+    certificates = {each["spec"]["secretName"]: each["spec"] for (kind, _), each in objects.items() if kind == "Certificate"}
+    assert [name for kind, name in objects if kind == "Secret"] == ["etcd-root"]
+    authorities = {
+        name: objects["Issuer", spec["issuerRef"]["name"]]["spec"]["ca"]["secretName"] for name, spec in certificates.items()
+        if "isCA" not in spec}
+    assert authorities == {"etcd-server": "etcd-client-ca", "etcd-client": "etcd-client-ca", "etcd-peer": "etcd-peer-ca"}
+    assert all(certificates[name]["isCA"] for name in authorities.values())
+    mounted = {each["secret"]["secretName"] for each in pod(objects, "StatefulSet", "etcd")["spec"]["volumes"]}
+    assert mounted == {"etcd-server", "etcd-peer", "key"}
+    own = render(ALL + ",tls.certManager.peerIssuer.kind=ClusterIssuer,tls.certManager.peerIssuer.name=mine")
+    assert own["Certificate", "etcd-peer"]["spec"]["issuerRef"] == {"kind": "ClusterIssuer", "name": "mine"}
+    assert ("Certificate", "etcd-peer-ca") not in own
+
+
+def test_monitoring_has_the_projects_alerts_and_dashboard_also_in_a_package(tmp_path):
+    assert helm("package", CHART, f"--destination={tmp_path}").returncode == 0
+    objects = parse(helm("template", "etcd", *tmp_path.glob("*.tgz"), "--namespace=ns", f"--set={ALL}"))
+    monitor = objects["ServiceMonitor", "etcd"]["spec"]
+    job = monitor["endpoints"][0]["relabelings"][0]["replacement"]
+    alerts = (ROOT / "container/monitoring/alerts.yaml").read_text()
+    assert objects["PrometheusRule", "etcd"]["spec"] == yaml.safe_load(alerts.replace('job="etcd"', f'job="{job}"'))
+    assert objects["ConfigMap", "etcd-dashboard"]["data"]["etcd.json"] == (ROOT / "container/monitoring/grafana.json").read_text()
+    chosen, = [
+        each for (kind, _), each in objects.items()
+        if kind == "Service" and monitor["selector"]["matchLabels"].items() <= each["metadata"]["labels"].items()]
+    assert monitor["endpoints"][0]["port"] in [port["name"] for port in chosen["spec"]["ports"]]
+
+
+def test_only_members_reach_the_peer_port_and_hooks_reach_the_others():
+    objects = render(ALL + ",networkPolicy.clients[0].ipBlock.cidr=192.0.2.0/24,networkPolicy.monitors[0].ipBlock.cidr=192.0.2.0/24")
+
+    def ports(labels):
+        rules = objects["NetworkPolicy", "etcd"]["spec"]["ingress"]
+        selectors = [(each["podSelector"]["matchLabels"], rule) for rule in rules for each in rule["from"] if "podSelector" in each]
+        return {port["port"] for selector, rule in selectors if selector.items() <= labels.items() for port in rule["ports"]}
+
+    assert ports(pod(objects, "StatefulSet", "etcd-replica")["metadata"]["labels"]) == {"peer", "client", "metrics"}
+    assert ports(pod(objects, "Job", "etcd-prepare")["metadata"]["labels"]) == {"client", "metrics"}
+
+
+def test_texts_and_large_numbers_reach_the_programs_unchanged(tmp_path):
+    values = {
+        "tls": {"source": "secrets"}, "backup": {"enabled": True, "remote": "s3:a b/$(POD_NAME) 5%: #"},
+        "restore": {"id": 20261228, "revision": 1000000007}}
+    (tmp_path / "values.json").write_text(json.dumps(values))
+    objects = parse(helm("template", "etcd", CHART, "--values", tmp_path / "values.json"))
+    assert pod(objects, "StatefulSet", "etcd")["spec"]["containers"][0]["args"][-1].endswith(" %f 's3:a b/$$(POD_NAME) 5%%: #'")
+    assert "--restore=20261228" in pod(objects, "Job", "etcd-prepare")["spec"]["containers"][0]["args"]
+    assert "--revision=1000000007" in pod(objects, "PodTemplate", "etcd-restore")["spec"]["containers"][0]["args"]
+
+
+@pytest.mark.parametrize("values, named", [
+    ("replicaCount=3", "replicaCount"),
+    ("members=0", "members"),
+    ("members=three", "members"),
+    ("tls.enable=true", "enable"),
+    ("image.repository=host:5000/etcd:3.7.1", "repository"),
+    ("persistence.size=8GB", "size"),
+    ("backup.every=1d", "every"),
+    ("backup.enabled=true,backup.remote=s3://bucket/etcd", "remote"),
+    ("backup.enabled=true,backup.remote=bucket/etcd", "remote"),
+    ("backup.remote=s3:b", "backup.remote requires backup.enabled"),
+    ("fullnameOverride=3etcd", "set fullnameOverride"),
+    ("readReplicas=11", "readReplicas=11 must be below maxLearners=11"),
+    ("extraArgs={--max-learners=3}", "extraArgs must not have --max-learners"),
+    ("extraEnv[0].name=ETCD_INITIAL_CLUSTER", "extraEnv must not have ETCD_INITIAL_CLUSTER"),
+    ("auth.rootPassword=x", "require auth.enabled"),
+    ("tls.certManager.peerIssuer.name=a", "require tls.source=cert-manager"),
+    ("tls.source=cert-manager,tls.certManager.peerIssuer.name=a,tls.certManager.clientIssuer.name=a", "peerIssuer must differ"),
+    ("restore.id=1", "restore.id requires backup.remote"),
+    ("restore.revision=5", "require restore.id"),
+    ("restore.id=1,restore.claim=c,restore.snapshot=a.db,restore.revision=5", "restore.snapshot has only one state"),
+    ("recovery.id=1", "recovery.id requires recovery.survivor"),
+    ("recovery.survivor=0", "recovery.survivor requires recovery.id"),
+    ("recovery.id=1,recovery.survivor=3", "recovery.survivor=3 must be below members=3"),
+])
+def test_a_wrong_value_is_named(values, named):
+    # Without keys to generate, a run is quick.
+    ended = helm("template", "etcd", CHART, "--set=tls.source=secrets", f"--set={values}")
+    assert ended.returncode != 0 and named in ended.stderr.partition("Error:")[2], ended.stderr
+
+
+@pytest.mark.parametrize("page", ["Helm.md", "Bitnami.md"])
+def test_the_values_in_the_pages_exist(page):
+    text = (ROOT / "Documentation/Operations" / page).read_text()
+    lines = [line for line in text.replace("\\\n", "").splitlines() if re.match(r" *helm (install|upgrade) ", line)]
+    settings = {each for line in lines for values in re.findall(r"--set(?:-string)? '?(\S+)", line) for each in values.split(",")}
+    assert len(settings) > 3
+    for setting in settings:
+        known = yaml.safe_load((CHART / "values.yaml").read_text())
+        for key in setting.partition("=")[0].split("."):
+            assert key in known, setting
+            known = known[key]

@@ -1,0 +1,106 @@
+{{- /* The rules between values, which the schema cannot explain, and those between the values and what is installed. */}}
+{{- $name := include "swift-etcd.name" . }}
+{{- $values := .Values }}
+{{- $restoreID := include "swift-etcd.restoreID" . }}
+
+{{- /* A label of a pod has the name of its StatefulSet and a hash, in at most 63 characters. */}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,42}[a-z0-9])?$" $name) }}
+{{- fail (printf "the name %q must begin with a letter, and have at most 44 letters, digits and hyphens: set fullnameOverride" $name) }}
+{{- end }}
+{{- if ge (int $values.readReplicas) (int $values.maxLearners) }}
+{{- fail (printf "readReplicas=%d must be below maxLearners=%d, which leaves a place for a member that joins" (int $values.readReplicas) (int $values.maxLearners)) }}
+{{- end }}
+
+{{- $owned := dict "name" "fullnameOverride" "max-learners" "maxLearners" "read-replica" "readReplicas" "force-new-cluster" "recovery.id" }}
+{{- $owned = merge $owned (dict "leader-priorities" "leaderPriorities" "recover-without" "recoverWithout") }}
+{{- range $flag := splitList " " "initial-cluster initial-cluster-state initial-cluster-token discovery-srv discovery-token" }}
+{{- $_ := set $owned $flag "members" }}
+{{- end }}
+{{- range $flag := splitList " " "cert-file key-file trusted-ca-file client-cert-auth peer-cert-file peer-key-file peer-trusted-ca-file peer-client-cert-auth" }}
+{{- $_ := set $owned $flag "tls" }}
+{{- end }}
+{{- range $flag := splitList " " "backup-to backup-command backup-every backup-keep backup-key-file" }}
+{{- $_ := set $owned $flag "backup" }}
+{{- end }}
+{{- range $flag := splitList " " "config-file data-dir wal-dir listen-client-urls advertise-client-urls listen-peer-urls initial-advertise-peer-urls listen-metrics-urls" }}
+{{- $_ := set $owned $flag "" }}
+{{- end }}
+{{- range $flag, $value := $owned }}
+{{- $advice := empty $value | ternary "" (print ": use the value " $value) }}
+{{- range $values.extraArgs }}
+{{- if eq (splitList "=" . | first) (print "--" $flag) }}{{ fail (printf "extraArgs must not have --%s, which belongs to the chart%s" $flag $advice) }}{{ end }}
+{{- end }}
+{{- range $values.extraEnv }}
+{{- if eq .name (print "ETCD_" ($flag | upper | replace "-" "_")) }}{{ fail (printf "extraEnv must not have %s, which belongs to the chart%s" .name $advice) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- range $key := list "name" "instance" "component" }}
+{{- if hasKey $values.podLabels (print "app.kubernetes.io/" $key) }}
+{{- fail (printf "podLabels must not have app.kubernetes.io/%s, by which the chart selects its pods" $key) }}
+{{- end }}
+{{- end }}
+
+{{- with $values.tls.certManager }}
+{{- if and (or .clientIssuer .peerIssuer) (ne $values.tls.source "cert-manager") }}
+{{- fail "the issuers in tls.certManager require tls.source=cert-manager" }}
+{{- end }}
+{{- if and .clientIssuer (eq (print (.clientIssuer.kind | default "Issuer") "/" .clientIssuer.name) (print (.peerIssuer.kind | default "Issuer") "/" .peerIssuer.name)) }}
+{{- fail "tls.certManager.peerIssuer must differ from clientIssuer: a client's certificate would open the peer port" }}
+{{- end }}
+{{- end }}
+{{- if and (or $values.tls.extraNames $values.tls.extraAddresses) (or (not $values.tls.enabled) (eq $values.tls.source "secrets")) }}
+{{- fail "tls.extraNames and tls.extraAddresses have no effect with tls.enabled=false or tls.source=secrets" }}
+{{- end }}
+
+{{- with $values.auth }}
+{{- if and .rootPassword .existingSecret }}{{ fail "auth.rootPassword and auth.existingSecret exclude each other" }}{{ end }}
+{{- if and (or .rootPassword .existingSecret) (not .enabled) }}{{ fail "auth.rootPassword and auth.existingSecret require auth.enabled=true" }}{{ end }}
+{{- end }}
+
+{{- if and $values.backup.remote (not $values.backup.enabled) }}
+{{- fail "backup.remote requires backup.enabled=true. To restore without new backups, set restore.remote" }}
+{{- end }}
+{{- with $values.restore }}
+{{- if .id }}
+{{- if $values.recovery.id }}{{ fail "restore.id and recovery.id exclude each other: set the older one to \"\"" }}{{ end }}
+{{- if and .remote .claim }}{{ fail "restore.remote and restore.claim exclude each other" }}{{ end }}
+{{- if not (or .remote .claim $values.backup.remote) }}{{ fail "restore.id requires backup.remote, restore.remote or restore.claim" }}{{ end }}
+{{- if and .at .revision }}{{ fail "restore.at and restore.revision exclude each other" }}{{ end }}
+{{- if and .snapshot (or .at .revision .history .folder) }}
+{{- fail "restore.snapshot has only one state, so it excludes restore.at, restore.revision, restore.history and restore.folder" }}
+{{- end }}
+{{- else if or .remote .claim .folder .snapshot .at .revision .history }}
+{{- fail "the values below restore require restore.id, a name of your choice for this restore" }}
+{{- end }}
+{{- end }}
+{{- with $values.recovery }}
+{{- $hasSurvivor := not (kindIs "invalid" .survivor) }}
+{{- if and .id (not $hasSurvivor) }}{{ fail "recovery.id requires recovery.survivor, the ordinal of the pod whose data are kept" }}{{ end }}
+{{- if and .id (ge (int .survivor) (int $values.members)) }}
+{{- fail (printf "recovery.survivor=%d must be below members=%d: recover first, and then shrink with recovery.id=,recovery.survivor=null" (int .survivor) (int $values.members)) }}
+{{- end }}
+{{- if and $hasSurvivor (not .id) }}{{ fail "recovery.survivor requires recovery.id, a name of your choice for this recovery" }}{{ end }}
+{{- end }}
+
+{{- /* `helm template` looks nothing up, and so skips the rest. */}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $before := dig "metadata" "annotations" "swift-etcd/fixed" "{}" $installed | fromJson }}
+{{- range $key, $value := include "swift-etcd.fixed" . | fromJson }}
+{{- if and (hasKey $before $key) (ne (get $before $key) $value) }}
+{{- fail (printf "%s cannot change after the installation: it is %q, and you have set %q" $key (get $before $key) $value) }}
+{{- end }}
+{{- end }}
+{{- if and (not $installed) (not $restoreID) }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}
+{{- $wasRestored := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-restores") }}
+{{- if dig "data" "unfinished" "" $wasRestored }}
+{{- fail (printf "a restore of these volumes was interrupted: set restore.id or recovery.id. The ConfigMap %s-restores names it" $name) }}
+{{- end }}
+{{- if and $claim (not $wasRestored) (ne (dig "metadata" "labels" "app.kubernetes.io/component" "" $claim) "member") }}
+{{- fail (printf "the claim data-%s-0 comes from another chart: take its data over with recovery.id and recovery.survivor, or set fullnameOverride" $name) }}
+{{- end }}
+{{- $surplus := printf "data-%s-%d" $name (int $values.members) }}
+{{- if lookup "v1" "PersistentVolumeClaim" .Release.Namespace $surplus }}
+{{- fail (printf "the claim %s is left of a cluster with more than members=%d: install as many members as it had, and shrink afterwards" $surplus (int $values.members)) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,151 @@
+# Documentation/Operations/Helm.md explains these values. values.schema.json refuses all others.
+
+# The number of voters, from 1 to 9. Three bear the loss of one, and five the loss of two.
+members: 3
+# The number of learners that serve clients through the Service NAME-replicas. It must be below maxLearners.
+readReplicas: 0
+# The --leader-priority of each member, by its ordinal, such as [2, 1, 0]. Members beyond the list have 1.
+leaderPriorities: []
+
+image:
+  repository: localhost/swift-etcd
+  # Empty for the chart's appVersion.
+  tag: ""
+  # Such as sha256:…; replaces the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+# Such as [{name: registry}].
+imagePullSecrets: []
+
+# Further flags of etcd, such as [--quota-backend-bytes=4294967296].
+extraArgs: []
+# Further variables, volumes and mounts of etcd's container, as in a pod's specification.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# NAME, with which the names of all objects begin. Empty for the release's name, followed by "-etcd" unless it contains "etcd".
+fullnameOverride: ""
+# These three cannot change after the installation.
+clusterDomain: cluster.local
+maxLearners: 11
+persistence:
+  size: 8Gi
+  # Empty for the default class.
+  storageClass: ""
+
+tls:
+  # TLS at the client port. The peer port always has TLS, and always requires a certificate.
+  enabled: true
+  requireClientCertificate: true
+  # Who writes the Secrets NAME-server, NAME-peer and NAME-client: "chart", "cert-manager", or you ("secrets").
+  source: chart
+  # Further names and addresses in the certificate of the client port.
+  extraNames: []
+  extraAddresses: []
+  certManager:
+    # Two different issuers, such as {kind: ClusterIssuer, name: clients}. For an empty one, cert-manager makes a CA.
+    clientIssuer: {}
+    peerIssuer: {}
+
+auth:
+  # Adds the user root and enables authentication. Setting this back to false does not disable it.
+  enabled: false
+  # Empty for a random password, which the Secret NAME-root keeps.
+  rootPassword: ""
+  # A Secret of yours with the password, and its key there.
+  existingSecret: ""
+  existingSecretKey: password
+
+backup:
+  enabled: false
+  # Where the files go, in rclone's notation, such as "s3:bucket/etcd". Empty if they shall stay on the members' volumes.
+  remote: ""
+  # The time between full snapshots, and how many of them stay on each volume.
+  every: 24h
+  keep: 2
+  # A Secret whose key "key" encrypts the backups.
+  keySecret: ""
+  # The container that copies the files to the remote, and back for a restore.
+  rclone:
+    image: docker.io/rclone/rclone:1.73.3
+    # A Secret with variables for rclone, such as RCLONE_CONFIG_S3_TYPE, and further variables.
+    secret: ""
+    env: []
+    # Mounts of extraVolumes.
+    volumeMounts: []
+    resources:
+      requests: {cpu: 10m, memory: 64Mi}
+
+# Replaces the cluster with a backup, once for each ID. It is refused while a quorum answers.
+restore:
+  id: ""
+  # Where the files are: at a remote (by default backup.remote), or on a PersistentVolumeClaim.
+  remote: ""
+  claim: ""
+  # The folder of the backup there, or else a file of `etcdctl snapshot save`.
+  folder: ""
+  snapshot: ""
+  # The flags of `etcdutl snapshot restore --from` with these names. Without them, the newest state is restored.
+  at: ""
+  revision: 0
+  history: ""
+
+# Replaces a cluster that has lost its majority with the data of one member, once for each ID. It is refused while a quorum answers.
+recovery:
+  id: ""
+  # The ordinal of that member's pod.
+  survivor: null
+# For the survivor of two voters: the ID that its log names with --recover-without.
+recoverWithout: ""
+
+monitoring:
+  # A ServiceMonitor and a PrometheusRule, which need Prometheus' operator.
+  enabled: false
+  # The labels by which your Prometheus selects them.
+  labels: {}
+  interval: 15s
+  # A ConfigMap with the dashboard, for Grafana's sidecar.
+  dashboard: false
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+networkPolicy:
+  # Opens the peer port only to the members.
+  enabled: true
+  # Who may reach the client port and the metrics, as in the `from` of a NetworkPolicy. Empty for everybody.
+  clients: []
+  monitors: []
+
+serviceAccount:
+  annotations: {}
+
+resources:
+  requests: {cpu: 200m, memory: 256Mi}
+  limits: {memory: 2Gi}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+# Whether members run on different nodes: "preferred" or "required". `affinity` replaces it.
+antiAffinity: preferred
+affinity: {}
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+
+hooks:
+  # How long a hook waits for one step. Helm's own --timeout is five minutes for the whole hook.
+  stepTimeout: 4m
+  # Such as {sidecar.istio.io/inject: "false"}.
+  podAnnotations: {}
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
