@@ -334,6 +334,7 @@ let modules: [Target] = [
         "EtcdctlTests", in: "Tools",
         [
             "EtcdBase", "EtcdGoCompatibility", "EtcdMessages", "EtcdClient", "EtcdServerLog", "EtcdCommandLineKit", "Etcdctl", protobuf,
+            "EtcdFileIO", "EtcdSimulatedDisk",
         ]),
     tests(
         "EtcdutlTests", in: "Tools",
