@@ -57,34 +57,37 @@ def waits_without_quorum(release, *names):
         until(lambda name=name: fetch(release.pods()[name].address, 2381, "/readyz")[0] == 503, f"{name} to lose its quorum")
 
 
+@pytest.fixture(scope="class")
+def release(kubelet):
+    release = Release(kubelet, PROGRAMS, tool("helm-4", "helm"), "life")
+    for name, data in [("bucket", BUCKET), ("backup-key", {"key": "A" * 43 + "="})]:
+        kubelet.api.send("POST", f"{release.base}/secrets", {"metadata": {"name": name}, "stringData": data})
+    backup = {"enabled": True, "remote": "s3:backups/life", "keySecret": "backup-key", "rclone": {"secret": "bucket"}}
+    release.apply(auth={"enabled": True}, backup=backup)
+    yield release
+    remove(release)
+
+
+@pytest.fixture(scope="class")
+def writer(release):
+    writer = Writer(release)
+    writer.start()
+    yield writer
+    writer.stop()
+
+
+@pytest.fixture
+def stops(release):
+    """For each pod that is stopped: its name, and the other members that are ready then."""
+    stops = []
+    release.kubelet.before_stop = lambda pod: stops.append(
+        (pod.name, {name for name, other in release.pods().items() if other is not pod and release.is_ready(other)}))
+    yield stops
+    release.kubelet.before_stop = lambda pod: None
+
+
 class TestLife:
     """One release with authentication and backups, under writes. Each test goes on where the one before has ended."""
-
-    @pytest.fixture(scope="class")
-    def release(self, kubelet):
-        release = Release(kubelet, PROGRAMS, tool("helm-4", "helm"), "life")
-        for name, data in [("bucket", BUCKET), ("backup-key", {"key": "A" * 43 + "="})]:
-            kubelet.api.send("POST", f"{release.base}/secrets", {"metadata": {"name": name}, "stringData": data})
-        backup = {"enabled": True, "remote": "s3:backups/life", "keySecret": "backup-key", "rclone": {"secret": "bucket"}}
-        release.apply(auth={"enabled": True}, backup=backup)
-        yield release
-        remove(release)
-
-    @pytest.fixture(scope="class")
-    def writer(self, release):
-        writer = Writer(release)
-        writer.start()
-        yield writer
-        writer.stop()
-
-    @pytest.fixture
-    def stops(self, release):
-        """For each pod that is stopped: its name, and the other members that are ready then."""
-        stops = []
-        release.kubelet.before_stop = lambda pod: stops.append(
-            (pod.name, {name for name, other in release.pods().items() if other is not pod and release.is_ready(other)}))
-        yield stops
-        release.kubelet.before_stop = lambda pod: None
 
     def test_the_installation_has_tls_and_authentication(self, release, writer):
         writer.check()
