@@ -67,3 +67,21 @@ tests:
       - {<<: *fails, eval_time: 20m}
       - {eval_time: 185m, alertname: EtcdBackupFails}
       - {eval_time: 185m, alertname: EtcdBackupHasNoSnapshot}
+  - name: learners neither hide the loss of a voter nor count as one
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: '1x30'}
+      - {series: 'up{job="etcd", instance="b"}', values: '1x30'}
+      - {series: 'up{job="etcd", instance="c"}', values: '1x4 0x5 1x20'}
+      - {series: 'up{job="etcd", instance="r1"}', values: '1x14 0x15'}
+      - {series: 'up{job="etcd", instance="r2"}', values: '1x14 0x15'}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="c"}', values: '1 0x3 stale _x5 0x20'}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="r1"}', values: '1x14 stale'}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="r2"}', values: '1x14 stale'}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: EtcdMajorityAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "If one more member fails, the cluster etcd accepts no writes."}
+      - {eval_time: 29m, alertname: EtcdMajorityAtRisk, exp_alerts: []}

@@ -21,7 +21,12 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The cluster {{ $labels.job }} has {{ $value }} members, but Prometheus finds fewer."}
       - alert: EtcdMajorityAtRisk
-        expr: count by (job) (up{job="etcd"} == 1) <= floor(count by (job) (up{job="etcd"}) / 2) + 1 and count by (job) (up{job="etcd"}) > 2 and count by (job) (up{job="etcd"} == 0) > 0
+        # Learners and read replicas have no vote. One that is down counts as what it last was.
+        expr: >-
+          count by (job) (up{job="etcd"} == 1 unless last_over_time(etcd_server_is_learner{job="etcd"}[1d]) == 1)
+          <= floor(count by (job) (up{job="etcd"} unless last_over_time(etcd_server_is_learner{job="etcd"}[1d]) == 1) / 2) + 1
+          and count by (job) (up{job="etcd"} unless last_over_time(etcd_server_is_learner{job="etcd"}[1d]) == 1) > 2
+          and count by (job) (up{job="etcd"} == 0 unless last_over_time(etcd_server_is_learner{job="etcd"}[1d]) == 1) > 0
         for: 3m
         labels: {severity: critical}
         annotations: {summary: "If one more member fails, the cluster {{ $labels.job }} accepts no writes."}
