@@ -135,6 +135,22 @@ def test_killed_members_stay_down_until_they_are_asked_for(tmp_path):
     dev.end()
 
 
+def test_members_without_their_data_stay_down(tmp_path):
+    kept = tmp_path / "kept"
+    flags = [port(), f"--data-dir={kept}"]
+    dev = Dev(tmp_path, *flags).ready()
+    dev.paste("etcdctl put a before")
+    dev.end()
+    shutil.rmtree(kept / "m1")
+    dev = Dev(tmp_path, *flags).ready().expect("m1 has lost its data")
+    assert "before" in dev.paste("etcdctl get a")
+    dev.process.send_signal(signal.SIGUSR1)
+    assert set(dev.expect("m1 has lost its data", 2).members()) == {"m2", "m3"}
+    dev.end()
+    shutil.rmtree(kept / "m2")
+    assert "too few members have data" in refused(tmp_path, *flags)
+
+
 def test_enter_and_ctrl_c_work_in_a_terminal(tmp_path):
     ours, theirs = pty.openpty()
     log = tmp_path / "dev.log"

@@ -42,6 +42,14 @@ final class DevMember {
 
     var logPath: String { "\(directory)/\(place.name).log" }
     var hasDatabase: Bool { access("\(directory)/\(place.name)/member/snap/db", F_OK) == 0 }
+    var hasData: Bool { access("\(directory)/\(place.name)/member", F_OK) == 0 }
+
+    /// Why the member must not start in a cluster that has run; nil if it may. Empty members would vote again under their old IDs, and
+    /// could outvote the one that has the keys.
+    var obstacle: String? {
+        if hasData || arguments.contains(where: { $0.contains("-initial-cluster-state") }) { return nil }
+        return "\(place.name) has lost its data, and stays down. To try healing, use etcd dev -- --initial-cluster-state=auto"
+    }
 
     /// Must be called on the main thread, because the system kills the member when the calling thread ends.
     func start() throws {

@@ -49,18 +49,25 @@ struct DevSupervisor {
     ///   - ready: called once, when all running members serve clients.
     func run(isNew: Bool, ready: () throws -> Void) throws {
         defer { stop() }
-        guard try startInOrder(), try awaitStart(isNew: isNew) else { return }
+        guard try startInOrder(try startable(isNew: isNew)), try awaitStart(isNew: isNew) else { return }
         try ready()
         while true {
             let received = nextSignal(milliseconds: 100)
             if Self.isEnding(received) { return }
             for member in members {
                 if member.takeReadiness() { Terminal.out("\(member.place.name) is ready.\n") }
-                if let end = member.takeEnd() { Terminal.out("\(member.describe(end)). \(Self.restartHint)\n") }
+                guard let end = member.takeEnd() else { continue }
+                // A removed member cannot return.
+                if case .exited(0) = end {
+                    Terminal.out("\(member.describe(end)).\n")
+                } else {
+                    Terminal.out("\(member.describe(end)). \(Self.restartHint)\n")
+                }
             }
             guard Self.takeEnter() || received == SIGUSR1 else { continue }
             for member in members where member.process == nil {
                 do {
+                    if let obstacle = member.obstacle { throw CommandExit(1, obstacle) }
                     try member.start()
                     Terminal.out("\(member.place.name) starts again as process \(member.process ?? 0).\n")
                 } catch let exit as CommandExit {
@@ -70,10 +77,24 @@ struct DevSupervisor {
         }
     }
 
+    private func startable(isNew: Bool) throws -> [DevMember] {
+        if isNew { return members }
+        guard members.contains(where: \.hasData) else {
+            Terminal.error("No member has data, so the cluster starts empty.\n")
+            return members
+        }
+        for obstacle in members.compactMap(\.obstacle) { Terminal.error(obstacle + "\n") }
+        let rest = members.filter { $0.obstacle == nil }
+        guard rest.count > members.count / 2 else {
+            throw CommandExit(1, "too few members have data: save their keys with etcdutl recover, or choose another --data-dir")
+        }
+        return rest
+    }
+
     /// A new member asks the others whether it was started before, and creates its database afterwards. It answers them only then, so
     /// members that start together would wait a second for each other member.
     /// - Returns: false if a signal has interrupted the start.
-    private func startInOrder() throws -> Bool {
+    private func startInOrder(_ members: [DevMember]) throws -> Bool {
         for member in members {
             try member.start()
             let deadline = HostClock.now() + Self.headStartMax
