@@ -120,6 +120,7 @@ def test_keys_are_replaced_only_on_request():
     before = files()
     assert "never replaced" in cert("ca", code=1)
     assert "m1/peer.key" in cert("member", "m1", code=1) and "--overwrite" in cert("client", "alice", code=1)
+    assert "a member's folder" in cert("client", "m1", code=1)
     assert files() == before
     key = Path("certificates/m1/peer.key")
     owner = 65532 if os.geteuid() == 0 else os.geteuid()

@@ -79,6 +79,9 @@ enum CertificateCommands {
         try exactly(1, call)
         let (folder, days) = try settings(call)
         let target = try target(call, folder, authorities: ["ca"])
+        if !call.changed.contains("out"), (try? disk.exists(target + "/peer.key")) == true {
+            throw failure("\(target) is a member's folder, whose key opens the peer port: choose another user, or a folder with --out")
+        }
         try issue(days: days) { try folder.issue(user: call.arguments[0], into: target, days: days, overwrites: call.bool("overwrite")) }
         let variables = CertificateFolder.clientVariables(folder: target).map { "\($0.name)=\($0.path.shellWord)" }
         Terminal.out("For etcdctl:\n  export \(variables.joined(separator: " "))\n")
