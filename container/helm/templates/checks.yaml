@@ -60,7 +60,22 @@
 {{- if and $values.backup.remote (not $values.backup.enabled) }}
 {{- fail "backup.remote requires backup.enabled=true. To restore without new backups, set restore.remote" }}
 {{- end }}
+{{- if and (not $values.networkPolicy.enabled) (or $values.networkPolicy.clients $values.networkPolicy.monitors) }}
+{{- fail "networkPolicy.clients and networkPolicy.monitors have no effect with networkPolicy.enabled=false" }}
+{{- end }}
+{{- if and $values.backup.enabled $values.backup.rclone.secret (not (or $values.backup.remote $values.restore.remote)) }}
+{{- fail "backup.rclone.secret has no effect without backup.remote: the backups would stay on the members' volumes" }}
+{{- end }}
+{{- range $values.extraEnv }}
+{{- if and (hasKey . "value") (not (kindIs "string" .value)) }}
+{{- fail (printf "the value of %s in extraEnv must be text: quote it, or use --set-string" .name) }}
+{{- end }}
+{{- end }}
 {{- with $values.restore }}
+{{- /* The cluster is already stopped when etcdutl reads the time. */}}
+{{- if and .at (not (regexMatch "(?i)^ *([0-9].* ago|[0-9]{4}-[0-9]{2}-[0-9]{2}([T ][0-9:.]+)? *(Z|UTC|GMT|[+-][0-9:]+( [a-z]+)?)) *$" .at)) }}
+{{- fail (printf "restore.at=%q must be a time with a zone, such as 2026-12-17T14:05:00Z" .at) }}
+{{- end }}
 {{- if .id }}
 {{- if $values.recovery.id }}{{ fail "restore.id and recovery.id exclude each other: set the older one to \"\"" }}{{ end }}
 {{- if and .remote .claim }}{{ fail "restore.remote and restore.claim exclude each other" }}{{ end }}
