@@ -109,6 +109,23 @@ def ask(member, path, body=None, headers=None):
         return error.code, harness.decode(error.read())
 
 
+def test_members_of_two_clusters_and_a_closed_door_are_warned_of(tmp_path):
+    with listed(tmp_path, 2) as cluster:
+        first, second = cluster.members
+        both = first.initial
+        for member in cluster.members:
+            member.state, member.initial = "new", f"{member.name}={member.peer_url}"
+            member.start()
+        first.stop()
+        first.state, first.initial = "auto", both
+        first.start()
+        wait_for(lambda: "listed members are in another cluster" in first.log())
+        assert "admits no others" not in first.log()
+        for words in (["user", "add", "root:pw"], ["auth", "enable"]):
+            harness.etcdctl(first, *words)
+        wait_for(lambda: "admits no others" in first.log(), 60)
+
+
 def test_one_command_line_founds_heals_and_keeps_a_removed_member_out(tmp_path):
     with listed(tmp_path) as cluster:
         first, second, third = cluster.members

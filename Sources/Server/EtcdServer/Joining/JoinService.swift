@@ -124,8 +124,12 @@ final class JoinService {
         let voters = membership.voters
         guard voters.count == 2, let lost = voters.first(where: { $0.id != membership.localID }), lost.id != request.number,
             request.asker.sharesURL(with: lost.peerURLs)
-        else { return "has no quorum; waiting for a majority of " + voters.map { ListedMember($0).label }.joined(separator: " and ") }
-        return "has no quorum, because this member was the other one of two voters; start it again with \(recovery(without: lost.id))"
+        else {
+            return "has no quorum; waiting for a majority of " + voters.map { ListedMember($0).label }.joined(separator: " and ")
+                + ". If a majority has no data, make a cluster of one with etcdutl recover or snapshot restore"
+        }
+        return "has no quorum, because \(request.asker.name.excerpt()) was the other one of two voters; start the survivor again with "
+            + recovery(without: lost.id)
     }
 
     static func recovery(without lost: MemberID) -> String { "--recover-without=\(hexadecimal(lost))" }

@@ -47,6 +47,7 @@ final class MembershipKeeper {
         var isUnheard = false
         var roundsWithoutLeader = 0
         var hasRemovedCopies = false
+        var hasWarnedOfDoor = false
         var unlistedVoters: [String] = []
         var repeats = RepeatFilter()
     }
@@ -142,8 +143,10 @@ final class MembershipKeeper {
         let isDue = progress.lastRound.map { now - $0 >= interval } ?? true
         guard !progress.isAsking, isDue || (wantsPromotion && !progress.isUnheard) else { return }
         progress.isAsking = true
-        // A learner whose log is still empty knows no members.
-        let more = hasNeverAsked ? listed.filter { $0.name != member.configuration.name } : []
+        // A learner whose log is still empty knows no members, and a listed member may be in another cluster.
+        let more = listed.filter { one in
+            one.name != member.configuration.name && (hasNeverAsked || !membership.members.contains { one.sharesURL(with: $0.peerURLs) })
+        }
         joins.askMembers(and: more) { [self] member, round in
             act(on: round, member) { [self] in
                 progress.isAsking = false
@@ -177,6 +180,8 @@ final class MembershipKeeper {
             return done()
         }
         warnOfLostVoter(round, member)
+        warnOfOtherCluster(round, member)
+        warnOfClosedDoor(member)
         let local = member.membership.local
         if local?.isStarted == true { tidyUp(member) }
         guard local?.isLearner != false else { return done() }
@@ -251,6 +256,25 @@ final class MembershipKeeper {
         let message = standing == nil ? "the other voter does not answer; if it is lost for good, recover" : "the other voter is lost"
         let recovery = "start this member again with \(JoinService.recovery(without: other.id))"
         warn(message, [.string("voter", ListedMember(other).label), .string("recovery", recovery)], once: message)
+    }
+
+    /// After a restore, members that have kept their data go on as the old cluster. Only the operator knows which one is right.
+    private func warnOfOtherCluster(_ round: StandingRound, _ member: MemberHost) {
+        let strangers = round.answers.filter { $0.value.cluster.map { $0.id != member.clusterID } ?? false }.map(\.key.label).sorted()
+        guard !strangers.isEmpty else { return }
+        let message = "listed members are in another cluster; stop the members of the wrong one, and empty their data directories"
+        warn(message, [.string("cluster-id", hexadecimal(member.clusterID)), .strings("members", strangers)], once: message)
+    }
+
+    /// After the loss of a disk, the restart of a voter with other flags would cost the quorum.
+    private func warnOfClosedDoor(_ member: MemberHost) {
+        let configuration = member.configuration
+        guard member.state.joinSituation.isAuthEnabled, !configuration.verifiesPeers, !configuration.cluster.allowsUnverifiedJoin,
+            !exchange(&progress.hasWarnedOfDoor, with: true)
+        else { return }
+        member.logger.warn(
+            "this member admits no others, so none heals: authentication is enabled, and the peer port verifies no certificates; use "
+                + "--peer-client-cert-auth with https peer URLs, or --allow-unverified-join")
     }
 
     /// Warns of a list that lacks voters, and deletes older copies. Both need a member that has caught up.
