@@ -45,7 +45,9 @@ class Dev:
 
     def __init__(self, folder, *flags, **variables):
         self.log = folder / f"dev-{next(self.numbers)}.log"
-        self.process = Process([harness.OURS, "dev", *flags], self.log, environment(folder, **variables))
+        # If the tests run under nohup, the program would inherit an ignored SIGHUP.
+        words = ["env", "--default-signal=HUP", harness.OURS, "dev", *flags]
+        self.process = Process(words, self.log, environment(folder, **variables))
 
     def output(self):
         return self.log.read_text()
@@ -186,8 +188,7 @@ def test_a_kept_cluster_continues_with_its_settings(tmp_path):
     with socket.create_server(("127.0.0.1", first_port + 11)):
         assert f"port {first_port + 11} is in use" in refused(tmp_path, flag)
     # A member that cannot start does not keep the others down.
-    shutil.rmtree(folder / "m4")
-    (folder / "m4").touch()
+    shutil.rmtree(folder / "m4/member/wal")
     dev = Dev(tmp_path, flag).ready()
     assert "m4 has ended (exit status 1): " in dev.output() and list(dev.members()) == ["m1", "m2", "m3"]
     assert "kept" in dev.paste("etcdctl get a") and (folder / "certificates/root/client.key").read_bytes() == key
