@@ -1,6 +1,7 @@
 """Runs the chart with real Helm, a real API server on our etcd, and real controllers. The test plays the kubelet. Needs root."""
 
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -200,7 +201,10 @@ class TestLife:
         for name in release.claims():
             release.api.send("DELETE", f"{release.base}/persistentvolumeclaims/{name}")
         until(lambda: not release.claims(), "the end of all claims")
-        release.apply(restore={"id": "b"})
+        # Earlier tests have lost volumes, perhaps between the copies of a snapshot and of its log. Only a named history is certain then.
+        histories = re.findall(r"history (\w{16}):", release.apply(succeeds=False, restore={"id": "b", "history": "0" * 16}))
+        remove(release)
+        release.apply(restore={"id": "b", "history": histories[-1]})
         assert release.keys("after") and release.keys("w/") and not release.keys("mistake")
 
 
