@@ -64,7 +64,9 @@ def put_large(member, count):
 def test_free_space_returns_to_the_disk_and_go_continues_with_the_file(tmp_path):
     """No client writes while pages are moved. The member is killed before or after the file is cut, and Go etcd uses the result."""
     full = 100_000_000
-    extra = harness.ceiling() + ["--auto-shrink-free-percent", "50"]
+    # The kill can come at any size, and a start decides anew whether to shrink. With this quota, 20 MB of free space are enough for that,
+    # which each size above the bounds below has. With the default of 64 MB, a database of 50 to 72 MB would keep its size.
+    extra = harness.ceiling() + ["--auto-shrink-free-percent", "50", "--quota-backend-bytes", str(2 * full)]
     file = tmp_path / "data" / "member" / "snap" / "db"
     with harness.Member(tmp_path / "data", extra=extra) as ours:
         put_large(ours, 100)
