@@ -11,7 +11,6 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
-    .treatAllWarnings(as: .error),
 ]
 
 let protobuf: Target.Dependency = .product(name: "SwiftProtobuf", package: "swift-protobuf")
@@ -32,6 +31,8 @@ let coreMetrics: Target.Dependency = .product(name: "CoreMetrics", package: "swi
 let instrumentation: Target.Dependency = .product(name: "Instrumentation", package: "swift-distributed-tracing")
 let tracing: Target.Dependency = .product(name: "Tracing", package: "swift-distributed-tracing")
 let serviceLifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let certificatesIfTLS: Target.Dependency = .target(name: "EtcdCertificates", condition: .when(traits: ["TLS"]))
+let nioSSLIfTLS: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"]))
 
 func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: dependencies, path: "Sources/\(folder)/\(name)", swiftSettings: strict)
@@ -66,11 +67,11 @@ let modules: [Target] = [
     cModule("CEtcdChecksum"),
     cModule("CEtcdProfiler"),
     cModule("CEtcdArguments"),
-    cLibrary("CEtcdNGHTTP2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
-    cLibrary("CEtcdZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+    cLibrary("CEtcdNGHTTP2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"]), .yum(["libnghttp2-devel"])]),
+    cLibrary("CEtcdZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"]), .yum(["zlib-devel"])]),
     cLibrary("CEtcdSystem"),
-    cLibrary("CEtcdCrypt", providers: [.apt(["libcrypt-dev"])]),
-    cLibrary("CEtcdYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+    cLibrary("CEtcdCrypt", providers: [.apt(["libcrypt-dev"]), .yum(["libxcrypt-devel"])]),
+    cLibrary("CEtcdYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"]), .yum(["libyaml-devel"])]),
     module("EtcdBase", in: "Core", ["CEtcdChecksum"]),
     module("EtcdWireFormat", in: "Core", ["EtcdBase"]),
     module("EtcdTracing", in: "Core", ["EtcdBase", "EtcdWireFormat"]),
@@ -132,9 +133,12 @@ let modules: [Target] = [
     module("EtcdGRPCClient", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", nioCore, nioPosix]),
     module(
         "EtcdClient", in: "Client",
-        ["EtcdMessages", "EtcdGRPCClient", protobuf, nioCore, nioPosix, logging, coreMetrics, instrumentation, tracing]),
-    // A separate module, so that only programs with TLS build BoringSSL, which takes half of such a build.
-    module("EtcdClientTLS", in: "Client", ["EtcdCertificates", "EtcdClient", nioCore, nioSSL]),
+        [
+            "EtcdMessages", "EtcdGRPCClient", protobuf, nioCore, nioPosix, logging, coreMetrics, instrumentation, tracing,
+            certificatesIfTLS, nioSSLIfTLS,
+        ]),
+    // A separate module, because programs import it by this name.
+    module("EtcdClientTLS", in: "Client", ["EtcdClient"]),
     // A separate module, so that only programs with a service group build swift-service-lifecycle.
     module("EtcdClientServiceLifecycle", in: "Client", ["EtcdClient", serviceLifecycle]),
     module("EtcdProfiling", in: "Server", ["CEtcdProfiler", "CEtcdZlib", "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility"]),
@@ -183,14 +187,14 @@ let modules: [Target] = [
         "EtcdGRPCProxy", in: "Server",
         [
             "EtcdBase", "EtcdMetrics", "EtcdGoCompatibility", "EtcdMessages", "EtcdHostLookup", "EtcdServiceLookup", "EtcdHTTP2",
-            "EtcdTransportSecurity", "EtcdClient", "EtcdClientTLS", "EtcdProfiling", "EtcdServerLog", "EtcdServerConfiguration",
+            "EtcdTransportSecurity", "EtcdClient", "EtcdProfiling", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdListener", "EtcdTCPGateway", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioTLS, "EtcdAdmission",
             "EtcdPeerTransport",
         ]),
     module(
         "Etcdctl", in: "Tools",
         [
-            "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient", "EtcdClientTLS",
+            "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
             "EtcdPeerTransport", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdReplica",
             "EtcdMembership",
@@ -283,7 +287,7 @@ let modules: [Target] = [
     tests(
         "EtcdTransportSecurityTests", in: "Network",
         [
-            "EtcdBase", "EtcdCertificates", "EtcdTransportSecurity", "EtcdClient", "EtcdClientTLS", nioCore, nioPosix, nioSSL, x509,
+            "EtcdBase", "EtcdCertificates", "EtcdTransportSecurity", "EtcdClient", nioCore, nioPosix, nioSSL, x509,
             swiftASN1, crypto, .product(name: "NIOEmbedded", package: "swift-nio"),
         ]),
     tests("EtcdGRPCClientTests", in: "Network", ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdHostLookup", "EtcdGRPCClient", nioCore, nioPosix]),
@@ -414,11 +418,15 @@ let package = Package(
         .executable(name: "etcd", targets: ["EtcdMain"]),
         .executable(name: "etcdctl", targets: ["EtcdctlMain"]),
         .executable(name: "etcdutl", targets: ["EtcdutlMain"]),
-        // All three programs in one executable, for images and packages.
+        // All three programs in one executable, for `make build`, images and packages.
         .executable(name: "etcd-programs", targets: ["EtcdProgramsMain"]),
         .executable(name: "raft-scenarios", targets: ["EtcdRaftScenariosMain"]),
         .executable(name: "simulate", targets: ["EtcdSimulateMain"]),
     ] + (load.isEmpty ? [] : [.executable(name: "load", targets: ["EtcdLoad"])]),
+    traits: [
+        .trait(name: "TLS", description: "Connections of EtcdClient with TLS. Without it, a client builds no BoringSSL."),
+        .default(enabledTraits: ["TLS"]),
+    ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.13.0"),

@@ -11,6 +11,8 @@ struct Manifest {
         let folder: String
         /// The modules that it may import: the project's, and those of other packages.
         let imports: [String]
+        /// Those of them that it has only with the trait `TLS`.
+        var importsForTLS: [String] = []
     }
 
     /// In the order of `Package.swift`: a module may depend only on earlier ones.
@@ -19,7 +21,7 @@ struct Manifest {
     init(_ text: String) {
         // `let nioCore: Target.Dependency = .product(name: "NIOCore", …)`
         var products: [String: String] = [:]
-        for line in text.split(separator: "\n") where line.hasPrefix("let ") && line.contains(".product(name: \"") {
+        for line in text.split(separator: "\n") where line.hasPrefix("let ") && line.contains(": Target.Dependency = ") {
             products[String(line.dropFirst(4).prefix { $0 != ":" })] = Self.strings(line).first
         }
         let list = text.components(separatedBy: "\nlet modules: [Target] = [").last?.components(separatedBy: "\n]").first ?? ""
@@ -32,7 +34,8 @@ struct Manifest {
             switch call[..<parenthesis] {
             case "module", "program":
                 let words = parts[1].split { !$0.isLetter && !$0.isNumber }.map(String.init)
-                modules.append(Module(name: names[0], folder: names[1], imports: words.map { products[$0] ?? $0 }))
+                let forTLS = words.filter { $0.hasSuffix("IfTLS") }.compactMap { products[$0] }
+                modules.append(Module(name: names[0], folder: names[1], imports: words.map { products[$0] ?? $0 }, importsForTLS: forTLS))
             case "cModule", "cLibrary": modules.append(Module(name: names[0], folder: "CLibraries", imports: []))
             default: continue
             }
@@ -54,10 +57,10 @@ struct LayeringTests {
         EtcdListener EtcdThreads EtcdAccessLog Etcdutl EtcdCommandLineKit
         """,
         "Foundation": """
-        EtcdCertificates EtcdClient EtcdClientTLS EtcdMessages
+        EtcdCertificates EtcdClient EtcdMessages
         """,
         "FoundationEssentials": """
-        EtcdClient EtcdClientTLS EtcdCredentials EtcdGRPCProxy EtcdMessages EtcdProgram EtcdServer EtcdServerLog EtcdCertificates
+        EtcdClient EtcdCredentials EtcdGRPCProxy EtcdMessages EtcdProgram EtcdServer EtcdServerLog EtcdCertificates
         EtcdTransportSecurity Etcdctl EtcdThreads EtcdBackupThread
         """,
         "Glibc": """
@@ -67,7 +70,7 @@ struct LayeringTests {
         Etcdutl EtcdutlMain EtcdListener
         """,
         "Synchronization": """
-        EtcdCertificates EtcdBBolt EtcdClient EtcdClientTLS EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdMVCC
+        EtcdCertificates EtcdBBolt EtcdClient EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdMVCC
         EtcdProfiling EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
         EtcdCommandLineKit EtcdBackupThread EtcdAccessLog Etcdutl
         """,
@@ -164,19 +167,20 @@ struct LayeringTests {
     }
 
     /// A module and all that it depends on: the project's modules, and products of other packages.
-    static func closure(of name: String) throws -> Set<String> {
+    static func closure(of name: String, hasTLS: Bool = true) throws -> Set<String> {
         let modules = Dictionary(uniqueKeysWithValues: try manifest().modules.map { ($0.name, $0) })
         var found: Set<String> = [], rest = [name]
         while let next = rest.popLast() {
-            if found.insert(next).inserted { rest += modules[next]?.imports ?? [] }
+            guard found.insert(next).inserted, let module = modules[next] else { continue }
+            rest += module.imports.filter { hasTLS || !module.importsForTLS.contains($0) }
         }
         return found
     }
 
-    @Test("programs with the client library build only these modules and products")
+    @Test("programs with the client library and without TLS build only these modules and products")
     func clientLibrary() throws {
         #expect(
-            try Self.closure(of: "EtcdClient") == [
+            try Self.closure(of: "EtcdClient", hasTLS: false) == [
                 "EtcdClient", "EtcdGRPCClient", "EtcdHostLookup", "EtcdMessages", "EtcdGoCompatibility", "EtcdWireFormat", "EtcdBase",
                 "CEtcdChecksum", "SwiftProtobuf", "NIOCore", "NIOPosix", "Logging", "CoreMetrics", "Instrumentation", "Tracing",
             ])

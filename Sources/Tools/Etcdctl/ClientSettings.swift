@@ -4,7 +4,6 @@
 import EtcdBase
 import EtcdCertificates
 import EtcdClient
-import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdServiceLookup

@@ -2,7 +2,6 @@
 // etcdctl.
 
 import EtcdClient
-import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdMessages
 import FoundationEssentials
@@ -111,7 +110,7 @@ func connect(
     let configuration = try Settings.configuration(call, logger: logger)
     let printer = try Context.printer(call)
     do throws(ClientError) {
-        let client = try Client(configuration, defaultSecurity: TransportSecurity())
+        let client = try Client(configuration)
         if authenticates, case .password = configuration.credentials { try await client.authenticate() }
         return Context(invocation: call, client: client, printer: printer)
     } catch {

@@ -3,7 +3,6 @@
 import EtcdBase
 import EtcdCertificates
 import EtcdClient
-import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdPeerTransport

@@ -1,6 +1,5 @@
 // Uses the library as programs for its first interface do. The tests are deprecated themselves, because warnings are errors.
 
-import EtcdClient
 import EtcdClientTLS
 import EtcdMessages
 import SwiftProtobuf
@@ -14,6 +13,11 @@ struct DeprecatedTests {
         struct Letter: Octets {
             var octets: [UInt8] { [101] }
         }
+        // This would not compile if one protocol were an alias of the other.
+        struct Both: Octets, BytesConvertible {
+            var octets: [UInt8] { [102] }
+        }
+        #expect(Both().bytes == [102])
         let store = MemoryStore()
         let member = try await ScriptedMember.start(store.scripts)
         defer { member.stop() }

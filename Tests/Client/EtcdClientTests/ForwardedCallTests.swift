@@ -37,7 +37,7 @@ struct ForwardedCallTests {
         configuration.balancing = .sticky
         // The first member's head start is a part of this time, and must be enough on a busy machine.
         configuration.dialTimeout = .seconds(30)
-        return try Client(configuration, eventLoop: loop, defaultSecurity: nil)
+        return try Client(configuration, eventLoop: loop)
     }
 
     @Test("the response arrives on the event loop that the client was created with, and the metadata is the given one")

@@ -295,7 +295,7 @@ struct RetryTests {
         #expect(failure?.code == .resourceExhausted)
     }
 
-    @Test("without settings for TLS, an endpoint that requires it is not called")
+    @Test("without settings for TLS, an https endpoint is valid, and gets nothing in plain text")
     func missingSecurity() async throws {
         let sent = SharedCounter()
         let member = try await ScriptedMember.start([
@@ -304,10 +304,10 @@ struct RetryTests {
                 return .init()
             }
         ])
-        let client = try makeClient(["https://\(member.endpoint)"])
+        let client = try makeClient(["https://\(member.endpoint)"]) { $0.requestTimeout = .seconds(1) }
         defer { client.close() }
         let failure = await #expect(throws: ClientError.self) { try await client.put("key", "value") }
-        #expect(failure?.code == .invalidArgument && failure?.message.contains("needs TLS") == true)
+        #expect(failure?.code == .deadlineExceeded)
         #expect(sent.value == 0)
     }
 

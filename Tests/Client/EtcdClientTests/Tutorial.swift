@@ -3,7 +3,6 @@
 
 import EtcdClient
 import EtcdClientServiceLifecycle
-import EtcdClientTLS
 import Logging
 import ServiceLifecycle
 import UnixSignals

@@ -2,12 +2,11 @@
 
 import Crypto
 import EtcdCertificates
-import EtcdClient
 import SwiftASN1
 import Testing
 import X509
 
-@testable import EtcdClientTLS
+@testable import EtcdClient
 
 @Suite struct RenewedContextTests {
     @Test("a renewed certificate is used as soon as its key is renewed, too")

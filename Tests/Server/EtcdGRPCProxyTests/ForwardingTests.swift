@@ -21,7 +21,7 @@ struct ForwardingTests {
     /// Runs `body` with a client of a proxy in front of the member.
     func withProxy(of member: FakeMember, _ body: (Client) async throws -> Void) async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let toMember = try Client(ClientConfiguration(endpoints: [member.endpoint]), eventLoop: loop, defaultSecurity: nil)
+        let toMember = try Client(ClientConfiguration(endpoints: [member.endpoint]), eventLoop: loop)
         let settings = GRPCProxyServer.Settings(http2: HTTP2ServerSettings(messageBytesMax: 4 << 20))
         let server = GRPCProxyServer(toMember, settings, .standard(), on: loop)
         let listener = try await server.listen(try #require(HostAndPort("127.0.0.1:0")))

@@ -16,7 +16,7 @@ struct PageTests {
 
     /// Runs `body` with the port for metrics of a proxy in front of the members.
     private func withMetricsPort(of endpoints: [String], _ body: (Int) async throws -> Void) async throws {
-        let client = try Client(ClientConfiguration(endpoints: endpoints), eventLoop: loop, defaultSecurity: nil)
+        let client = try Client(ClientConfiguration(endpoints: endpoints), eventLoop: loop)
         defer { client.close() }
         let settings = GRPCProxyServer.Settings(http2: HTTP2ServerSettings(messageBytesMax: 4 << 20))
         let server = GRPCProxyServer(client, settings, .standard(), on: loop)

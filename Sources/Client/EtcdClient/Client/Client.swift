@@ -22,8 +22,6 @@ public final class Client: Sendable {
     let metrics: ClientMetrics?
     /// The interceptors of the configuration, and the one for metrics.
     let interceptors: [any ClientInterceptor]
-    /// The TLS settings for endpoints that require TLS, if the configuration has none.
-    private let defaultSecurity: TransportSecurity?
     let state: Mutex<State>
     /// The event loop for all connections; nil for any event loops.
     private let eventLoop: (any EventLoop)?
@@ -48,23 +46,16 @@ public final class Client: Sendable {
     /// Creates a client. It connects when the first call is made.
     /// - Throws: ``ClientError`` with `invalidArgument` if there is no endpoint.
     public convenience init(_ configuration: ClientConfiguration) throws(ClientError) {
-        try self.init(configuration, eventLoop: nil, defaultSecurity: nil)
+        try self.init(configuration, eventLoop: nil)
     }
 
-    /// - Parameters:
-    ///   - eventLoop: handles all connections. Calls from this event loop then need no other thread. Nil for any event loops.
-    ///   - defaultSecurity: for endpoints that begin with `https` or `unixs`, if the configuration has no settings for TLS.
-    package init(
-        _ configuration: ClientConfiguration,
-        eventLoop: (any EventLoop)? = nil,
-        defaultSecurity: TransportSecurity?
-    ) throws(ClientError) {
+    /// - Parameter eventLoop: handles all connections. Calls from this event loop then need no other thread. Nil for any event loops.
+    package init(_ configuration: ClientConfiguration, eventLoop: (any EventLoop)?) throws(ClientError) {
         guard !configuration.endpoints.isEmpty else {
             throw ClientError(code: .invalidArgument, message: "etcdclient: no available endpoints")
         }
         self.configuration = configuration
         self.eventLoop = eventLoop
-        self.defaultSecurity = defaultSecurity
         metrics = ClientMetrics(MetricsSystem.factory)
         interceptors = metrics.map { [$0] + configuration.interceptors } ?? configuration.interceptors
         state = Mutex(
@@ -144,13 +135,7 @@ public final class Client: Sendable {
         if isClosed { throw ClientError(code: .cancelled, message: "the client is closed") }
         if let known { return known }
         // An endpoint with the scheme http gets no TLS, even if certificates are configured.
-        let security = key.isSecure ? configuration.security ?? defaultSecurity : nil
-        if key.isSecure, security == nil {
-            throw ClientError(
-                code: .invalidArgument,
-                message: "etcdclient: \(endpoint.text) needs TLS; set `security` in the configuration"
-            )
-        }
+        let security = key.isSecure ? configuration.security ?? TransportSecurity() : nil
         let created = try EndpointChannel(
             endpoint: endpoint,
             settings: EndpointSettings(

@@ -29,8 +29,8 @@ public struct ClientConfiguration: Sendable {
     public var endpoints: [String]
     /// How calls are distributed over ``endpoints``. The default is ``Balancing/roundRobin``.
     public var balancing: Balancing
-    /// The settings for TLS, from the library `EtcdClientTLS`. With nil, connections are in plain text, and calls to endpoints that
-    /// begin with `https` or `unixs` fail with `invalidArgument`.
+    /// The settings for TLS. With nil, connections are in plain text, except to endpoints that begin with `https` or `unixs`: for
+    /// those, the system's authorities are trusted.
     public var security: TransportSecurity?
     /// How the client authenticates its user. The default is ``Credentials/none``.
     public var credentials: Credentials

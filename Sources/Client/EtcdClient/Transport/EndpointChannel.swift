@@ -56,6 +56,7 @@ final class EndpointChannel: Sendable {
             reported.value.withLock { $0 = connectivity }
             settings.onConnectivity()
         }
+        #if TLS
         if let security = settings.security {
             do {
                 var name = endpoint.nameInCertificate(security)
@@ -66,6 +67,14 @@ final class EndpointChannel: Sendable {
                 throw ClientError(code: .invalidArgument, message: String(describing: error))
             }
         }
+        #else
+        if settings.security != nil {
+            throw ClientError(
+                code: .invalidArgument,
+                message: "etcdclient: \(endpoint.text) needs TLS, but swift-etcd was built without its trait `TLS`"
+            )
+        }
+        #endif
         channel = GRPCChannel(target, on: settings.eventLoop ?? MultiThreadedEventLoopGroup.singleton.next())
     }
 

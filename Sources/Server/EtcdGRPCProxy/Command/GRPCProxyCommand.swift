@@ -1,7 +1,6 @@
 // `etcd grpc-proxy start`: checks the flags, connects to the members and opens the port.
 
 import EtcdClient
-import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdHTTP2
@@ -254,7 +253,7 @@ enum GRPCProxyCommand {
             )
         }
         do {
-            return (try Client(configuration, eventLoop: loop, defaultSecurity: TransportSecurity()), memberTLS)
+            return (try Client(configuration, eventLoop: loop), memberTLS)
         } catch {
             throw CommandExit(1, error.message)
         }

@@ -1,7 +1,6 @@
 // The command make-mirror: copies the keys with a prefix to another cluster, then follows their changes.
 
 import EtcdClient
-import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdMessages
 import FoundationEssentials
@@ -70,7 +69,7 @@ enum MirrorCommand {
         }
         let destination: Client
         do throws(ClientError) {
-            destination = try Client(settings, defaultSecurity: TransportSecurity())
+            destination = try Client(settings)
             try await destination.authenticate()
         } catch {
             throw failed(error, ExitCode.badConnection)

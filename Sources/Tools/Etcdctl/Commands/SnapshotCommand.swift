@@ -1,7 +1,6 @@
 // The command snapshot save: saves a member's database to a file. The file only appears under its name when it is complete.
 
 import EtcdClient
-import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdMessages
@@ -113,7 +112,7 @@ enum SnapshotCommand {
     private static func withoutLog(_ context: Context) throws -> Client {
         var configuration = context.client.configuration
         configuration.onFailedAttempt = { _ in }
-        return try Client(configuration, defaultSecurity: TransportSecurity())
+        return try Client(configuration)
     }
 
     private static func log(_ message: String, _ fields: [(String, String)]) {

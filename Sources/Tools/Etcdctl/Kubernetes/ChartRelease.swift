@@ -2,7 +2,6 @@
 
 import EtcdBase
 import EtcdClient
-import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdMessages
 import EtcdPeerTransport
@@ -96,7 +95,7 @@ struct ChartRelease: Sendable {
         if let rootPassword, usesPassword || Settings.text("cert", call).isEmpty {
             configuration.credentials = .password(user: "root", password: rootPassword)
         }
-        return try Client(configuration, defaultSecurity: TransportSecurity())
+        return try Client(configuration)
     }
 
     static func text(of error: any Error) -> String {

@@ -2,7 +2,6 @@
 
 import EtcdBase
 import EtcdClient
-import EtcdClientTLS
 import EtcdCommandLineKit
 import EtcdMessages
 import FoundationEssentials
@@ -32,7 +31,7 @@ struct ClusterHistory: Sendable {
         client = try await connect(call, logger: Settings.isOn("debug", call) ? "etcd-client" : nil).client
         var limited = client.configuration
         limited.responseBytesMax = min(limited.responseBytesMax, Self.wholeResponseBytesMax)
-        limitedClient = try Client(limited, defaultSecurity: TransportSecurity())
+        limitedClient = try Client(limited)
         timeout = Settings.isSet("command-timeout", call) ? Settings.duration("command-timeout", call) : Self.timeoutDefault
         // This request has the usual time limit, so that the command fails soon if no member can be reached.
         let header = try await client.call(.range, Self.probe(interval, at: 0)).header

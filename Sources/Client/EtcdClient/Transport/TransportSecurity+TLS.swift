@@ -1,28 +1,17 @@
 // Encrypts the connections of clients with swift-nio-ssl.
 
+#if TLS
 package import EtcdCertificates
-public import EtcdClient
 import NIOCore
 import NIOSSL
 
 extension TransportSecurity {
-    /// Creates settings. Without arguments, the system's authorities are trusted and the client has no certificate.
-    public init(
-        trustedAuthorityFile: String? = nil,
-        certificateFile: String? = nil,
-        keyFile: String? = nil,
-        serverName: String? = nil,
-        skipsVerification: Bool = false
-    ) {
-        self.init { settings, name in
-            let context = try RenewedContext(settings, protocols: ["grpc-exp", "h2"])
-            return { channel in try channel.pipeline.syncOperations.addHandler(context.current.handler(host: name)) }
-        }
-        self.trustedAuthorityFile = trustedAuthorityFile
-        self.certificateFile = certificateFile
-        self.keyFile = keyFile
-        self.serverName = serverName
-        self.skipsVerification = skipsVerification
+    /// Reads the files, and returns a function that adds TLS to a new connection.
+    /// - Parameter serverName: the name that the member's certificate must contain; nil for the address of the connection.
+    /// - Throws: an error that says which file or setting is invalid.
+    func installation(serverName: String?) throws -> @Sendable (any Channel) throws -> Void {
+        let context = try RenewedContext(self, protocols: ["grpc-exp", "h2"])
+        return { channel in try channel.pipeline.syncOperations.addHandler(context.current.handler(host: serverName)) }
     }
 
     /// Reads the files and creates the TLS configuration for connections.
@@ -38,3 +27,4 @@ extension TransportSecurity {
             configuration, identity: identity, trustedFile: trustedAuthorityFile, skipsVerification: skipsVerification)
     }
 }
+#endif

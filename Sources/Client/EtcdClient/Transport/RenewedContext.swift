@@ -1,7 +1,7 @@
 // Certificates are renewed while programs run. Each new connection therefore uses the present content of the files.
 
+#if TLS
 import EtcdCertificates
-import EtcdClient
 import Synchronization
 
 #if canImport(FoundationEssentials)
@@ -48,3 +48,4 @@ final class RenewedContext: Sendable {
         }
     }
 }
+#endif

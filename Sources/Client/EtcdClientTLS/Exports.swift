@@ -1,0 +1,3 @@
+// TLS is a part of `EtcdClient`. This module keeps the programs that import it compiling.
+
+@_exported public import EtcdClient
