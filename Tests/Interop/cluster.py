@@ -20,7 +20,7 @@ QUICK_ELECTIONS = ["--heartbeat-interval", "50", "--election-timeout", "500"]
 class ClusterMember(harness.Member):
     """A member of a cluster. `kind` is "ours", "go", or "other" for a second release of Go etcd."""
 
-    def __init__(self, directory, kind="ours", name="m0", extra=(), ceiling=True, **more):
+    def __init__(self, directory, kind="ours", name="m0", extra=(), ceiling=False, **more):
         self.kind = kind
         program = None if kind == "ours" else harness.go_program("etcd", kind)
         extra = list(extra) + (CEILING if kind == "ours" and ceiling else [])
@@ -68,9 +68,12 @@ class ClusterMember(harness.Member):
 
 
 class Cluster:
-    def __init__(self, folder, kinds=("ours", "ours", "ours"), extra=(), ceiling=True):
+    def __init__(self, folder, kinds=("ours", "ours", "ours"), extra=(), ceiling=None):
         """`extra` has flags for all members, or is a function that returns the flags for a kind. With `ceiling`, our members keep
-        the cluster version at that of this run's Go etcd. Without it, it is the highest version that all members support."""
+        the cluster version at that of this run's Go etcd. Without it, it is the highest version that all members support.
+        By default, only a cluster that starts with a Go member has the ceiling. One that a Go member joins later must ask for it."""
+        if ceiling is None:
+            ceiling = any(kind != "ours" for kind in kinds)
         Faults.injected = False
         self.folder, self.extra, self.ceiling = folder, extra, ceiling
         self.members = []

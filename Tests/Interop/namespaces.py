@@ -139,7 +139,7 @@ class HostCluster(Cluster):
     def make(self, kind):
         number = self.count
         self.count += 1
-        member = HostMember(self.folder / f"m{number}", kind, f"m{number}", self.extra)
+        member = HostMember(self.folder / f"m{number}", kind, f"m{number}", self.extra, self.ceiling)
         member.hosts, member.number = self.hosts, number
         member.wrapper = ["ip", "netns", "exec", self.hosts.names[number]]
         return member

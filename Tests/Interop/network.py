@@ -111,7 +111,7 @@ class PartitionedCluster(Cluster):
     def make(self, kind):
         name = f"m{self.count}"
         self.count += 1
-        member = RelayedMember(self.folder / name, kind, name, self.extra)
+        member = RelayedMember(self.folder / name, kind, name, self.extra, self.ceiling)
         member.relay = Relay(member.peer)
         return member
 

@@ -164,7 +164,7 @@ def take_over(cluster, position):
     """Replaces a member of Go's by one of ours on the same data directory."""
     taken = cluster.members[position]
     taken.stop()
-    heir = ClusterMember(taken.directory, "ours", taken.name, cluster.extra, ports=(taken.client, taken.peer))
+    heir = ClusterMember(taken.directory, "ours", taken.name, cluster.extra, cluster.ceiling, ports=(taken.client, taken.peer))
     heir.initial, heir.state = taken.initial, taken.state
     cluster.members[position] = heir
     heir.start(wait=False)
@@ -198,7 +198,7 @@ def _equal(left, right):
 
 @pytest.mark.parametrize("kinds,kind", [(("go",) * 3, "ours"), (("ours",) * 3, "go"), (("ours",) * 3, "ours")])
 def test_learner_joins_catches_up_and_is_promoted(tmp_path, kinds, kind):
-    with Cluster(tmp_path, kinds, extra=["--snapshot-count", "50"]) as cluster:
+    with Cluster(tmp_path, kinds, extra=["--snapshot-count", "50"], ceiling="go" in (*kinds, kind)) as cluster:
         for number in range(400):
             cluster.members[0].put(f"k{number % 40}", f"v{number}")
         learner = cluster.add(kind, learner=True)

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster import Cluster
+from harness import wait_for
 from processes import Faults
 
 SAMPLES = '''
@@ -87,3 +88,8 @@ def test_a_request_is_repeated_only_after_a_fault(tmp_path, call):
     Faults.injected = True
     call(member)
     assert not answers
+
+
+def test_a_cluster_without_go_members_has_the_version_that_users_have(tmp_path):
+    with Cluster(tmp_path, ["ours"]) as cluster:
+        wait_for(lambda: cluster.members[0].get("/version")[1]["etcdcluster"] == "3.7.0")

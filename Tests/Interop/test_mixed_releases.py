@@ -153,7 +153,7 @@ def test_a_new_member_gets_a_large_database_by_snapshot(tmp_path, first, joiner)
         patience = ["--election-timeout", "10000"] if kind == "ours" else []
         return ["--snapshot-count", "10", f"{prefix}snapshot-catchup-entries", "5"] + patience
 
-    with Cluster(tmp_path, (first,), extra=flags) as cluster:
+    with Cluster(tmp_path, (first,), extra=flags, ceiling=True) as cluster:
         origin = cluster.members[0]
         for number in range(40):
             origin.put(f"large{number}", str(number % 10) * 700_000, timeout=60)

@@ -44,7 +44,7 @@ class GrowingCluster(PartitionedCluster):
 @pytest.mark.depends_on_time("a leader that is elected meanwhile sends a snapshot of its own", only=["another leader", *ELECTION])
 def test_a_snapshot_survives_a_broken_connection(tmp_path, kind):
     """Our members get the rest over another connection. Go's get a new snapshot."""
-    with GrowingCluster(tmp_path, ("ours", "ours"), extra=["--snapshot-count", "5"]) as cluster:
+    with GrowingCluster(tmp_path, ("ours", "ours"), extra=["--snapshot-count", "5"], ceiling=kind == "go") as cluster:
         first = cluster.members[0]
         for number in range(12):
             first.put(f"large-{number}", str(number % 10) * 1_000_000)
