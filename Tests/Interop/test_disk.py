@@ -179,11 +179,11 @@ def test_a_damaged_file_is_named_in_the_log(tmp_path, where):
 
 
 def test_a_read_only_directory_prevents_a_start(tmp_path):
-    if os.geteuid() == 0:
-        pytest.skip("root may write anywhere")
+    # With this capability, root may write anywhere.
+    wrapper = ["setpriv", "--bounding-set=-dac_override", "--inh-caps=-dac_override"] if os.geteuid() == 0 else []
     folder = tmp_path / "data"
     folder.mkdir(mode=0o500)
-    member = harness.Member(folder)
+    member = harness.Member(folder, wrapper=wrapper)
     member.start(wait=False)
     assert member.process.wait(20) == 1
     assert "permission denied" in member.log_tail()
