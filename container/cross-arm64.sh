@@ -23,7 +23,7 @@ bootstrap() {
 mkdir -p "$work/programs"
 bootstrap "$compiler" --variant=apt --include=swiftlang,swiftlang-dev,g++,git,pkgconf
 bootstrap "$system" --variant=extract --architectures=arm64 \
-    --include="swiftlang-dev,libswiftlang,libc6-dev,libstdc++-15-dev,$(grep -e '-dev$' dev/debian-packages-build.txt | paste -sd,)"
+    --include="swiftlang-dev,libswiftlang,libc6-dev,libstdc++-15-dev,$(awk '$1 == "build" && $2 ~ /-dev$/ { print $2 }' dev/system-packages.txt | paste -sd,)"
 # clang takes the newest GCC that it finds, also one without C++ headers.
 for folder in "$system"/usr/lib/gcc/aarch64-linux-gnu/*; do [ -e "$folder/libstdc++.a" ] || rm -r "$folder"; done
 ln -sfn usr/lib "$system/lib"

@@ -1,27 +1,39 @@
 #!/bin/sh
-# Installs the missing Debian packages for one purpose: `install-tools.sh build`, `… lint`, `… test`, `… image`, `… page`, `… model` or `… arm64`.
+# Looks for what dev/system-packages.txt lists for one purpose. Installs what is missing if the machine has apt, and names it otherwise.
 set -eu
 cd "$(dirname "$0")/.."
-case "${1:-build}" in
-build) list=dev/debian-packages-build.txt ;;
-lint) list=dev/debian-packages-lint.txt ;;
-test) list=dev/debian-packages-test.txt ;;
-image) list=dev/debian-packages-image.txt ;;
-page) list=dev/debian-packages-page.txt ;;
-model) list=dev/debian-packages-model.txt ;;
-arm64) list=dev/debian-packages-arm64.txt ;;
+purpose=${1:-build}
+case "$purpose" in
+build | lint | test | image | page | model | arm64) ;;
 *) echo "usage: $0 build|lint|test|image|page|model|arm64" >&2; exit 2 ;;
 esac
-missing=""
-for package in $(grep -v '^#' "$list"); do
-    dpkg-query -W -f='${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing="$missing $package"
-done
-[ -z "$missing" ] && exit 0
-command -v apt-get >/dev/null || { echo "please install:$missing" >&2; exit 1; }
+fail() { printf '%s\n' "$@" >&2; exit 1; }
+
+[ "$(uname -s)" = Linux ] || fail "etcd, etcdctl, etcdutl and their tests need Linux: use a container or a virtual machine." \
+    "The client library is meant for macOS, too (see Documentation/LIBRARIES.md):" "    swift build --target EtcdClient"
+
+for_apt=""
+for_dnf=""
+needs_debian=""
+while read -r purposes apt dnf check; do
+    case ",$purposes," in *",$purpose,"*) ;; *) continue ;; esac
+    [ -n "$check" ] || check="dpkg-query -s $apt | grep 'Status: .* ok installed'"
+    # Only root has the folders sbin in its PATH.
+    if (PATH=$PATH:/usr/sbin:/sbin && eval "$check") </dev/null >/dev/null 2>&1; then continue; fi
+    for_apt="$for_apt $apt"
+    for_dnf="$for_dnf $dnf"
+    [ "$dnf" != - ] || needs_debian=yes
+done <dev/system-packages.txt
+[ -n "$for_apt" ] || exit 0
+
+if ! command -v apt-get >/dev/null; then
+    [ -z "$needs_debian" ] || fail "This target needs Debian, with these packages:$for_apt"
+    fail "Packages are missing. Run the line for your system as root, and try again:" "    apt-get install$for_apt" "    dnf install$for_dnf"
+fi
 sudo=""
 [ "$(id -u)" = 0 ] || sudo=sudo
-echo "Installing Debian packages:$missing"
+echo "Installing Debian packages:$for_apt"
 # Debian has no sudo by default, and sudo drops the caller's variables.
 # shellcheck disable=SC2086
-$sudo apt-get update -qq && $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >/dev/null ||
-    { echo "Run this as root, and try again: apt-get install$missing" >&2; exit 1; }
+$sudo apt-get update -qq && $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $for_apt >/dev/null ||
+    fail "Run this as root, and try again: apt-get install$for_apt"
