@@ -1,7 +1,11 @@
 #!/bin/sh
 # Searches all states of Tests/Model/members.pml with spin, and checks that each planted error breaks the promise that it should.
 # After a failure, `spin -t -p DEFINES members.pml` in .build/model prints the steps.
+# `check-model.sh NUMBER` makes only that search, and `check-model.sh --list` prints the numbers.
 set -eu
+chosen=${1:-}
+count=0
+known=""
 cd "$(dirname "$0")/.."
 mkdir -p .build/model
 cp Tests/Model/members.pml .build/model
@@ -9,6 +13,12 @@ cd .build/model
 
 # search ERRORS DEFINE…
 search() {
+    count=$((count + 1))
+    case "$chosen" in
+    --list) known=yes; echo "$count"; return ;;
+    "" | "$count") known=yes ;;
+    *) return 0 ;;
+    esac
     expected=$1
     shift
     spin "$@" -a members.pml >spin.log || { cat spin.log; exit 1; }
@@ -35,3 +45,4 @@ search 1 -DONLY=WRITES -DTAKES_OLD_ID
 search 1 -DONLY=HEALS -DREMOVES_BY_URL
 search 1 -DONLY=HEALS -DOWN_PLACE_IS_TAKEN
 search 1 -DONLY=HEALS -DEVICTED_STAYS_OUT
+[ -n "$known" ] || { echo "There is no search $chosen: the numbers are 1 to $count." >&2; exit 2; }

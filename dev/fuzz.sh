@@ -1,13 +1,21 @@
 #!/bin/sh
 # Builds the fuzz targets with libFuzzer and runs each for the given number of seconds. The input that causes a crash is kept in
-# .build/fuzz-corpus. usage: dev/fuzz.sh SECONDS [TARGET ...]
+# .build/fuzz-corpus. FUZZ_SEED is the fuzzer's seed.
+#
+#     dev/fuzz.sh [--skip-build] SECONDS [TARGET ...]
+#     dev/fuzz.sh --build | --list
 set -eu
 cd "$(dirname "$0")/.."
+mode=""
+case "${1:-}" in --build | --list | --skip-build) mode=$1; shift ;; esac
 seconds="${1:-60}"
 [ $# -gt 0 ] && shift
 targets="${*:-protobuf peer-streams wal snap bbolt http2 configuration gateway-json service-records tokens revocation-lists command-line client-frames trace-context backup-logs sealed-backups posted-snapshots times metrics-pages key-index access-logs client-limits}"
-SWIFT_ETCD_FUZZ=1 swift build -c release --scratch-path .build/fuzz --sanitize fuzzer --product EtcdFuzz
-program="$(SWIFT_ETCD_FUZZ=1 swift build -c release --scratch-path .build/fuzz --sanitize fuzzer --show-bin-path)/EtcdFuzz"
+[ "$mode" != --list ] || { echo "$targets"; exit; }
+[ "$mode" = --skip-build ] ||
+    SWIFT_ETCD_FUZZ=1 ${SWIFT:-swift} build -c release -debug-info-format none --scratch-path .build/fuzz --sanitize fuzzer --product EtcdFuzz
+[ "$mode" != --build ] || exit 0
+program=.build/fuzz/release/EtcdFuzz
 
 # The fuzzer hardly ever guesses long words. This dictionary has the string literals of the parsers, and the fields of all messages.
 mkdir -p .build/fuzz-corpus
@@ -22,7 +30,7 @@ for target in $targets; do
     corpus=".build/fuzz-corpus/$target"
     mkdir -p "$corpus"
     if FUZZ_TARGET="$target" "$program" "$corpus" -max_total_time="$seconds" -timeout=10 -rss_limit_mb=3000 -max_len=16384 -dict="$words" \
-        -print_final_stats=1 -artifact_prefix=".build/fuzz-corpus/$target-" >".build/fuzz-corpus/$target.log" 2>&1; then
+        -seed="${FUZZ_SEED:-0}" -print_final_stats=1 -artifact_prefix=".build/fuzz-corpus/$target-" >".build/fuzz-corpus/$target.log" 2>&1; then
         executed=$(sed -n 's/^stat::number_of_executed_units: //p' ".build/fuzz-corpus/$target.log")
         echo "$target: $executed inputs in $seconds s, nothing found"
     else

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Plants bugs in a copy of the services, and checks that the simulator finds each of them with the right checker.
 
-    dev/planted-bugs.py [--check] [NAME ...]
+    dev/planted-bugs.py [--check | --list | --build | --skip-build] [NAME ...]
 
 The copy is in .build/planted-bugs, so the sources need no hooks for bugs. One build contains all bugs, and the environment variable
 PLANTED_BUG switches one of them on. This command shows a run:
@@ -460,7 +460,7 @@ def update_copy(planted):
 
 def build():
     swift = shlex.split(os.environ.get("SWIFT", "swift"))
-    options = ["-c", "release", "-Xswiftc", "-enforce-exclusivity=unchecked", "--product", "simulate"]
+    options = ["-c", "release", "-debug-info-format", "none", "-Xswiftc", "-enforce-exclusivity=unchecked", "--product", "simulate"]
     if subprocess.run([*swift, "build", *options], cwd=COPY).returncode != 0:
         sys.exit("The copy does not compile. If the sources do, update the table in dev/planted-bugs.py.")
 
@@ -496,19 +496,27 @@ def search(bug):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--check", action="store_true", help="only check that the text of each bug occurs exactly once")
+    parser.add_argument("--list", action="store_true", help="only print the names of the bugs")
+    parser.add_argument("--build", action="store_true", help="only build the copy, and check that it is clean without a bug")
+    parser.add_argument("--skip-build", action="store_true", help="use the copy of an earlier --build")
     parser.add_argument("names", nargs="*", metavar="NAME", help="the bugs to search for (default: all)")
     arguments = parser.parse_args()
     if unknown := set(arguments.names) - {bug.name for bug in BUGS}:
         parser.error(f"unknown bugs: {' '.join(sorted(unknown))}")
     planted = planted_files()
-    if arguments.check:
+    if arguments.list:
+        print("\n".join(bug.name for bug in BUGS))
+    if arguments.check or arguments.list:
         return
-    update_copy(planted)
-    build()
-    for seed in range(1, CLEAN_SEEDS + 1):
-        if violation := simulate(seed):
-            sys.exit(f"seed {seed} fails without a planted bug: {violation}")
-    print(f"{CLEAN_SEEDS} seeds are clean without a planted bug", flush=True)
+    if not arguments.skip_build:
+        update_copy(planted)
+        build()
+        for seed in range(1, CLEAN_SEEDS + 1):
+            if violation := simulate(seed):
+                sys.exit(f"seed {seed} fails without a planted bug: {violation}")
+        print(f"{CLEAN_SEEDS} seeds are clean without a planted bug", flush=True)
+    if arguments.build:
+        return
     bugs = [bug for bug in BUGS if not arguments.names or bug.name in arguments.names]
     found = 0
     for bug in bugs:

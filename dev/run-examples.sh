@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the packages in Examples and runs each of them to its end. They use loopback only. The HTTP service needs an etcd, which is
-# built, too.
+# built, too, unless ETCD_UNDER_TEST names one.
 set -eu
 cd "$(dirname "$0")/.."
 root=$PWD
@@ -12,7 +12,8 @@ trap 'for pid in $pids; do kill "$pid" 2>/dev/null || true; wait "$pid" || true;
 
 # All packages share a folder, so that each module is compiled once.
 build() {
-    $swift build --package-path "$1" --scratch-path .build/examples --product "$2"
+    # shellcheck disable=SC2086
+    $swift build ${DEBUG_FLAGS:-} --package-path "$1" --scratch-path .build/examples --product "$2"
 }
 
 # Waits until a page contains a text.
@@ -31,10 +32,10 @@ timeout 60 .build/examples/debug/replicated-state-machine
 build Examples/EmbeddedMember embedded-member
 (cd "$folder" && timeout 60 "$root/.build/examples/debug/embedded-member")
 
-build . etcd
+[ -n "${ETCD_UNDER_TEST:-}" ] || build . etcd
 build Examples/HTTPService http-service
 etcd=http://127.0.0.1:12379
-timeout 120 .build/examples/debug/etcd --data-dir "$folder/etcd" --log-level error \
+timeout 120 "${ETCD_UNDER_TEST:-.build/examples/debug/etcd}" --data-dir "$folder/etcd" --log-level error \
     --listen-client-urls $etcd --advertise-client-urls $etcd \
     --listen-peer-urls http://127.0.0.1:12380 --initial-advertise-peer-urls http://127.0.0.1:12380 \
     --initial-cluster default=http://127.0.0.1:12380 &

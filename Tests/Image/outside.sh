@@ -2,7 +2,7 @@
 # Uses the project from outside its checkout. Each way needs a whole build, so only `make test-long` has them.
 #   install    the programs of `make install` store a key
 #   dependent  Examples/EmbeddedMember names the last commit by a git URL and a version, for which SwiftPM has stricter rules than
-#              for a path
+#              for a path; and so does a client that opts out of TLS
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 folder=$(mktemp -d)
@@ -35,12 +35,22 @@ dependent)
     cp -r swift-etcd/Examples/EmbeddedMember program
     cd program
     sed -i "s|name: \"swift-etcd\", path: \"../..\"|url: \"file://$folder/swift-etcd\", from: \"1.0.0\"|" Package.swift
+    # The examples have compiled the other packages there.
+    scratch=$root/.build/examples
     # shellcheck disable=SC2086
-    ${SWIFT:-swift} build ${DEBUG_FLAGS:-} --product embedded-member
+    build() { ${SWIFT:-swift} build ${DEBUG_FLAGS:-} --scratch-path "$scratch" --product "$1"; }
+    build embedded-member
     for count in 1 2; do
-        timeout 120 .build/debug/embedded-member >output
+        timeout 120 "$scratch/debug/embedded-member" >output
         grep -x "Runs so far: $count" output
     done
+
+    cp -r "$root/Tests/Image/WithoutTLS" "$folder"
+    cd "$folder/WithoutTLS"
+    sed -i "s|ADDRESS|file://$folder/swift-etcd|" Package.swift
+    build without-tls
+    [ "$(grep -c BoringSSL "$scratch/debug/without-tls.product/Objects.LinkFileList")" = 0 ] || { echo "BoringSSL is linked" >&2; exit 1; }
+    timeout 120 "$scratch/debug/without-tls" | grep 'built without its trait'
     ;;
 *) echo "usage: $0 install|dependent" >&2; exit 2 ;;
 esac

@@ -42,6 +42,8 @@ def pytest_collection_modifyitems(items):
     for item in items:
         if item.path.stem.removeprefix("test_") in UNOPTIMISED and not item.get_closest_marker("alone"):
             item.add_marker(pytest.mark.unoptimised)
+        if item.get_closest_marker("long") and not os.environ.get("ETCD_LONG_TESTS"):
+            item.add_marker(pytest.mark.skip(reason="ETCD_LONG_TESTS is not set"))
     if not harness.OURS:
         for item in items:
             item.add_marker(pytest.mark.skip(reason="ETCD_UNDER_TEST names no member to test"))

@@ -3,7 +3,6 @@ are marked `long` run only with `ETCD_LONG_TESTS` (`make auto-members`)."""
 
 import contextlib
 import json
-import os
 import shutil
 import subprocess
 import urllib.error
@@ -18,7 +17,7 @@ from test_discovery import DiscoveredMember, NameServer
 from test_disk import check
 from test_tls import Authority
 
-long = pytest.mark.skipif(not os.environ.get("ETCD_LONG_TESTS"), reason="ETCD_LONG_TESTS is not set")
+long = pytest.mark.long
 # A founder listens for five election timeouts. Only for members that are alone, or never get a leader.
 SHORT_LISTENING = ["--heartbeat-interval", "20", "--election-timeout", "100"]
 

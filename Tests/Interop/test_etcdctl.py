@@ -1,7 +1,6 @@
 """Tests our member with Go's etcdctl, by default of 3.5.1."""
 
 import json
-import os
 import re
 import time
 
@@ -91,10 +90,10 @@ def test_snapshot(member, tmp_path):
         assert len(ours.all_keys()) == 100
 
 
-@pytest.mark.skipif("ETCD_LONG_TESTS" not in os.environ, reason="takes a minute; set ETCD_LONG_TESTS")
+@pytest.mark.long
 def test_check_perf(member):
     result = etcdctl(member, "check", "perf", "--load", "s", check=False, timeout=150)
-    # The result depends on the machine, but no request may fail.
+    assert result.returncode == 0 and result.stdout.splitlines()[-1] == "PASS", result.stdout[-1000:] + result.stderr[-1000:]
     assert "Too many errors" not in result.stdout + result.stderr
 
 

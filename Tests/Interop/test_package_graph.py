@@ -66,4 +66,4 @@ def test_a_program_can_use_metrics_and_tracing_beside_the_libraries():
 @pytest.mark.skipif(not shutil.which("swift"), reason="no swift")
 @pytest.mark.parametrize("example", sorted(path.parent.name for path in ROOT.glob("Examples/*/Package.swift")))
 def test_the_graphs_of_the_examples_load(example):
-    assert "swift-protobuf" in dependencies(ROOT / "Examples" / example, ROOT / ".build/examples")
+    assert "swift-protobuf" in dependencies(ROOT / "Examples" / example, ROOT / ".build/example-graphs")

@@ -1,0 +1,42 @@
+"""The plugin of pytest for `make test-long`: runs tests in a seeded order, and begins no further one when the time is up."""
+
+import random
+import time
+
+import pytest
+
+START = time.monotonic()
+
+
+def pytest_addoption(parser):
+    parser.addoption("--share-seconds", type=float, help="begin no test after this time, except for the first")
+    parser.addoption("--share-seed", type=int, help="decides the order of the tests")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config, items):
+    # The tests of a class build on each other, so they stay together and in their order.
+    def place(item):
+        return random.Random(f"{config.getoption('share_seed')} {(item.parent if item.cls else item).nodeid}").random()
+
+    items.sort(key=place)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtestloop(session):
+    if session.testsfailed or not session.items:
+        return None
+    for item, following in zip(session.items, [*session.items[1:], None], strict=True):
+        item.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
+        if time.monotonic() - START > session.config.getoption("share_seconds"):
+            break
+    return True
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """The long tests run nowhere else, so none may be skipped."""
+    report = yield
+    if report.skipped:
+        report.outcome, report.longrepr = "failed", f"a long test cannot run here: {report.longrepr[2]}"
+    return report
