@@ -1,7 +1,7 @@
 # The targets that audit and publish a release. The Makefile includes this file.
 
 .PHONY: image-audit image-push release-files release release-index conda-tools test-install test-dependent test-arm \
-	test-chart test-chart-cluster
+	test-chart chart-cluster-tools test-chart-cluster
 
 image-audit: ## Fail if Debian has newer versions of pinned packages, or of those in the built images
 	$(IMAGETOOL) audit
@@ -27,7 +27,7 @@ image-push: ## Push the images with their signatures: REPOSITORY=host/name, TAGS
 test-install: ## Run the programs of `make install` outside the checkout
 	MAKE="$(MAKE)" Tests/Image/outside.sh install
 
-test-dependent: tools ## Build and run a program that names the last commit by a git URL
+test-dependent: tools ## Build and run programs that name the last commit by a git URL, with and without TLS
 	SWIFT="$(SWIFT)" DEBUG_FLAGS="$(DEBUG_FLAGS)" Tests/Image/outside.sh dependent
 
 test-arm: programs ## Build for arm64 on x86-64, and run a cluster of both architectures with qemu-user; needs root
@@ -39,13 +39,15 @@ test-arm: programs ## Build for arm64 on x86-64, and run a cluster of both archi
 test-chart: ## Lint and render the Helm chart, also with wrong values
 	@dev/install-chart-tools.sh helm-4
 	dev/test-environment.sh chart
-	.venv/bin/python -m pytest -q -rs Tests/Chart/test_rendering.py
+	$(PYTEST) -q Tests/Chart/test_rendering.py
 
-test-chart-cluster: programs ## Install, scale, upgrade and restore the Helm chart on a real API server, with pods in namespaces; needs root
+chart-cluster-tools:
 	@dev/install-tools.sh test
 	@dev/install-chart-tools.sh helm-3 helm-4 cluster
 	dev/test-environment.sh chart
-	ETCD_UNDER_TEST=$(PROGRAMS)/etcd .venv/bin/python -m pytest -v -rs --timeout 1800 Tests/Chart/test_releases.py
+
+test-chart-cluster: programs chart-cluster-tools ## Install, scale, upgrade and restore the Helm chart on a real API server, with pods in namespaces; needs root
+	ETCD_UNDER_TEST=$(PROGRAMS)/etcd .venv/bin/python -m pytest -v --timeout 1800 Tests/Chart/test_releases.py
 
 conda-tools:
 	@dev/install-conda-tools.sh

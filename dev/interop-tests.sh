@@ -11,10 +11,11 @@ trap 'rm -f "$again"' EXIT
 status=0
 # Debug programs keep the cores busy sooner. harness.py has ports for four processes.
 if [ "$2" = unoptimised ]; then processes=2; else processes=4; fi
+report=.build/reports/interop-$(basename "${1:-programs}")
 run() { "${PYTHON:-.venv/bin/python}" -m pytest -q --timeout 600 "$@" Tests/Interop || status=1; }
 
-run --list-second-run="$again" -m "not alone$marks" --numprocesses "$processes" --dist loadfile
+run --list-second-run="$again" -m "not alone$marks" --numprocesses "$processes" --dist loadfile --junitxml="$report.xml"
 # Those that run alone judge processor time and memory, which say nothing without optimisation.
-[ "$2" = unoptimised ] || run --list-second-run="$again" -m "alone$marks"
+[ "$2" = unoptimised ] || run --list-second-run="$again" -m "alone$marks" --junitxml="$report-alone.xml"
 [ ! -s "$again" ] || run --second-run="$again"
 exit "$status"

@@ -1,17 +1,23 @@
 #!/bin/sh
-# Makes the named targets one after the other, also after a failure, and says how far it is and how long each took.
+# Makes the named targets one after the other, also after a failure, and says how far it is and how long each took. Targets that are
+# joined by + run side by side. The lines of the summary are also added to .build/reports/steps.txt.
 cd "$(dirname "$0")/.." || exit
+mkdir -p .build/reports
 status=0
 number=0
 summary=""
-for target in "$@"; do
+for step in "$@"; do
     number=$((number + 1))
-    echo "== step $number of $#: make $target"
+    targets=$(echo "$step" | tr + ' ')
+    echo "== step $number of $#: make $targets"
     start=$(date +%s)
     result=passed
-    "${MAKE:-make}" --no-print-directory "$target" || { result=FAILED; status=1; }
-    summary="$summary== make $target $result after $(($(date +%s) - start)) s
+    flags=""
+    [ "$targets" = "$step" ] || flags="--jobs --keep-going --output-sync"
+    # shellcheck disable=SC2086
+    "${MAKE:-make}" --no-print-directory $flags $targets || { result=FAILED; status=1; }
+    summary="$summary== make $targets $result after $(($(date +%s) - start)) s
 "
 done
-printf '%s' "$summary"
+printf '%s' "$summary" | tee -a .build/reports/steps.txt
 exit "$status"

@@ -33,6 +33,11 @@ jobs:
         run: git checkout "$(git tag --list 'v*' --sort=-version:refname | sed -n 1p)"
       - if: github.event_name == 'schedule'
         run: make image-update-lock
+      # The tests install the scanners with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: make image-test
       - run: make release-files
       - run: tar -C .build-image -czf "release-$(dpkg --print-architecture).tar.gz" release

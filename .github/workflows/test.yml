@@ -13,15 +13,35 @@ jobs:
       fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        # The release of Go etcd that the tests compare with. They install 3.5.1 themselves.
+        go-etcd: [3.5.1, 3.7.1]
     runs-on: ${{ matrix.runner }}
     container:
       image: swift:6.3.1-bookworm
       # The tests create namespaces, mounts and containers.
       options: --privileged
+    env:
+      # A runner keeps nothing.
+      CHECK_CACHE: ""
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq make python3 python3-venv
+      - run: apt-get update -qq && apt-get install -y -qq make python3 python3-venv curl
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - run: make ${{ github.event_name == 'schedule' && 'test-long' || 'test test-release' }}
+      # The tests install Helm, Kubernetes and the scanners with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - name: Install Go etcd
+        if: matrix.go-etcd != '3.5.1'
+        working-directory: /opt
+        run: |
+          name=etcd-v${{ matrix.go-etcd }}-linux-$(dpkg --print-architecture)
+          release=https://github.com/etcd-io/etcd/releases/download/v${{ matrix.go-etcd }}
+          curl -fsSL --remote-name-all "$release/$name.tar.gz" "$release/SHA256SUMS"
+          sha256sum --check --ignore-missing SHA256SUMS
+          tar --no-same-owner -xf "$name.tar.gz"
+          echo "ETCD_GO_PROGRAMS=$PWD/$name" >>"$GITHUB_ENV"
+      - run: ${{ github.event_name == 'schedule' && 'make test-long' || '.ci/run' }}

@@ -11,6 +11,8 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "container"))
 sys.dont_write_bytecode = True
+# dev/unpack-program.sh puts programs here.
+os.environ["PATH"] += f":{ROOT}/.build-image/bin"
 
 from imagetool.layout import Layout  # noqa: E402
 

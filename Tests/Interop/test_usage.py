@@ -246,10 +246,10 @@ def test_dashboard_and_alerts_use_metrics_that_exist(tmp_path):
     assert not missing
 
 
-PROMTOOL = shutil.which("promtool") or shutil.which(MONITORING.parents[1] / ".build-image/promtool")
+PROMTOOL = shutil.which("promtool") or shutil.which(MONITORING.parents[1] / ".build-image/bin/promtool")
 
 
-@pytest.mark.skipif(not PROMTOOL, reason="there is no promtool; dev/install-promtool.sh installs it")
+@pytest.mark.skipif(not PROMTOOL, reason="there is no promtool; `make interop-tools` installs it")
 def test_alerts_are_valid():
     checked = subprocess.run([PROMTOOL, "check", "rules", str(MONITORING / "alerts.yaml")], capture_output=True, text=True)
     assert checked.returncode == 0 and "21 rules found" in checked.stdout, checked.stdout + checked.stderr
