@@ -38,10 +38,14 @@ jobs:
         if: matrix.go-etcd != '3.5.1'
         working-directory: /opt
         run: |
-          name=etcd-v${{ matrix.go-etcd }}-linux-$(dpkg --print-architecture)
-          release=https://github.com/etcd-io/etcd/releases/download/v${{ matrix.go-etcd }}
-          curl -fsSL --remote-name-all "$release/$name.tar.gz" "$release/SHA256SUMS"
-          sha256sum --check --ignore-missing SHA256SUMS
-          tar --no-same-owner -xf "$name.tar.gz"
-          echo "ETCD_GO_PROGRAMS=$PWD/$name" >>"$GITHUB_ENV"
+          unpack() {
+            name=etcd-v$2-linux-$(dpkg --print-architecture)
+            release=https://github.com/etcd-io/etcd/releases/download/v$2
+            curl -fsSL --remote-name-all "$release/$name.tar.gz" "$release/SHA256SUMS"
+            sha256sum --check --ignore-missing SHA256SUMS
+            tar --no-same-owner -xf "$name.tar.gz"
+            echo "$1=$PWD/$name" >>"$GITHUB_ENV"
+          }
+          unpack ETCD_GO_PROGRAMS ${{ matrix.go-etcd }}
+          unpack ETCD_GO_OTHER_PROGRAMS 3.6.14
       - run: ${{ github.event_name == 'schedule' && 'make test-long' || '.ci/run' }}
