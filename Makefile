@@ -103,7 +103,7 @@ test: ## Check the format, and run the tests of the libraries and programs, with
 	@MAKE="$(MAKE)" dev/steps.sh lint test-tooling debug-build unit interfaces interop-debug
 
 test-release: ## Test the optimised programs, simulator, images, package, chart and status page, compile the fuzz targets and benchmarks, and report the audit
-	@MAKE="$(MAKE)" dev/steps.sh programs simulation-suite interop-release image-test test-chart test-page extra-builds
+	@MAKE="$(MAKE)" dev/steps.sh programs interop-release image-test+simulation-suite+extra-builds test-chart test-page
 	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
 
 report: ## Print the times of `make test test-release`, and fail if they have skipped a test that Tests/skips.txt does not list
@@ -175,7 +175,7 @@ lint: ## Check the format, new Python files, and that the planted bugs still mat
 protos: ## Regenerate the Swift code from Protos/
 	dev/generate-protos.sh
 
-clean: ## Remove everything that was built, and the Python environment
+clean: ## Remove everything that was built in this checkout, and the Python environment
 	rm -rf .build .build-image .venv
 
 fuzz: ## Run every fuzz target for a time: SECONDS=time for each (default 600); needs libFuzzer, which is part of Swift's toolchain
@@ -202,7 +202,7 @@ image-check: ## Check all hashes and signatures of a release: PUBLIC=public key
 image-update-lock: image-tools ## Pin the current versions of the Debian and Swift packages
 	$(IMAGETOOL) update-lock
 
-image-test: image-tools ## Build and test the images and the Debian package
+image-test: programs image-tools ## Build and test the images and the Debian package
 	@dev/install-tools.sh test
 	dev/test-environment.sh image
 	dev/install-cosign.sh

@@ -46,8 +46,10 @@ def build(debian):
         product.unlink(missing_ok=True)
     compile_product(recipe.PRODUCT)
     check_pins()
-    shutil.rmtree(PROGRAMS, ignore_errors=True)
-    PROGRAMS.mkdir(parents=True)
+    PROGRAMS.mkdir(parents=True, exist_ok=True)
+    # The simulator in this folder may be in use.
+    for name in recipe.PROGRAMS:
+        (PROGRAMS / name).unlink(missing_ok=True)
     first, *others = recipe.PROGRAMS
     strip(product, PROGRAMS / first)
     for name in others:
