@@ -13,7 +13,7 @@ seconds="${1:-60}"
 targets="${*:-protobuf peer-streams wal snap bbolt http2 configuration gateway-json service-records tokens revocation-lists command-line client-frames trace-context backup-logs sealed-backups posted-snapshots times metrics-pages key-index access-logs client-limits}"
 [ "$mode" != --list ] || { echo "$targets"; exit; }
 [ "$mode" = --skip-build ] ||
-    SWIFT_ETCD_FUZZ=1 ${SWIFT:-swift} build -c release -debug-info-format none --scratch-path .build/fuzz --sanitize fuzzer --product EtcdFuzz
+    SWIFT_ETCD_FUZZ=1 ${SWIFT:-swift} build -c release --scratch-path .build/fuzz --sanitize fuzzer --product EtcdFuzz
 [ "$mode" != --build ] || exit 0
 program=.build/fuzz/release/EtcdFuzz
 
