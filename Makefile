@@ -33,6 +33,7 @@ help: ## Show this list
 
 tools: ## Look for the C libraries that the build needs; install missing ones with apt, or name their packages
 	@dev/install-tools.sh build
+	@command -v $(firstword $(SWIFT)) >/dev/null || { echo "$(firstword $(SWIFT)) is missing: install Swift 6.3 from swift.org." >&2; exit 1; }
 
 build: tools ## Build the optimised programs: one file with the names etcd, etcdctl and etcdutl
 	$(SWIFT) build $(OPTIMISED) --product etcd-programs
@@ -52,7 +53,9 @@ debug-build: tools ## Build the programs and the Swift tests without optimisatio
 
 unit: debug-build ## Run unit, scenario and property tests: FILTER=a part of the name of a module, suite or function
 ifdef FILTER
-	$(SWIFT_TEST) --filter '$(FILTER)'
+	@SWIFT_ETCD_LOAD=1 $(SWIFT) test list $(DEBUG_FLAGS) --skip-build | grep -E '$(value FILTER)' >/dev/null || \
+		{ echo 'No test matches $(value FILTER).' >&2; exit 2; }
+	$(SWIFT_TEST) --filter '$(value FILTER)'
 else
 	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests --xunit-output $(REPORTS)/swift-unit.xml
 	@# Simulations would keep all threads busy, so that timeouts in the other tests expire.

@@ -3,7 +3,8 @@
 
     ETCD_GO_PROGRAMS=FOLDER Benchmarks/compare.py --ours .build/release/etcd --load .build/release/load
 
-It takes about four minutes. With --cases or --baseline it only prints, so that all figures of the pages come from one whole run.
+It takes about four minutes. With --cases, --baseline or another release than 3.7 it only prints, so that all figures of the pages come
+from one whole run.
 """
 
 import argparse
@@ -267,7 +268,7 @@ def main() -> None:
         rows.append(compare((CASES | MORE_CASES)[name], options))
         print(rows[-1].line(), flush=True)
     print("".join(f"\n{note}" for row in rows for note in row.notes(peer)))
-    if not options.cases and not options.baseline:
+    if not options.cases and peer.startswith("Go etcd 3.7."):
         pages.write(rows, peer, method)
 
 

@@ -1,23 +1,24 @@
 #!/bin/sh
 # Runs a command in a copy of this checkout that the machine keeps, with its builds and tools. SwiftPM compiles a file again if its path
-# or its time has changed, so a new clone could reuse nothing. The copy has the uncommitted changes, but no file that git ignores.
+# or its time has changed, so a new clone could reuse nothing. The copy has the uncommitted changes, but no new file that .gitignore names.
 #
 # CHECK_CACHE names another folder for the copy. If it is empty, the command runs in the checkout itself.
 set -eu
-[ $# -gt 0 ] || { echo "usage: $0 COMMAND [ARGUMENT...]" >&2; exit 2; }
-cd "$(dirname "$0")/.."
+case "${1:--}" in -*) echo "usage: $0 COMMAND [ARGUMENT...]" >&2; exit 2 ;; esac
 cache=${CHECK_CACHE-${XDG_CACHE_HOME:-$HOME/.cache}/swift-etcd}
-if [ -z "$cache" ] || [ ! -e .git ]; then exec "$@"; fi
+[ -z "$cache" ] || cache=$(realpath -m "$cache")
+cd "$(dirname "$0")/.."
+[ -n "$cache" ] || exec env "$@"
+[ -e .git ] && git rev-parse -q --verify HEAD >/dev/null || { echo "Running in place, because git has no commit here"; exec env "$@"; }
 # A hook of git sets variables that would direct the commands below at the checkout.
 # shellcheck disable=SC2046
 unset $(git rev-parse --local-env-vars)
 origin=$(pwd -P)
-mkdir -p "$cache"
-cd "$cache"
-copy=$(pwd -P)/checkout
+copy=$cache/checkout
 case "$copy" in "$origin"/*) echo "CHECK_CACHE must name a folder outside $origin" >&2; exit 2 ;; esac
-exec 9>>checkout.lock
-flock -n 9 || { echo "Waiting for another command that runs in $copy"; flock 9; }
+mkdir -p "$cache"
+exec 9>>"$copy.lock"
+flock -n 9 || { echo "Waiting for another command that runs in $copy; another CHECK_CACHE would not wait"; flock 9; }
 if [ ! -e "$copy" ]; then
     git init -q "$copy"
     touch "$copy/.git/is-a-copy"
@@ -36,4 +37,4 @@ git read-tree --reset -u "$tree"
 git reset -q FETCH_HEAD
 echo "Running in $copy"
 # A process that the command leaves behind must not hold the lock.
-CHECK_CACHE='' "$@" 9>&-
+env CHECK_CACHE= "$@" 9>&-

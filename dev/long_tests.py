@@ -126,8 +126,10 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=random.randint(1, SEED_MAX))
     parser.add_argument("--simulations", type=int, default=SEED_MAX, help="the most clusters to simulate of each kind")
     options = parser.parse_args()
-    if not 0 < options.minutes < math.inf or options.simulations < 1:
-        parser.error("the minutes and the number of simulations must be above 0")
+    if not 0 < options.minutes < math.inf:
+        parser.error("the minutes must be above 0")
+    if options.simulations < 1:
+        parser.error("the number of simulations must be above 0")
     if not 1 <= options.seed <= SEED_MAX:
         parser.error(f"the seed must be between 1 and {SEED_MAX}")
     # Tests with processes mostly wait, and searches keep one core busy, so the two lists run side by side. Each ends with short cases.

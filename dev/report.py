@@ -5,6 +5,7 @@ It reads the JUnit files that the targets leave in .build/reports. A test that o
 """
 
 import argparse
+import re
 import sys
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
@@ -39,12 +40,12 @@ def results(path: Path) -> list[Result]:
 def allowed_skips(path: Path) -> list[tuple[str, str]]:
     """Returns patterns of names, each with the reason that the test must give."""
     found = []
-    for number, line in enumerate(path.read_text("utf-8-sig").splitlines(), 1):
-        words = line.strip().split(maxsplit=1)
-        if not words or words[0].startswith("#"):
+    for number, line in enumerate(path.read_text("utf-8-sig", errors="replace").splitlines(), 1):
+        words = re.split(r"\s{2,}|\t", line.strip(), maxsplit=1)
+        if not words[0] or words[0].startswith("#"):
             continue
         if len(words) == 1:
-            sys.exit(f"{path}:{number}: the reason is missing")
+            sys.exit(f"{path}:{number}: the reason is missing; it follows the name after two spaces")
         # Brackets enclose a test's parameters, and are no set of characters.
         found.append((words[0].replace("[", "[[]"), words[1]))
     return found
@@ -59,7 +60,7 @@ def main() -> None:
     files = {path: results(path) for path in sorted(options.reports.glob("*.xml"))}
     tests = [test for found in files.values() for test in found]
     if not tests:
-        sys.exit(f"{options.reports} has no results. Run `make test test-release` first.")
+        sys.exit(f"{options.reports} has no results. Run `make test test-release` first; after .ci/run, use `dev/in-cache.sh make report`.")
 
     # Swift Testing begins all tests at once, so that their times are mostly waits for a thread.
     timed = [test for path, found in files.items() if not path.name.startswith("swift-") for test in found]

@@ -296,7 +296,7 @@ def test_a_new_member_and_a_recovered_cluster_know_their_history(tmp_path):
     assert len(histories(backup)) == 1
     second.directory.rename(old)
 
-    member = harness.Member(tmp_path / "recovered", extra=harness.ceiling() + writes)
+    member = harness.Member(tmp_path / "recovered", extra=writes)
     peer = f"http://127.0.0.1:{member.peer}"
     run(UTL, "recover", "--survivors", old, "--data-dir", member.directory, f"--initial-cluster=default={peer}",
         "--initial-advertise-peer-urls", peer)

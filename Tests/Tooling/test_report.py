@@ -9,7 +9,7 @@ from support import ROOT, run
 SAMPLE = """
 import os, pytest
 
-@pytest.mark.parametrize("kind", ["go"])
+@pytest.mark.parametrize("kind", ["old go"])
 @pytest.mark.skipif("TOOL" not in os.environ, reason="no tool")
 def test_one(kind): pass
 """
@@ -26,11 +26,11 @@ def report(folder, skips=""):
 
 
 @pytest.mark.parametrize("skips, status, text", [
-    ("", 1, "test_sample.test_one[go]  no tool"),
+    ("", 1, "test_sample.test_one[old go]  no tool"),
     ("test_sample.*  no root", 1, "does not list"),
     ("test_other.*  no tool", 1, "does not list"),
     ("test_sample.*", 1, "skips:1: the reason is missing"),
-    ("\ufeff# Why.\r\n\r\ntest_sample.test_one[go]\tno tool \r\n", 0, "1 were skipped"),
+    ("\ufeff# Why.\r\n\r\ntest_sample.test_one[old go]\tno tool \r\n", 0, "1 were skipped"),
 ])
 def test_name_and_reason_must_be_listed(tmp_path, skips, status, text):
     step(tmp_path, "first")
