@@ -152,21 +152,21 @@ def main() -> None:
     LOGS.mkdir(parents=True)
     print(f"== make test-long MINUTES={options.minutes:g} SEED={options.seed}; the logs are in {ROOT / LOGS}", flush=True)
     start, seconds = time.monotonic(), options.minutes * 60
+    passed: set[str] = set()
     for name, command in BUILDS.items():
         begun = time.monotonic()
-        if not run(name, command):
-            sys.exit(1)
-        print(f"== {name} passed after {time.monotonic() - begun:.0f} s", flush=True)
+        if run(name, command):
+            passed.add(name)
+            print(f"== {name} passed after {time.monotonic() - begun:.0f} s", flush=True)
     deadline = max(start + seconds, time.monotonic() + seconds / 2)
     if deadline > start + seconds:
         print(f"== The builds took more than half of the time, so this run needs {(deadline - start) / 60:.0f} minutes.", flush=True)
 
-    passed: set[str] = set()
     beside = threading.Thread(target=run_parts, args=(searches, options.seed, deadline, passed), daemon=True)
     beside.start()
     run_parts(waiting, options.seed, deadline, passed)
     beside.join()
-    failed = [part.name for part in waiting + searches if part.name not in passed]
+    failed = [name for name in [*BUILDS, *(part.name for part in waiting + searches)] if name not in passed]
     print(f"== SEED={options.seed}, {(time.monotonic() - start) / 60:.1f} minutes: {len(passed)} parts passed, {len(failed)} failed")
     if failed:
         sys.exit(f"FAILED: {', '.join(failed)}")

@@ -135,7 +135,7 @@ BUGS = [
         file="Services/AuthService.swift",
         text="proposer.propose(kind, request, metadata,",
         replacement="""var metadata = metadata
-            if PLANTED { metadata.user = AuthStore.rootName }
+            if PLANTED { metadata.user = Bytes(AuthStore.rootName) }
             proposer.propose(kind, request, metadata,""",
         checker="access control",
         first_seed=2,
