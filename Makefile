@@ -35,9 +35,9 @@ tools: ## Look for the C libraries that the build needs; install missing ones wi
 	@dev/install-tools.sh build
 	@command -v $(firstword $(SWIFT)) >/dev/null || { echo "$(firstword $(SWIFT)) is missing: install Swift 6.3 from swift.org." >&2; exit 1; }
 
-build: tools ## Build the optimised programs: one file with the names etcd, etcdctl and etcdutl
-	$(SWIFT) build $(OPTIMISED) --product etcd-programs
-	for name in etcd etcdctl etcdutl; do ln -f $(RELEASE)/etcd-programs $(RELEASE)/$$name || exit; done
+build: tools ## Build the optimised programs
+	@# The first product has the modules of the three others, so that all compile side by side.
+	for name in etcd-programs etcd etcdctl etcdutl; do $(SWIFT) build $(OPTIMISED) --product $$name || exit; done
 
 run: tools ## Build the programs, and start a member with etcd's defaults
 	@test -x $(RELEASE)/etcd || echo "The first build takes ten minutes or more on two cores. SwiftPM shows how far it is."

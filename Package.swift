@@ -418,7 +418,7 @@ let package = Package(
         .executable(name: "etcd", targets: ["EtcdMain"]),
         .executable(name: "etcdctl", targets: ["EtcdctlMain"]),
         .executable(name: "etcdutl", targets: ["EtcdutlMain"]),
-        // All three programs in one executable, for `make build`, images and packages.
+        // All three programs in one executable, for images and packages.
         .executable(name: "etcd-programs", targets: ["EtcdProgramsMain"]),
         .executable(name: "raft-scenarios", targets: ["EtcdRaftScenariosMain"]),
         .executable(name: "simulate", targets: ["EtcdSimulateMain"]),

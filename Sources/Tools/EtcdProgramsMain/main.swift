@@ -1,4 +1,4 @@
-// etcd, etcdctl and etcdutl in one executable, because they share most of their code. The name by which
+// etcd, etcdctl and etcdutl in one executable for images and packages, because they share most of their code. The name by which
 // the executable is called selects the program; any other name runs etcd, unless the first argument names a program.
 
 import Dispatch
