@@ -55,7 +55,7 @@ BUGS = [
         text="if request.serializable {\n",
         replacement="if request.serializable || (PLANTED && member.isLeader) {\n",
         checker="linearizability",
-        first_seed=25,
+        first_seed=27,
     ),
     Bug(
         name="readWithoutPermission",
@@ -73,7 +73,7 @@ BUGS = [
         text="waiting.append(read)",
         replacement="if PLANTED, let id = observed, requested[id] != nil { requested[id]?.append(read) } else { waiting.append(read) }",
         checker="linearizability",
-        first_seed=142,
+        first_seed=171,
     ),
     Bug(
         name="repeatProposalForNewLeader",
@@ -118,7 +118,7 @@ BUGS = [
         replacement="""if PLANTED, let lease = member.lessor.leases[keepAlive.lease] { return respond(to: keepAlive, .success(lease.grantedTTL)) }
             forwarder.forward(.renewLease(""",
         checker="lease time",
-        first_seed=5,
+        first_seed=6,
     ),
     Bug(
         name="renewWithoutPermission",
@@ -127,7 +127,7 @@ BUGS = [
         text="try authorize(.write, keysOf: id, metadata)",
         replacement="if !PLANTED { try authorize(.write, keysOf: id, metadata) }",
         checker="access control",
-        first_seed=11,
+        first_seed=12,
     ),
     Bug(
         name="changeUsersAsRoot",
@@ -157,7 +157,7 @@ BUGS = [
         text="try member.authorize(.administration, promotion.metadata)",
         replacement="if !PLANTED { try member.authorize(.administration, promotion.metadata) }",
         checker="access control",
-        first_seed=282,
+        first_seed=297,
     ),
     Bug(
         name="respondBeforeRemoval",
@@ -167,7 +167,7 @@ BUGS = [
         replacement="""propose(ConfChange(type: .removeNode, nodeID: id), then: .memberChanged(writer))
             if PLANTED { respond(with: member.membership.members, writer) }""",
         checker="membership",
-        first_seed=60,
+        first_seed=100,
     ),
     Bug(
         name="lockAsSecondInQueue",
@@ -212,7 +212,7 @@ BUGS = [
         text="if isSerializable {",
         replacement="if isSerializable || PLANTED {",
         checker="linearizability",
-        first_seed=1,
+        first_seed=3,
     ),
     Bug(
         name="streamAtOnce",
@@ -230,7 +230,7 @@ BUGS = [
         text="guard reads.isLeadershipFresh(member.now) else",
         replacement="guard reads.isLeadershipFresh(member.now) || PLANTED else",
         checker="lease time",
-        first_seed=431,
+        first_seed=559,
     ),
     Bug(
         name="renewLaterWithoutConfirmation",
@@ -239,7 +239,7 @@ BUGS = [
         text="if reads.isLeadershipFresh(member.now) {",
         replacement="if reads.isLeadershipFresh(member.now) || PLANTED {",
         checker="lease time",
-        first_seed=15,
+        first_seed=399,
     ),
     Bug(
         name="revokeWithoutConfirmation",
@@ -248,7 +248,7 @@ BUGS = [
         text="if !expired.isEmpty {",
         replacement="if PLANTED { return revokeIfStillExpired(expired) }\nif !expired.isEmpty {",
         checker="lease time",
-        first_seed=60,
+        first_seed=127,
     ),
     Bug(
         name="keepCheckpointAtRenewal",
@@ -257,7 +257,7 @@ BUGS = [
         text="guard result.hasCheckpoint else",
         replacement="guard result.hasCheckpoint, !PLANTED else",
         checker="lease time",
-        first_seed=255,
+        first_seed=287,
     ),
     Bug(
         name="timeToLiveWithoutConfirmation",
@@ -266,7 +266,7 @@ BUGS = [
         text="if member.isLeader { return reads.wait(",
         replacement="if PLANTED, member.isLeader { return respondAsLeader(to: call) }\nif member.isLeader { return reads.wait(",
         checker="lease time",
-        first_seed=31,
+        first_seed=75,
     ),
     Bug(
         name="acceptWrongPassword",
@@ -284,7 +284,7 @@ BUGS = [
         text="where member.authRevision != revision",
         replacement="where member.authRevision != revision && !PLANTED",
         checker="access control",
-        first_seed=18,
+        first_seed=23,
     ),
     Bug(
         name="refuseNewToken",
@@ -302,7 +302,7 @@ BUGS = [
         text="if refusal == .invalidAuthToken {",
         replacement="if refusal == .invalidAuthToken || PLANTED {",
         checker="access control",
-        first_seed=6,
+        first_seed=37,
     ),
     Bug(
         name="lockAfterExpiry",
