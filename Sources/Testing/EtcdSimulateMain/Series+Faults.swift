@@ -17,6 +17,7 @@ extension Series {
             Series("clusters with authentication keep every promise under faults", authentication),
             Series("a member with a damaged database gives no wrong answer, and repairs itself", damage),
             Series("some runs of the long search keep every promise", search),
+            Series("an entry that is committed as a run ends reaches all members") { $0.run(.varied(seed: 600_340_871)) },
         ]
     }
 

@@ -7,6 +7,9 @@ extension Series {
         [
             Series("a first installation that is interrupted at any step gives one cluster", interruptions),
             Series("members that lose their disks at random keep every promise, and heal", lostDisks),
+            Series("a voter with a damaged log that a recovery has removed joins again once its directory is deleted") { findings in
+                for seed: UInt64 in [600_340_595, 700_000_705] { findings.run(JoiningPlan.random.settings(seed: seed)) }
+            },
         ]
     }
 

@@ -123,8 +123,19 @@ package final class Simulation {
         areClientsPaused = true
         if !plans.isEmpty, !settings.hasFaults { try sendOverdueCalls() }
         let quietSeconds = max(settings.catchUpSeconds, plans.isEmpty ? 0 : Self.cleanUpSeconds)
-        try run(until: now + .milliseconds(UInt64(quietSeconds) * 1000))
+        try settle(until: now + .milliseconds(UInt64(quietSeconds) * 1000))
         try checkEnd()
+    }
+
+    /// Members also propose without a client, so an entry may be on its way at `end`. Such an entry gets one heartbeat to reach all
+    /// members. One that lacks an older entry gets no further time.
+    private func settle(until end: VirtualTime) throws(Violation) {
+        let heartbeat = VirtualTime.milliseconds(100)
+        var applied: Set<UInt64> { Set(members.filter { !$0.isRemoved && $0.incarnation > 0 }.map { $0.state?.appliedIndex ?? 0 }) }
+        try run(until: end - heartbeat)
+        let older = applied.max() ?? 0
+        try run(until: end)
+        if applied.allSatisfy({ $0 >= older }) { try run(until: end + heartbeat) { applied.count == 1 } }
     }
 
     func run(until end: VirtualTime, or isDone: () -> Bool = { false }) throws(Violation) {

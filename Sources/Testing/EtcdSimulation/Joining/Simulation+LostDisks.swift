@@ -208,16 +208,22 @@ extension Simulation {
     /// - Returns: false if the cluster has lost too much to heal. The checkers of safety have then watched it try.
     private func awaitHealing() throws(Violation) -> Bool {
         var stuckSeconds = 0
+        var givenUp: Set<MemberID> = []
         for _ in 0..<Self.healingSecondsMax {
             try run(until: now + .milliseconds(1000)) { isWhole }
             if isWhole { return true }
             if joining.isHistoryLost { return false }
+            // A voter with a damaged log that the operator's recovery has removed waits, and asks for the deletion of its directory.
+            for member in members where member.marks.isLogDamaged && givenUp.contains(member.id) {
+                if survivors.contains(where: { $0.state?.membership.removed.contains(member.id) == true }) { loseDisk(of: member) }
+            }
             // A learner that asked for its promotion just after its founder was lost keeps its data, and the others wait.
             let clusters = Set(members.compactMap { standing(of: $0)?.cluster?.id })
             stuckSeconds = keepsMajority() && clusters.count == 1 ? 0 : stuckSeconds + 1
             guard stuckSeconds == Self.patienceSeconds else { continue }
             stuckSeconds = 0
             if !callOperator() { return false }
+            givenUp.formUnion(members.flatMap(\.lostVoters))
         }
         throw Violation(checker: "healing", text: "not all members are voters: \(summary)")
     }
