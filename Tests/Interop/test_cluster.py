@@ -277,6 +277,7 @@ def test_a_member_without_its_data_does_not_start(tmp_path):
         victim.start(wait=False)
         assert victim.process.wait(60) == 1
         assert "has already been bootstrapped" in victim.log()
+        assert f'it has no WAL","wal-dir":"{victim.directory}/member/wal"' in victim.log()
 
 
 def test_joining_with_a_wrong_list_of_members_is_refused(tmp_path):

@@ -382,6 +382,8 @@ package final class EtcdServer {
             if members.count > 1,
                 lookup.isBootstrapped(members, name: configuration.name, id: id, timeout: max(.seconds(1), election))
             {
+                // The error has etcd's text, which does not say what is missing.
+                logger.warn("the cluster knows this member, but it has no WAL", [.string("wal-dir", configuration.effectiveWALDirectory)])
                 throw ServerStartError(description: "member \(hexadecimal(id)) has already been bootstrapped")
             }
             if !cluster.discovery.endpoints.isEmpty {
