@@ -387,8 +387,9 @@ class Sequence:
             # The members try to complete the backup.
             for member in self.writers:
                 member.stop()
-        victim.process.poll()
         self.kill()
+        # It may also end while the others are killed.
+        victim.process.poll()
         self.disk.unlink()
         self.start()
 
