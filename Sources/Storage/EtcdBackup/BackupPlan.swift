@@ -261,7 +261,7 @@ extension BackupDirectory {
         for chain in catalog.chains.reversed() {
             guard let mark = try lastMark(notAfter: time, chain) else { continue }
             do throws(RestoreObstacle) {
-                let found = try plan(mark, isNewest: time == .max, chain, catalog)
+                let found = try plan(mark, for: time, chain, catalog)
                 states.append(ChainState(chain: chain, mark: found.mark ?? mark, plan: found))
             } catch {
                 states.append(ChainState(chain: chain, mark: mark, obstacle: error))
@@ -271,12 +271,17 @@ extension BackupDirectory {
     }
 
     private func plan(
-        _ mark: BackupMark, isNewest: Bool, _ chain: BackupChain, _ catalog: BackupCatalog
+        _ mark: BackupMark, for time: Int64, _ chain: BackupChain, _ catalog: BackupCatalog
     ) throws(RestoreObstacle) -> RestorePlan {
         guard let snapshot = chain.snapshots.last(where: { $0.mark.index <= mark.index }) else {
             throw RestoreObstacle(reason: .missingSnapshot)
         }
         let continued = ContinuedSnapshot(snapshot, chain)
+        let isNewest = time == .max
+        // The times of lost marks are unknown, so any of them may be the one that is asked for. Users name microseconds.
+        if let missing = continued.missing, time / 1000 > mark.time / 1000, try newestMark(continued) == mark {
+            throw RestoreObstacle(reason: .missingEntries(missing), newest: mark)
+        }
         var reached = mark
         if isNewest && continued.missing != nil || mark.index > continued.end {
             reached = try newestMark(continued)

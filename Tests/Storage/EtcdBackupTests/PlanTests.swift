@@ -137,9 +137,7 @@ struct PlanTests {
         case "damaged": #expect(disk.flipBit(of: file.path, at: file.sizeBytes / 2, bit: 1))
         default: #expect(disk.flipBit(of: file.path, at: file.sizeBytes - 10, bit: 1))
         }
-        var targets = [RestoreTarget.newest, .time(mark(70).time), .revision(70)]
-        if kind == "damaged" { targets.append(.time(mark(60).time)) }
-        for target in targets {
+        for target in [RestoreTarget.newest, .time(mark(70).time), .revision(70), .time(mark(60).time)] {
             let found = obstacle(target, directory)
             #expect(found?.reason == .missingEntries(56...65) && found?.newest == mark(55), "\(target)")
         }
