@@ -78,6 +78,8 @@ class History:
     backed_up: tuple = ()
     # When the request for each revision was sent, by the members' clock.
     sent: dict = dataclasses.field(default_factory=dict)
+    # The history from whose backups this one was restored, if any.
+    continued: tuple = ()
 
     @property
     def last(self):
@@ -279,6 +281,11 @@ class Sequence:
     def excuses(self, *more):
         return [BACKUP_CAUSES[fault] for fault in self.backup_faults] + list(more)
 
+    def has_rivals(self):
+        """Whether an earlier history may be continued by no other one. A restore continues only the one that it came from."""
+        continued = [one for history in self.histories for one in history.continued]
+        return any(one not in continued for one in self.histories[:-1])
+
     def listed_names(self):
         """The names of the histories in the backup. New ones belong to the present cluster."""
         if not self.histories:
@@ -290,11 +297,10 @@ class Sequence:
         return names
 
     def restore_from_backups(self, kind):
-        """Restores to a drawn target, with the cluster stopped. Returns the command's words and the keys, or None."""
+        """Restores to a drawn target, with the cluster stopped. Returns the command's words, the keys and their history, or None."""
         words, meant, wanted, at = ["snapshot", "restore", f"--from={self.backups}"], self.history, None, None
         has_loss, has_others = "loss" in self.backup_faults, len(self.histories) > 1
-        # Only a restore from these backups is sure to continue all earlier histories.
-        may_ask = has_others and (meant.origin != "backup" or kind != "newest" or self.backup_faults)
+        may_ask = has_others and (self.has_rivals() or kind != "newest" or self.backup_faults)
         if kind == "newest":
             wanted = meant.last
         elif kind == "revision":
@@ -325,10 +331,10 @@ class Sequence:
             assert_equal(keys, meant.states[wanted], output)
             is_lost = kind == "newest" and meant.origin == "empty" and any(one.backed_up for one in self.histories[:-1])
             assert is_named or not is_lost, f"an empty start has hidden the lost cluster:\n{output}"
-        return words, keys
+        return words, keys, meant
 
     def check_backups(self):
-        may_ask = len(self.histories) > 1 and self.history.origin != "backup" or self.backup_faults & {"flip", "loss"}
+        may_ask = self.has_rivals() or self.backup_faults & {"flip", "loss"}
         passed = self.tool(UTL, "backup", "verify", self.backups, excuse=self.excuses(*[SEVERAL] * bool(may_ask)))
         assert not (passed and any(path.exists() and path.read_bytes() == bad for path, bad in self.flipped.items())), passed
         assert self.restore_from_backups("newest") or not passed, "verify has passed what does not restore"
@@ -359,6 +365,7 @@ class Sequence:
         self.stop()
         if result := self.restore_from_backups(self.random.choice(["newest", "revision", "time"])):
             self.begin("backup", result[1], result[0])
+            self.history.continued = (result[2],)
         else:
             self.start()
 
