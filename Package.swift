@@ -91,6 +91,7 @@ let modules: [Target] = [
     module("EtcdWAL", in: "Consensus", ["EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdFileIO"]),
     module("EtcdLease", in: "Member", ["EtcdBase", "EtcdWireFormat"]),
     module("EtcdAuth", in: "Member", ["EtcdBase", "EtcdWireFormat"]),
+    module("EtcdCondition", in: "Member", ["EtcdBase"]),
     module("EtcdMembership", in: "Member", ["EtcdBase"]),
     module(
         "EtcdStateMachine", in: "Member",
@@ -102,13 +103,14 @@ let modules: [Target] = [
         "EtcdReplica", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend",
-            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission",
+            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission", "EtcdCondition",
         ]),
     module(
         "EtcdMember", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdRaftMessages", "EtcdMessages", "EtcdBBolt", "EtcdBackend",
             "EtcdMVCC", "EtcdRaft", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdAdmission", deque,
+            "EtcdCondition",
         ]),
     // A separate module, because the client library and the member share it.
     module("EtcdHostLookup", in: "Network", [nioCore, nioPosix]),
@@ -152,7 +154,9 @@ let modules: [Target] = [
     module("EtcdCredentials", in: "Server", ["CEtcdCrypt", "EtcdBase", "EtcdAuth", "EtcdCertificates", crypto, cryptoExtras]),
     module("EtcdTraceExport", in: "Server", ["EtcdBase", "EtcdTracing", "EtcdGRPCClient", nioCore, nioPosix]),
     module("EtcdServerLog", in: "Server", ["CEtcdArguments", "CEtcdZlib", "EtcdBase", "EtcdGoCompatibility"]),
-    module("EtcdServerConfiguration", in: "Server", ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdAdmission"]),
+    module(
+        "EtcdServerConfiguration", in: "Server",
+        ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdAdmission", "EtcdFileIO"]),
     module(
         "EtcdBackupThread", in: "Server",
         [
@@ -179,7 +183,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdHostLookup", "EtcdServiceLookup",
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
-            "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog",
+            "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility"]),
@@ -222,7 +226,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC",
             "EtcdRaft", "EtcdWAL", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember",
-            "EtcdSimulatedDisk", "EtcdAdmission", heap,
+            "EtcdSimulatedDisk", "EtcdAdmission", heap, "EtcdCondition",
         ]),
     program("EtcdSimulateMain", in: "Testing", ["EtcdMember", "EtcdSimulation"]),
     module("EtcdDataDriven", in: "Testing", []),
@@ -256,12 +260,13 @@ let modules: [Target] = [
         "EtcdWALTests", in: "Consensus", ["EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdFileIO", "EtcdWAL", "EtcdSimulatedDisk"]),
     tests("EtcdLeaseTests", in: "Member", ["EtcdBase", "EtcdLease"]),
     tests("EtcdAuthTests", in: "Member", ["EtcdBase", "EtcdAuth"]),
+    tests("EtcdConditionTests", in: "Member", ["EtcdBase", "EtcdCondition"]),
     tests("EtcdMembershipTests", in: "Member", ["EtcdBase", "EtcdMembership"]),
     tests(
         "EtcdReplicaTests", in: "Member",
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdRaft", "EtcdWAL",
-            "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdSimulatedDisk",
+            "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdSimulatedDisk", "EtcdCondition",
         ]),
     tests(
         "EtcdMemberTests", in: "Member",
@@ -322,7 +327,7 @@ let modules: [Target] = [
             "EtcdClientListener", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdServer", "EtcdSimulatedDisk", "EtcdMembership", "EtcdWireFormat", nioCore, nioPosix,
             .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage",
-            "EtcdAccessLog",
+            "EtcdAccessLog", "EtcdCondition",
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",

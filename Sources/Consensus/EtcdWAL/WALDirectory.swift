@@ -29,10 +29,12 @@ package struct WALDirectory: Sendable {
     static let firstTemporaryName = "0.tmp"
 
     /// Whether a log may be created here. Other files are a sign that the directory belongs to another program, except for those that
-    /// file systems put into the root of a volume.
+    /// file systems put into the root of a volume. A directory in which a log was set aside is known to be a member's.
     package static func isVacant(_ fileSystem: any FileSystem, _ path: String) throws(FileError) -> Bool {
         guard try fileSystem.exists(path) else { return true }
-        return try fileSystem.list(path).allSatisfy { $0 == firstTemporaryName || $0 == "lost+found" || $0.hasPrefix(".") }
+        let names = try fileSystem.list(path)
+        if names.contains(where: { $0.hasPrefix(DataDirectory.innerCopyPrefix) }) { return try !holdsLog(fileSystem, path) }
+        return names.allSatisfy { $0 == firstTemporaryName || $0 == "lost+found" || $0.hasPrefix(".") }
     }
 
     /// Whether the space for the next segment is already allocated.

@@ -285,7 +285,7 @@ package final class EtcdServer {
                                 + "The recommended permission is \"-rwx------\" to prevent possible unprivileged access to the data")
                     ])
             }
-            if try fileSystem.list(path).contains("member") { type = "member" }
+            if try fileSystem.list(path).contains(DataDirectory.memberName) { type = "member" }
         } else {
             try fileSystem.createDirectory(path, mode: 0o700)
             try fileSystem.syncDirectory(parentDirectory(of: path))
@@ -305,8 +305,7 @@ package final class EtcdServer {
         // The shortest time to live of a lease is one and a half election timeouts, in ticks rounded down, and then in seconds rounded up.
         let minimumTTL = (Int64(3 * raft.electionTicks / 2) * Int64(raft.heartbeatMilliseconds) + 999) / 1000
         var settings = BootstrapSettings(
-            name: configuration.name, memberDirectory: configuration.memberDirectory,
-            walDirectory: configuration.effectiveWALDirectory, snapshotDirectory: configuration.snapshotDirectory,
+            name: configuration.name, directory: configuration.layout,
             initialMembers: members, token: token,
             isNewCluster: configuration.cluster.initialClusterState == .new,
             forcesNewCluster: configuration.cluster.forceNewCluster, electionTicks: raft.electionTicks, preVote: raft.preVote,
@@ -449,8 +448,8 @@ extension MemberHost {
         let begun = DispatchTime.now().uptimeNanoseconds
         let meter = DiskMeter()
         let files = ReservingFileSystem(
-            MeteredFileSystem(meter: meter, walDirectory: settings.walDirectory),
-            reserve: WriteReserve(walDirectory: settings.walDirectory, meter: meter))
+            MeteredFileSystem(meter: meter, walDirectory: settings.directory.wal),
+            reserve: WriteReserve(walDirectory: settings.directory.wal, meter: meter))
         let notice = LockNotice(settings.databasePath, logger)
         defer { notice.end() }
         let bootstrap = Bootstrap(settings, fileSystem: files) { event in

@@ -4,6 +4,8 @@ import EtcdAuth
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMVCC
 import EtcdMember
@@ -59,7 +61,7 @@ extension MemberHost {
                 [.uint("total-bytes", size), .string("size", humanizedBytes(size))] + (took.map { [.duration("took", $0)] } ?? [])
                     + [.string("storage-version", version)])
         case .defragmentationBegins:
-            let running = RunningDefragmentation(path: "\(configuration.snapshotDirectory)/db", begun: Self.now(), before: statistics)
+            let running = RunningDefragmentation(path: configuration.layout.database, begun: Self.now(), before: statistics)
             metrics.runningDefragmentations.append(running)
             logger.info("defragmenting", running.firstFields)
         case .defragmented:

@@ -1,18 +1,16 @@
 // Values that a starting member derives from its settings: directories, the logger, and the fields of the log line with all
 // settings.
 import EtcdBase
+package import EtcdFileIO
 import EtcdGoCompatibility
 package import EtcdServerLog
 
 extension ServerConfiguration {
-    /// The directory for the member's data.
-    package var memberDirectory: String { dataDirectory + "/member" }
-    package var snapshotDirectory: String { memberDirectory + "/snap" }
-    package var effectiveWALDirectory: String {
-        if walDirectory.isEmpty { return memberDirectory + "/wal" }
-        // A new log is made in `<directory>.tmp`. With a slash at the end, that would be inside the directory.
-        return walDirectory.trimmingFinalSlashes
-    }
+    /// The paths of the member's files.
+    package var layout: DataDirectory { DataDirectory(dataDirectory, wal: walDirectory) }
+    package var memberDirectory: String { layout.member }
+    package var snapshotDirectory: String { layout.snapshots }
+    package var effectiveWALDirectory: String { layout.wal }
 
     /// The fields of the start line that don't come from the configuration.
     package struct Build: Sendable {

@@ -48,8 +48,6 @@ package struct HistoryNote: Sendable, Hashable {
 
     private static let checksumBytes = 4
 
-    package static func path(inMember directory: String) -> String { directory + "/history" }
-
     package var encoded: Bytes {
         var writer = WireWriter()
         if let origin { writer.explicit(1, encodedPair(origin.index, origin.value)) }
@@ -82,8 +80,8 @@ package struct HistoryNote: Sendable, Hashable {
     }
 
     /// - Returns: an empty note if there is no file.
-    package static func read(inMember directory: String, _ fileSystem: any FileSystem) throws -> HistoryNote {
-        let path = path(inMember: directory)
+    package static func read(in directory: DataDirectory, _ fileSystem: any FileSystem) throws -> HistoryNote {
+        let path = directory.historyNote
         guard try fileSystem.exists(path) else { return HistoryNote() }
         guard let note = HistoryNote(decoding: try fileSystem.contents(of: path)) else {
             throw BackupError.damaged(path: path, reason: "its checksum is wrong")
@@ -92,13 +90,13 @@ package struct HistoryNote: Sendable, Hashable {
     }
 
     /// A crash leaves the old note or the new one.
-    package func write(inMember directory: String, _ fileSystem: any FileSystem) throws(FileError) {
-        let path = Self.path(inMember: directory)
+    package func write(in directory: DataDirectory, _ fileSystem: any FileSystem) throws(FileError) {
+        let path = directory.historyNote
         let file = try fileSystem.open(path + ".tmp", .createOrTruncate)
         defer { file.close() }
         try file.write(encoded, at: 0)
         try file.synchronizeData()
         try fileSystem.rename(path + ".tmp", to: path)
-        try fileSystem.syncDirectory(directory)
+        try fileSystem.syncDirectory(directory.member)
     }
 }

@@ -81,8 +81,11 @@ package protocol FileSystem: Sendable {
     /// Renames a file or directory. The new name is durable only after `syncDirectory` of the directories concerned.
     func rename(_ source: String, to target: String) throws(FileError)
     func remove(_ path: String) throws(FileError)
-    /// Removes a directory with its contents, or a file. Does nothing if the path does not exist.
+    /// Removes a directory with its contents, or a file. Does nothing if the path does not exist. Of a symbolic link, only the link is
+    /// removed, and a mount point is an error.
     func removeTree(_ path: String) throws(FileError)
+    /// Whether the path may lead to another volume than that of its parent.
+    func isLinkOrMountPoint(_ path: String) -> Bool
     /// Makes creations, renames and removals in the directory durable.
     func syncDirectory(_ path: String) throws(FileError)
 }

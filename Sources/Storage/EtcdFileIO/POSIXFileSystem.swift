@@ -106,11 +106,22 @@ package struct POSIXFileSystem: FileSystem {
     }
 
     package func removeTree(_ path: String) throws(FileError) {
+        // With a slash at its end, the path of a link would name the link's target.
+        let path = path.trimmingFinalSlashes
+        if isLinkOrMountPoint(path) { return try remove(path) }
         guard let status = try status(path) else { return }
         if status.isDirectory {
             for name in try list(path) { try removeTree(path + "/" + name) }
         }
         try remove(path)
+    }
+
+    package func isLinkOrMountPoint(_ path: String) -> Bool {
+        var information = stat()
+        guard lstat(path, &information) == 0 else { return false }
+        guard information.st_mode & S_IFMT == S_IFDIR else { return information.st_mode & S_IFMT == S_IFLNK }
+        // A bind mount can have the device of its parent. Linux never renames ".", but first refuses a rename between two mounts.
+        return Glibc.rename(path + "/.", path + "/../.") != 0 && errno == EXDEV
     }
 
     /// Reads everything from a path, which may be a file or a pipe.

@@ -126,6 +126,8 @@ extension SimulatedDisk {
         }
     }
 
+    package func isLinkOrMountPoint(_ path: String) -> Bool { false }
+
     package func removeTree(_ path: String) throws(FileError) {
         guard let status = try status(path) else { return }
         if status.isDirectory {

@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdLease
 import EtcdMVCC
@@ -32,10 +33,10 @@ extension Simulation {
         members.append(SimulatedMember(slot: slot, disk: disk, clock: clock))
     }
 
-    private func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {
+    func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {
         let initial = member.existingCluster == nil && settings.joining == nil ? Array(members.prefix(settings.members)) : [member]
         var result = BootstrapSettings(
-            name: member.name, memberDirectory: "d/member", walDirectory: "d/member/wal", snapshotDirectory: "d/member/snap",
+            name: member.name, directory: DataDirectory("d"),
             initialMembers: initial.map { ($0.name, [$0.peerURL]) }, token: member.clusterToken ?? "simulated",
             isNewCluster: member.existingCluster == nil, forcesNewCluster: false, electionTicks: 10, preVote: true,
             snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: 1, minimumLeaseTTL: 2,
@@ -75,18 +76,19 @@ extension Simulation {
         return result
     }
 
-    func start(_ member: SimulatedMember) throws(Violation) {
-        member.incarnation += 1
-        let bootstrapped: BootstrappedMember
-        var hasKeyIndex = false, isKeyIndexComplete = false
+    func start(_ member: SimulatedMember) throws(Violation) { try starting(member) { try bootstrap(member) } }
+
+    /// Runs a part of a start, and judges its error.
+    func starting(_ member: SimulatedMember, _ part: () throws -> Void) throws(Violation) {
         do {
             try member.disk.createDirectory("d", mode: 0o700)
             try member.disk.syncDirectory(".")
-            bootstrapped = try Bootstrap(bootstrapSettings(member), fileSystem: member.disk) { event in
-                if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
-            }.run()
+            try part()
+        } catch let violation as Violation {
+            throw violation
         } catch let error as FileError {
             record("\(member.name) cannot start: \(error)")
+            if member.isUp { stop(member) }
             // The disk is full. Lifts the limit on its capacity, like an operator who frees space.
             member.disk.plan(DiskFaults())
             return scheduleRestart(member)
@@ -98,8 +100,20 @@ extension Simulation {
                 record("\(member.name) refuses the recovery: \(error)")
                 return scheduleRestart(member)
             }
+            // A removed member ends, also with a sound database. Some member must have applied the removal.
+            if (error as? BootstrapError)?.damage == .databaseOfRemovedMember, member.hasDamage, member.isRemovalApplied {
+                return retire(member.slot)
+            }
             throw Violation(checker: "durability", text: "\(member.name) cannot start: \(error)")
         }
+    }
+
+    func bootstrap(_ member: SimulatedMember) throws {
+        member.incarnation += 1
+        var hasKeyIndex = false, isKeyIndexComplete = false
+        let bootstrapped = try Bootstrap(bootstrapSettings(member), fileSystem: member.disk) { event in
+            if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
+        }.run()
         member.id = bootstrapped.localID
         if self.settings.joining != nil { try began(member, in: bootstrapped.clusterID) }
         let (wasInitialized, statistics) = (bootstrapped.wasInitialized, bootstrapped.statistics)
@@ -411,6 +425,7 @@ extension Simulation {
         case .quota(.alarmEnds): counts.alarmsEnded += 1
         case .event(.memberRemoved(let id, _)):
             guard let removed = members.first(where: { $0.id == id }), !removed.isRemoved else { return }
+            removed.isRemovalApplied = true
             scheduler.schedule(.retire(slot: removed.slot), after: .milliseconds(2000))
         case .snapshotInstalled(let index):
             counts.snapshotsInstalled += 1

@@ -90,28 +90,3 @@ func requireFile(_ path: String) throws(CommandExit) {
     }
     if status == nil { throw failure("stat \(path): no such file or directory") }
 }
-
-/// The paths in a data directory.
-struct DataDirectory {
-    let path: String
-    let wal: String
-
-    /// - Parameter wal: the log's directory, if it is not in the data directory.
-    init(_ path: String, wal: String = "") {
-        self.path = path
-        self.wal = wal.isEmpty ? join(path, "member/wal") : wal.trimmingFinalSlashes
-    }
-
-    var snapshots: String { join(path, "member/snap") }
-    var database: String { join(path, "member/snap/db") }
-    var keyIndex: String { join(path, "member/key-index") }
-}
-
-/// Joins paths as Go does: without a doubled slash, and without `./` in front.
-func join(_ directory: String, _ rest: String) -> String {
-    var directory = directory[...]
-    while directory.hasPrefix("./") { directory = directory.dropFirst(2) }
-    while directory.count > 1, directory.hasSuffix("/") { directory = directory.dropLast() }
-    if directory.isEmpty || directory == "." { return rest }
-    return directory == "/" ? "/" + rest : "\(directory)/\(rest)"
-}

@@ -60,5 +60,6 @@ struct OwnerKeepingDisk: FileSystem {
     func status(_ path: String) throws(FileError) -> FileStatus? { try disk.status(path) }
     func remove(_ path: String) throws(FileError) { try disk.remove(path) }
     func removeTree(_ path: String) throws(FileError) { try disk.removeTree(path) }
+    func isLinkOrMountPoint(_ path: String) -> Bool { disk.isLinkOrMountPoint(path) }
     func syncDirectory(_ path: String) throws(FileError) { try disk.syncDirectory(path) }
 }

@@ -1,5 +1,6 @@
 import EtcdAuth
 import EtcdBase
+import EtcdFileIO
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -62,7 +63,7 @@ final class HostedMember {
         self.disk = disk
         try disk.createDirectory("d", mode: 0o700)
         var bootstrap = BootstrapSettings(
-            name: "a", memberDirectory: "d/member", walDirectory: "d/member/wal", snapshotDirectory: "d/member/snap",
+            name: "a", directory: DataDirectory("d"),
             initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: false, electionTicks: 10,
             preVote: true, snapshotCount: 1000, catchUpEntries: 100, quotaBytes: quotaBytes, learnersMax: 1, minimumLeaseTTL: 2,
             seed: 1, unsafeNoSync: false)

@@ -34,7 +34,7 @@ final class SimulatedMember {
     init(_ disk: SimulatedDisk, forcing: Bool = false, ceiling: UInt64 = 20, catchUpBytes: Int = .max) throws {
         self.disk = disk
         var settings = BootstrapSettings(
-            name: "a", memberDirectory: "d/member", walDirectory: "d/member/wal", snapshotDirectory: "d/member/snap",
+            name: "a", directory: DataDirectory("d"),
             initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: forcing,
             electionTicks: 10, preVote: true, snapshotCount: ceiling, catchUpEntries: 5, quotaBytes: 0, learnersMax: 1,
             minimumLeaseTTL: 2, seed: 1, unsafeNoSync: false)

@@ -132,7 +132,7 @@ private final class StartedMember {
     init(_ disk: SimulatedDisk, forcing: Bool = false, learnersMax: Int = 1, campaigns: Bool = true) throws {
         self.disk = disk
         let settings = BootstrapSettings(
-            name: "m1", memberDirectory: "d/member", walDirectory: "d/member/wal", snapshotDirectory: "d/member/snap",
+            name: "m1", directory: DataDirectory("d"),
             initialMembers: [], token: "t", isNewCluster: true, forcesNewCluster: forcing, electionTicks: 10, preVote: false,
             snapshotCount: 100, catchUpEntries: 5, quotaBytes: 0, learnersMax: learnersMax, minimumLeaseTTL: 2, seed: 1,
             unsafeNoSync: false)

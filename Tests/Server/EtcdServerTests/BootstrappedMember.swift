@@ -1,4 +1,5 @@
 import EtcdBase
+import EtcdFileIO
 import EtcdMember
 import EtcdReplica
 import EtcdServerConfiguration
@@ -20,7 +21,7 @@ struct BootstrappedMember {
         let authenticator = try Authenticator(configuration, try ServerLogger(destinations: []))
         try disk.createDirectory("d", mode: 0o700)
         let bootstrap = BootstrapSettings(
-            name: "a", memberDirectory: "d/member", walDirectory: "d/member/wal", snapshotDirectory: "d/member/snap",
+            name: "a", directory: DataDirectory("d"),
             initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: false, electionTicks: 10,
             preVote: true, snapshotCount: 1000, catchUpEntries: 100, quotaBytes: 0, learnersMax: 1, minimumLeaseTTL: 2, seed: 1,
             unsafeNoSync: false)

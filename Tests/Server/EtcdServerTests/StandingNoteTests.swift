@@ -1,6 +1,7 @@
 // The file `member/standing` as its first version was written.
 
 import EtcdBase
+import EtcdCondition
 import Testing
 
 @testable import EtcdServer

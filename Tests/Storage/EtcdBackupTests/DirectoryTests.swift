@@ -22,6 +22,7 @@ private struct BusyDisk: FileSystem {
     func rename(_ source: String, to target: String) throws(FileError) { try disk.rename(source, to: target) }
     func remove(_ path: String) throws(FileError) { try disk.remove(path) }
     func removeTree(_ path: String) throws(FileError) { try disk.removeTree(path) }
+    func isLinkOrMountPoint(_ path: String) -> Bool { disk.isLinkOrMountPoint(path) }
     func syncDirectory(_ path: String) throws(FileError) { try disk.syncDirectory(path) }
 }
 

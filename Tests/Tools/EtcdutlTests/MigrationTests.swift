@@ -1,5 +1,6 @@
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdMessages
 import EtcdRaftMessages
 import Foundation

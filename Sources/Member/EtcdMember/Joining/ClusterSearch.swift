@@ -4,6 +4,7 @@
 // listed member founds, as a cluster of one with a random token, so that founders need no agreement and IDs never repeat.
 
 package import EtcdBase
+package import EtcdCondition
 import EtcdMembership
 
 package struct ClusterSearch: Sendable {
@@ -20,6 +21,8 @@ package struct ClusterSearch: Sendable {
         package var obstacle: String?
         /// Whether the member has a damaged log, which it has not set aside yet.
         package var hasDamagedLog = false
+        /// Nil if it is unknown.
+        package var room: DiskRoom?
 
         package init(
             local: ListedMember, listed: [ListedMember], mayFound: Bool, token: String, traits: MemberTraits, electionTimeout: Duration
@@ -112,6 +115,11 @@ package struct ClusterSearch: Sendable {
         }
         let voter = voters[silences % voters.count]
         let former = voter.view.members.first { $0.id != number && settings.local.sharesURL(with: $0.peerURLs) }
+        if settings.hasDamagedLog || former != nil,
+            let shortage = settings.room?.shortage(databaseBytes: answers[voter.member]?.databaseBytes)
+        {
+            return .wait(shortage)
+        }
         let request = JoinRequest(
             settings.hasDamagedLog ? .assurance : .admission(replacing: former?.id), asker: settings.local, number: number,
             token: settings.token, traits: settings.traits)

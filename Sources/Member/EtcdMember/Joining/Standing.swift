@@ -75,6 +75,8 @@ package struct Standing: Sendable, Equatable {
     package var wouldFound = false
     /// What this member has that forbids a new cluster, as the end of a sentence that begins with its name.
     package var obstacle: String?
+    /// The size of the member's database; nil if it does not tell.
+    package var databaseBytes: UInt64?
     /// The traits that this member has last heard from others, so that they outlive a restart of the one who needs them.
     package var heard: [MemberID: MemberTraits] = [:]
 

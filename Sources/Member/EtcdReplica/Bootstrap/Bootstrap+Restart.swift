@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership
@@ -97,7 +98,7 @@ extension Bootstrap {
         do throws(StateLoadError) {
             if let correction = try state.correctMembership(by: history) { record(.membershipCorrected(correction)) }
         } catch {
-            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", isDatabaseDamaged: true)
+            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", damage: .database)
         }
     }
 
@@ -105,13 +106,13 @@ extension Bootstrap {
         do throws(WALError) {
             return try body()
         } catch {
-            throw BootstrapError("\(failure): \(error)", isLogDamaged: error.isDamage)
+            throw BootstrapError("\(failure): \(error)", damage: error.isDamage ? .log : nil)
         }
     }
 
     private func storedMeta(_ reader: ReadTransaction) throws(BootstrapError) -> StoredMeta {
         let meta: StoredMeta
-        do throws(BBoltError) { meta = try StoredMeta(reader) } catch { throw BootstrapError("\(error)", isDatabaseDamaged: true) }
+        do throws(BBoltError) { meta = try StoredMeta(reader) } catch { throw BootstrapError("\(error)", damage: .database) }
         if let version = meta.storageVersion, version.withoutPatch > SemanticVersion.server.withoutPatch {
             throw BootstrapError(
                 "cannot open \(settings.databasePath): its storage version \(version) is newer than \(SemanticVersion.server)")
@@ -130,7 +131,7 @@ extension Bootstrap {
         do throws(WireError) {
             return try LogMetadata(decoding: scanned.metadata)
         } catch {
-            throw BootstrapError("failed to read WAL: its metadata in \(settings.walDirectory) is malformed", isLogDamaged: true)
+            throw BootstrapError("failed to read WAL: its metadata in \(settings.walDirectory) is malformed", damage: .log)
         }
     }
 
@@ -144,18 +145,18 @@ extension Bootstrap {
         if meta.consistentIndex == 0, let newest = recorded.last, newest.index > 0 {
             throw BootstrapError(
                 "\(settings.databasePath) is missing or empty, but the WAL in \(settings.walDirectory) continues from a snapshot at "
-                    + "index \(newest.index). Replace the member, or restore a backup", isDatabaseDamaged: true)
+                    + "index \(newest.index). Replace the member, or restore a backup", damage: .database)
         }
         if let newest = snapshots.newestUsable(recorded, applied: meta.consistentIndex) { return newest }
         guard let oldest = recorded.first else { return WALSnapshot(index: 0, term: 0) }
         if oldest.index <= meta.consistentIndex {
             throw BootstrapError(
                 "no snapshot in \(settings.walDirectory) or \(settings.snapshotDirectory) up to index \(meta.consistentIndex) says "
-                    + "who belonged to the cluster", isLogDamaged: true)
+                    + "who belonged to the cluster", damage: .log)
         }
         throw BootstrapError(
             "\(settings.databasePath) has applied up to index \(meta.consistentIndex), but the WAL in "
-                + "\(settings.walDirectory) begins at snapshot index \(oldest.index)", isDatabaseDamaged: true)
+                + "\(settings.walDirectory) begins at snapshot index \(oldest.index)", damage: .database)
     }
 
     private func history(
@@ -186,7 +187,7 @@ extension Bootstrap {
                         + "\(settings.walDirectory) has other entries there: this member has lost the end of its log. Nothing was "
                         + "changed. Remove the member from the cluster and add it again with an empty data directory. If no other "
                         + "member is left, restore the database as a snapshot: etcdutl snapshot restore \(settings.databasePath) "
-                        + "--skip-hash-check --data-dir <new directory>", isLogDamaged: true)
+                        + "--skip-hash-check --data-dir <new directory>", damage: .log)
             }
         }
         record(.databaseAheadOfLog(applied: applied, logEnd: scanned.coveredIndex))
@@ -215,7 +216,7 @@ extension Bootstrap {
     /// Throws if the directory has keys of the v2 API, because this member's next snapshot would lose them. Writes nothing.
     private func refuseV2Keys(_ snapshot: WALSnapshot, _ reader: ReadTransaction) throws(BootstrapError) {
         let rows: MembershipRows
-        do throws(BBoltError) { rows = try MembershipRows(reader) } catch { throw BootstrapError("\(error)", isDatabaseDamaged: true) }
+        do throws(BBoltError) { rows = try MembershipRows(reader) } catch { throw BootstrapError("\(error)", damage: .database) }
         // Clusters of version 3.6 and later have no members with the v2 API. So their members need not read the log once more at
         // each start.
         let version = rows.clusterVersion.flatMap { SemanticVersion($0.description) }
@@ -229,7 +230,7 @@ extension Bootstrap {
         for entry in contents.entries { keys.apply(entry) }
         guard let key = keys.lastingKey else { return }
         throw BootstrapError(
-            "\(parentDirectory(of: settings.memberDirectory)) has keys of the v2 API, such as \"\(key)\", which this version would "
+            "\(settings.directory.path) has keys of the v2 API, such as \"\(key)\", which this version would "
                 + "lose. Nothing was changed. Start etcd 3.5 with --enable-v2 on this directory, store the keys elsewhere, delete "
                 + "them (recursive=true), and start this version again")
     }
@@ -241,7 +242,7 @@ extension Bootstrap {
         do throws(StorageError) {
             try storage.append(plan.entries)
         } catch {
-            throw BootstrapError("the WAL's entries do not follow the snapshot at index \(plan.start.index)", isLogDamaged: true)
+            throw BootstrapError("the WAL's entries do not follow the snapshot at index \(plan.start.index)", damage: .log)
         }
         return storage
     }

@@ -5,6 +5,7 @@
 package import EtcdBBolt
 import EtcdBackend
 package import EtcdBase
+import EtcdCondition
 package import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership
@@ -81,12 +82,16 @@ package struct Bootstrap {
 
     package func run() throws(BootstrapError) -> BootstrappedMember {
         awaitOtherProcess()
-        let hasLog = try prepareDirectories()
-        switch BootstrapPlan(hasLog: hasLog, settings: settings) {
-        case .newCluster: return try startNew(try openNewBackend())
-        case .joinCluster: return try join(try openNewBackend())
-        case .restart: return try restartOrAwaitRepair()
-        case .forceNewCluster: return try restart(forcing: true)
+        var situation = settings.situation(hasLog: try prepareDirectories())
+        let decision = StartDecision(situation)
+        if decision == .foundCluster { return try startNew(try openNewBackend()) }
+        if decision == .joinCluster { return try join(try openNewBackend()) }
+        do throws(BootstrapError) {
+            return try restart(forcing: decision == .forceNewCluster)
+        } catch {
+            situation.damage = error.damage
+            guard StartDecision(situation) == .repair else { throw error }
+            return try restartWithoutDatabase(error)
         }
     }
 
@@ -114,11 +119,11 @@ package struct Bootstrap {
 
     private func prepareDirectories() throws(BootstrapError) -> Bool {
         do throws(FileError) {
-            try fileSystem.createDirectory(settings.memberDirectory, mode: 0o700)
+            try fileSystem.createDirectory(settings.directory.member, mode: 0o700)
             try fileSystem.createDirectory(settings.snapshotDirectory, mode: 0o700)
             // Creating the log makes its own directory durable, but not the directories above it.
-            try fileSystem.syncDirectory(parentDirectory(of: settings.memberDirectory))
-            try fileSystem.syncDirectory(settings.memberDirectory)
+            try fileSystem.syncDirectory(settings.directory.path)
+            try fileSystem.syncDirectory(settings.directory.member)
             try repairFiles.recover()
             for name in try snapshots.removeTemporaries() { record(.removedTemporary(name)) }
             return try WALDirectory.holdsLog(fileSystem, settings.walDirectory)
@@ -180,9 +185,9 @@ package struct Bootstrap {
             if case .changed = error {
                 throw BootstrapError(
                     "failed to open backend: \(error). The file is damaged: replace the member, or restore a backup. To start with the "
-                        + "data as they are, remove \(settings.keyIndexPath)", isDatabaseDamaged: true)
+                        + "data as they are, remove \(settings.keyIndexPath)", damage: .database)
             }
-            throw BootstrapError("failed to open backend: \(error)", isDatabaseDamaged: error.isDamage)
+            throw BootstrapError("failed to open backend: \(error)", damage: error.isDamage ? .database : nil)
         }
     }
 
@@ -202,7 +207,7 @@ package struct Bootstrap {
             "\(settings.databasePath) has applied up to index \(applied), but \(settings.walDirectory) has no WAL. If the WAL is in "
                 + "another directory, set --wal-dir. If it is lost, replace the member. If no other member is left, restore the "
                 + "database as a snapshot: etcdutl snapshot restore \(settings.databasePath) --skip-hash-check --data-dir "
-                + "<new directory>", isLogDamaged: true)
+                + "<new directory>", damage: .log)
     }
 
     var logOptions: WriteAheadLog.Options {
@@ -306,7 +311,7 @@ package struct Bootstrap {
                 return try store.restore(reader)
             }
         } catch {
-            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", isDatabaseDamaged: true)
+            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", damage: .database)
         }
     }
 

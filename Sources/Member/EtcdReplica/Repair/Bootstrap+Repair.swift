@@ -4,6 +4,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
@@ -15,17 +16,8 @@ import EtcdWAL
 extension Bootstrap {
     var repairFiles: RepairFiles { RepairFiles(fileSystem, snapshotDirectory: settings.snapshotDirectory) }
 
-    func restartOrAwaitRepair() throws(BootstrapError) -> BootstrappedMember {
-        do throws(BootstrapError) {
-            return try restart(forcing: false)
-        } catch {
-            guard settings.repairsDatabase, error.isDatabaseDamaged else { throw error }
-            return try restartWithoutDatabase(error)
-        }
-    }
-
-    /// - Throws: `problem` if the log does not say who the members are, or if there is no other one.
-    private func restartWithoutDatabase(_ problem: BootstrapError) throws(BootstrapError) -> BootstrappedMember {
+    /// - Throws: `problem` with what else is missing, if no other member can be asked for a copy.
+    func restartWithoutDatabase(_ problem: BootstrapError) throws(BootstrapError) -> BootstrappedMember {
         let scanned = try mapLogError("failed to read WAL") { () throws(WALError) in
             try WriteAheadLog.scan(fileSystem, settings.walDirectory)
         }
@@ -33,7 +25,12 @@ extension Bootstrap {
         let recorded = scanned.committedSnapshots
         guard let snapshot = recorded.isEmpty ? WALSnapshot(index: 0, term: 0) : snapshots.newestUsable(recorded, applied: .max),
             var members = members(at: snapshot, identity)
-        else { throw problem }
+        else {
+            if isAlone(recorded.last, identity) { throw BootstrapError(problem.description, damage: .onlyDatabase) }
+            let reason =
+                "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
+            throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
+        }
         var log = try mapLogError("failed to read WAL, cannot be repaired") { () throws(WALError) in
             try WriteAheadLog.open(fileSystem, settings.walDirectory, at: snapshot, options: logOptions)
         }
@@ -43,7 +40,11 @@ extension Bootstrap {
         let committed = contents.entries.prefix { $0.index <= contents.hardState.commit }
         let last = committed.last.map { (index: $0.index, term: $0.term) } ?? (index: snapshot.index, term: snapshot.term)
         _ = members.apply(committed, learnersMax: settings.learnersMax)
-        guard members.member(identity.memberID) != nil, members.members.count > 1 else { throw problem }
+        if members.removed.contains(identity.memberID) {
+            throw BootstrapError("this member was removed from its cluster: \(problem)", damage: .databaseOfRemovedMember)
+        }
+        guard members.local != nil else { throw BootstrapError(problem.description, damage: .databaseAndMembers) }
+        guard members.members.count > 1 else { throw BootstrapError(problem.description, damage: .onlyDatabase) }
 
         let committer = try openPlaceholder()
         var state = try loadState(committer.beginRead(), localID: identity.memberID, clusterID: identity.clusterID)
@@ -59,6 +60,14 @@ extension Bootstrap {
         member.replica.repair.loadProblem = problem.description
         member.commit.isUnwritable = true
         return member
+    }
+
+    /// Whether the log shows that the cluster has no other member.
+    private func isAlone(_ snapshot: WALSnapshot?, _ identity: LogMetadata) -> Bool {
+        guard let snapshot, let members = snapshot.confState, members.voters + members.learners == [identity.memberID],
+            let later = try? WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot)
+        else { return false }
+        return later.entries.allSatisfy { $0.type == .normal }
     }
 
     /// The members in the snapshot's file; nil if it is missing, or contradicts Raft's configuration.

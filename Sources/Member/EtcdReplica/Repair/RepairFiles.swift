@@ -1,10 +1,4 @@
-// The files of a repair.
-//
-//     snap/tmp-repair-NUMBER   a received copy; garbage after a crash
-//     db.repaired              a checked copy, while the old database is moved aside
-//     db.damaged-INDEX         an old database that may be the last one with its data, by the index of the copy that replaced it
-//
-// Only the first is in the snapshot directory, because Go etcd logs a warning for each unknown file there.
+// Moves the files of a repair. A received copy is garbage after a crash, until it is checked and renamed.
 
 import EtcdBase
 import EtcdFileIO
@@ -18,11 +12,16 @@ struct RepairFiles {
         self.snapshotDirectory = snapshotDirectory
     }
 
-    private var memberDirectory: String { parentDirectory(of: snapshotDirectory) }
-    private var database: String { snapshotDirectory + "/db" }
-    private var checkedCopy: String { memberDirectory + "/db.repaired" }
+    private var directory: DataDirectory { DataDirectory(parentDirectory(of: parentDirectory(of: snapshotDirectory))) }
+    private var database: String { directory.database }
+    private var checkedCopy: String { sameVolume(directory.repairedDatabase) }
     /// The empty database of a member whose own does not open.
     var placeholder: String { snapshotDirectory + "/tmp-empty" }
+
+    /// A file can only be renamed within its volume.
+    private func sameVolume(_ path: String) -> String {
+        fileSystem.isLinkOrMountPoint(snapshotDirectory) ? snapshotDirectory + path.dropFirst(directory.member.count) : path
+    }
 
     func received(_ copy: RepairCopy) -> String { "\(snapshotDirectory)/tmp-repair-\(copy.number)" }
 
@@ -36,7 +35,7 @@ struct RepairFiles {
             try move(received(copy), to: database)
             return nil
         }
-        var kept = "\(memberDirectory)/db.damaged-\(copy.index)"
+        var kept = sameVolume("\(directory.keptDatabasePrefix)\(copy.index)")
         while try fileSystem.exists(kept) { kept += "-again" }
         try move(received(copy), to: checkedCopy)
         try move(database, to: kept)

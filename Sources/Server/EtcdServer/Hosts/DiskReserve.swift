@@ -1,6 +1,7 @@
 // Keeps other files from filling a disk that the member needs for its WAL and its database. Without space for these, the member would
 // stop. Files that can grow for ever leave a large reserve, and files that the member is waiting for leave a small one.
 
+import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdServerConfiguration
@@ -101,6 +102,19 @@ struct WriteReserve: SpaceReserve {
 
     let walDirectory: String
     let meter: DiskMeter
+
+    /// What the disks offer to a new log and a leader's database, beside the files that are there.
+    static func roomForNewMember(in layout: DataDirectory) -> DiskRoom {
+        let files = POSIXFileSystem()
+        func volume(_ path: String) -> DiskRoom.Volume? {
+            let parent = parentDirectory(of: path)
+            guard let device = files.device(path) else { return parent == path ? nil : volume(parent) }
+            return DiskSpace(path).map { DiskRoom.Volume(path: path, device: device, freeBytes: $0.usable) }
+        }
+        return DiskRoom(
+            database: volume(layout.snapshots), log: volume(layout.wal), logBytes: 2 * WriteAheadLog.Options().segmentSizeBytes,
+            reservedBytes: baseBytes, oldDatabaseBytes: (try? files.status(layout.database))?.sizeBytes ?? 0)
+    }
 
     func check(forFile path: String) -> SpaceCheck? {
         guard let name = path.split(separator: "/").last, Self.prefixes.contains(where: name.hasPrefix), !name.hasSuffix(".snap") else {

@@ -100,6 +100,7 @@ struct MeteredFileSystem: FileSystem {
     func rename(_ source: String, to target: String) throws(FileError) { try base.rename(source, to: target) }
     func remove(_ path: String) throws(FileError) { try base.remove(path) }
     func removeTree(_ path: String) throws(FileError) { try base.removeTree(path) }
+    func isLinkOrMountPoint(_ path: String) -> Bool { base.isLinkOrMountPoint(path) }
     func syncDirectory(_ path: String) throws(FileError) { try base.syncDirectory(path) }
 }
 

@@ -3,6 +3,7 @@
 
 import EtcdBackup
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
@@ -11,7 +12,6 @@ import EtcdReplica
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdThreads
-import EtcdWAL
 import NIOCore
 
 final class AutomaticStart {
@@ -30,7 +30,7 @@ final class AutomaticStart {
         self.server = server
         self.waiting = waiting
         self.tls = tls
-        files = MemberFiles(server.configuration)
+        files = MemberFiles(server.configuration.layout, POSIXFileSystem())
     }
 
     /// - Parameters:
@@ -38,36 +38,17 @@ final class AutomaticStart {
     ///   - bootstrap: reads or creates the data.
     func enter<Host>(_ settings: inout BootstrapSettings, bootstrap: (BootstrapSettings) throws -> Host) throws -> Host {
         defer { waiting.returnPeerPorts() }
-        if settings.forcesNewCluster, try files.note() != .superseded { try files.removeNote() }
-        var damage: String?
-        switch try files.note() {
-        case .removed: try stayOut()
-        case .superseded: try files.discard()
-        case .evicted:
-            let path = try files.setAside(as: .evicted)
+        func didSetAside(_ path: String) {
             logger.warn("this member was removed before its promotion; set its data aside, to join again", [.string("path", path)])
-        case .damaged(let reason): damage = reason
-        case .founder, .learner, nil: break
         }
-        if damage == nil, try hasLog {
-            do {
-                return try bootstrap(settings)
-            } catch let error as BootstrapError where error.isLogDamaged && !settings.forcesNewCluster {
-                damage = error.description
-            }
+        switch try files.start(settings, didSetAside: didSetAside, bootstrap: { try bootstrap(settings) }) {
+        case .running(let host): return host
+        case .searching(let damage): try search(&settings, damage: damage)
+        case .stayingOut:
+            try stayOut()
+            try search(&settings, damage: nil)
         }
-        if damage == nil, try hasUsedDatabase(settings.databasePath) {
-            damage = "\(settings.databasePath) has data, but \(settings.walDirectory) has no WAL. If it is elsewhere, set --wal-dir"
-        }
-        try search(&settings, damage: damage)
         return try bootstrap(settings)
-    }
-
-    private var hasLog: Bool { get throws { try WALDirectory.holdsLog(POSIXFileSystem(), configuration.effectiveWALDirectory) } }
-
-    /// A database that cannot be read may have applied something.
-    private func hasUsedDatabase(_ path: String) throws -> Bool {
-        try POSIXFileSystem().status(path)?.sizeBytes ?? 0 > 0 && server.storedConsistentIndex() != 0
     }
 
     /// Returns when the operator has deleted the data.
@@ -80,7 +61,7 @@ final class AutomaticStart {
         waiting.explain(reason)
         waiting.takePeerPorts()
         waiting.takeClientPorts()
-        while try POSIXFileSystem().exists(configuration.memberDirectory) || hasLog {
+        while try !files.areDeleted() {
             if repeats.admits(reason, now: MemberHost.now()) {
                 logger.warn("this member was removed, and stays out", [.string("reason", reason)])
             }
@@ -146,7 +127,9 @@ final class AutomaticStart {
         }
         let targets = waiting.withSearch { $0?.targets ?? [] }
         let round: StandingRound = try call(client) { $0.standings(of: targets, $1) }
+        let room = WriteReserve.roomForNewMember(in: configuration.layout)
         let step = waiting.withSearch { search in
+            search?.settings.room = room
             let step = search?.decide(round.answers, now: MemberHost.now())
             if case .found = step { search = nil }
             return step

@@ -53,7 +53,7 @@ extension Standing {
             JSONValue.object([
                 "name": .string(name), "number": .unsigned(number), "holds": .string(holds), "cluster": view ?? .null,
                 "traits": traits?.json ?? .null, "wouldFound": .bool(wouldFound), "obstacle": obstacle.map { .string($0) } ?? .null,
-                "heard": .object(others),
+                "heard": .object(others), "databaseBytes": databaseBytes.map { .unsigned($0) } ?? .null,
             ]).encoded)
     }
 
@@ -75,6 +75,7 @@ extension Standing {
         self.init(name: name, number: number, holding: holding, traits: traits)
         self.wouldFound = wouldFound
         obstacle = json["obstacle"]?.string
+        databaseBytes = json["databaseBytes"]?.unsigned
         for entry in json["heard"]?.members ?? [] {
             if let id = UInt64(entry.key) { heard[id] = MemberTraits(json: entry.value) }
         }

@@ -1,7 +1,9 @@
 // What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, opens the founder's gate, asks
 // for its promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers.
 
+import EtcdBBolt
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
@@ -59,7 +61,7 @@ final class MembershipKeeper {
         self.waiting = waiting
         self.startsOver = startsOver
         client = JoinClient(transport.client, configuration.raft)
-        files = MemberFiles(configuration)
+        files = MemberFiles(configuration.layout, POSIXFileSystem())
         listed = ((try? configuration.listedMembers()) ?? []).map(ListedMember.init)
         joins = JoinService(member, client, listed: listed)
         // The note would be outdated at a later start with `auto`.
@@ -108,6 +110,7 @@ final class MembershipKeeper {
             name: member.configuration.name, number: member.memberID, holding: isDisposable(member) ? .nothing : .cluster(view),
             traits: MemberTraits(member.configuration.cluster))
         standing.obstacle = newestCopy.map(Standing.obstacle(ofCopy:))
+        standing.databaseBytes = member.statistics.sizeBytes
         standing.heard = joins.doorkeeper.traits
         return .json(200, standing.encoded)
     }

@@ -34,7 +34,7 @@ final class HistoryKeeper {
         self.member = member
         self.pool = pool
         do {
-            note = try HistoryNote.read(inMember: member.configuration.memberDirectory, POSIXFileSystem())
+            note = try HistoryNote.read(in: member.configuration.layout, POSIXFileSystem())
         } catch {
             member.logger.warn("the note of the cluster's history cannot be read, and is made anew", [.error(error)])
         }
@@ -84,10 +84,10 @@ final class HistoryKeeper {
 
     private func keep(_ settled: HistoryNote) {
         if settled != note, let member {
-            pool.submit { [directory = member.configuration.memberDirectory, logger = member.logger] state in
+            pool.submit { [directory = member.configuration.layout, logger = member.logger] state in
                 guard case .active = state else { return }
                 do throws(FileError) {
-                    try settled.write(inMember: directory, POSIXFileSystem())
+                    try settled.write(in: directory, POSIXFileSystem())
                 } catch {
                     logger.warn("failed to note the cluster's history; the next start tries again", [.error(error)])
                 }

@@ -41,7 +41,7 @@ final class SelfCheck {
         self.member = member
         self.hashes = hashes
         comparison = CompactionComparison(localID: member.memberID)
-        note = CorruptionNote(path: member.configuration.memberDirectory + "/corrupt", pool)
+        note = CorruptionNote(path: member.configuration.layout.corruptionNote, pool)
         let before = note.revision.map { MemberCorruption(revision: $0) }
         if let corruption = comparison.corruption(before: before, voters: member.membership.voters.map(\.id)) {
             // The event loop has not begun its first iteration yet, so this needs no other call.

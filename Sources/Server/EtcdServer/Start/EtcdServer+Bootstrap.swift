@@ -1,12 +1,11 @@
 // Errors that prevent a start, logged with etcd's messages because operators search for those.
 
-import EtcdBBolt
-import EtcdBackend
 import EtcdBase
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMembership
 import EtcdRaftMessages
+import EtcdReplica
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdWAL
@@ -27,23 +26,22 @@ extension EtcdServer {
     /// belong into a data directory.
     func checkDataDirectory() throws {
         let names = (try? POSIXFileSystem().list(configuration.dataDirectory)) ?? []
-        // etcdutl builds `member` in this directory, and moves it up last.
-        if names.contains("restore.tmp"), !names.contains("member") {
+        if names.contains(DataDirectory.stagingName), !names.contains(DataDirectory.memberName) {
             let path = configuration.dataDirectory
             throw ServerStartError(
                 description: "a restore into \(path) has not finished; repeat it, or remove \(path)/restore.tmp to start without its data",
                 message: "refusing to start on an unfinished restore")
         }
         try refuseOldLog()
-        for name in names where name != "member" && name != "proxy" && !name.hasPrefix(MemberFiles.copyPrefix) {
+        for name in names where name != DataDirectory.memberName && name != "proxy" && !name.hasPrefix(DataDirectory.copyPrefix) {
             logger.warn(
                 "found invalid file under data directory",
                 [.string("filename", name), .string("data-dir", configuration.dataDirectory)])
         }
-        if !names.contains("member") { try refuseEmptyStart(beside: names) }
+        if !names.contains(DataDirectory.memberName) { try refuseEmptyStart(beside: names) }
         guard names.contains("proxy") else { return }
         let reason =
-            names.contains("member")
+            names.contains(DataDirectory.memberName)
             ? "invalid datadir; both member and proxy directories exist" : "v2 http proxy has already been deprecated in 3.6"
         throw ServerStartError(description: reason, message: reason)
     }
@@ -51,9 +49,10 @@ extension EtcdServer {
     /// Refuses a `--wal-dir` while the log of a restore lies unused in the data directory. The old log would apply the entries again
     /// that the restore was meant to undo, and would bring back the old cluster's IDs.
     private func refuseOldLog() throws {
-        let (files, inside, chosen) = (POSIXFileSystem(), configuration.memberDirectory + "/wal", configuration.effectiveWALDirectory)
+        let (files, inside, chosen) = (POSIXFileSystem(), configuration.layout.defaultWAL, configuration.effectiveWALDirectory)
         // A database that is beyond the inner log has been used with the other one.
-        guard inside != chosen, let restored = try? WriteAheadLog.scan(files, inside), let applied = storedConsistentIndex(),
+        guard inside != chosen, let restored = try? WriteAheadLog.scan(files, inside),
+            let applied = MemberFiles(configuration.layout, files).storedConsistentIndex,
             applied <= restored.coveredIndex
         else { return }
         let problem = "\(inside) has the log of a restore, but --wal-dir=\(chosen) has"
@@ -73,16 +72,6 @@ extension EtcdServer {
             message: "refusing to start a restored member with an old log")
     }
 
-    /// Nil if the database cannot be read, which the start reports later.
-    func storedConsistentIndex() -> LogIndex? {
-        var options = DatabaseOptions()
-        options.readOnly = true
-        guard let database = try? Database.open(configuration.snapshotDirectory + "/db", fileSystem: POSIXFileSystem(), options: options)
-        else { return nil }
-        defer { database.close() }
-        return (try? StoredMeta(database.beginRead()))?.consistentIndex
-    }
-
     /// Refuses to begin a new cluster in a default data directory that has a member's data one level down. etcd's own image keeps
     /// them in `/var/lib/etcd/NAME.etcd` and Debian's package in `/var/lib/etcd/default`, and clients would find all keys gone.
     private func refuseEmptyStart(beside names: [String]) throws {
@@ -90,7 +79,7 @@ extension EtcdServer {
         for name in names.sorted() {
             let path = configuration.dataDirectory + "/" + name
             // The folder of another user cannot be searched, so its name decides.
-            guard (try? POSIXFileSystem().exists(path + "/member")) ?? name.hasSuffix(".etcd") else { continue }
+            guard (try? POSIXFileSystem().exists(DataDirectory(path).member)) ?? name.hasSuffix(".etcd") else { continue }
             throw ServerStartError(
                 description: "the default data directory \(configuration.dataDirectory) has no member, but \(path) is a data directory; "
                     + "set --data-dir=\(path) to use its data, or --data-dir=\(configuration.dataDirectory) to start without them",

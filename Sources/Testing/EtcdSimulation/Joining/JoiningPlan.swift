@@ -74,14 +74,15 @@ package enum JoiningPlan: Sendable, Equatable {
     }
 }
 
-/// What the host of a member keeps on its disk, beside the log and the database.
+/// What the host of a member has read from its files, and what only the checkers know.
 struct JoiningMarks {
     var gate: FounderGate?
     var hasNeverAsked = false
-    var wasVoter = false
-    var isLogDamaged = false
     /// Whether data was set aside.
     var hasCopy = false
+    var wasVoter = false
+    /// Whether the simulator has damaged the member's files so that it cannot keep its ID. The member has to find that out.
+    var isSpoilt = false
 }
 
 struct SimulatedJoining {

@@ -1,6 +1,7 @@
 // A run of a `JoiningPlan`: its faults, and the judgement whether the cluster heals.
 
 import EtcdBase
+import EtcdFileIO
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -114,12 +115,22 @@ extension Simulation {
         record("\(member.name) loses its disk")
         counts.lostDisks += 1
         checkers.histories.lostDisk(of: member.slot)
-        replaceDisk(of: member, marks: JoiningMarks())
+        startOver(member)
+        (member.marks, member.disk) = (JoiningMarks(), SimulatedDisk(seed: rng.next(), faults: DiskFaults(tearsSectors: false)))
     }
 
     private func damageLog(of member: SimulatedMember) {
-        member.marks.isLogDamaged = true
+        member.marks.isSpoilt = true
         crash(member, "its log is damaged")
+        let wal = DataDirectory("d").wal
+        let segments = ((try? member.disk.list(wal)) ?? []).filter { $0.hasSuffix(".wal") }.map { "\(wal)/\($0)" }
+        if let last = segments.last, network.roll(0.7) {
+            // These bytes of a segment are in the record with the IDs.
+            _ = member.disk.flipBit(of: last, at: .random(in: 36..<48, using: &rng), bit: .random(in: 0..<8, using: &rng))
+        } else {
+            for segment in segments { try? member.disk.remove(segment) }
+            try? member.disk.syncDirectory(wal)
+        }
     }
 
     private func cutOff(_ member: SimulatedMember) {
@@ -196,7 +207,7 @@ extension Simulation {
 
     private var survivors: [SimulatedMember] { members.filter { $0.state?.membership.clusterID == joining.clusterID } }
 
-    private func keepsLog(_ id: MemberID) -> Bool { members.contains { $0.id == id && !$0.marks.isLogDamaged } }
+    private func keepsLog(_ id: MemberID) -> Bool { members.contains { $0.id == id && !$0.marks.isSpoilt } }
 
     /// Goes by the newest voters that a running member has applied. A change that only lost members knew to be committed helps nobody.
     private func keepsMajority(without victim: SimulatedMember? = nil) -> Bool {
@@ -214,7 +225,7 @@ extension Simulation {
             if isWhole { return true }
             if joining.isHistoryLost { return false }
             // A voter with a damaged log that the operator's recovery has removed waits, and asks for the deletion of its directory.
-            for member in members where member.marks.isLogDamaged && givenUp.contains(member.id) {
+            for member in members where member.marks.isSpoilt && givenUp.contains(member.id) {
                 if survivors.contains(where: { $0.state?.membership.removed.contains(member.id) == true }) { loseDisk(of: member) }
             }
             // A learner that asked for its promotion just after its founder was lost keeps its data, and the others wait.

@@ -1,7 +1,8 @@
-// The simulated host of a member with `--initial-cluster-state=auto`, on its way from an empty disk to a vote. `ClusterSearch` makes
-// the decisions, as in the server.
+// The simulated host of a member with `--initial-cluster-state=auto`, on its way from an empty disk to a vote. `StartDecision` and
+// `ClusterSearch` decide, and `MemberFiles` changes the files, as in the server.
 
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
@@ -24,12 +25,29 @@ extension Simulation {
     func launch(_ member: SimulatedMember) throws(Violation) {
         guard !member.isUp else { return }
         if member.disk.powerIsOff { member.disk = member.disk.crash(seed: rng.next()) }
-        guard let hasLog = try? WALDirectory.holdsLog(member.disk, "d/member/wal") else { return crash(member, "while starting") }
-        if hasLog, !member.marks.isLogDamaged { return try start(member) }
+        try starting(member) {
+            let note = try member.files.note()
+            (member.marks.gate, member.marks.hasNeverAsked) = (nil, note == .learner)
+            if case .founder(let voters) = note { member.marks.gate = FounderGate(listedVoters: voters) }
+            let outcome = try member.files.start(bootstrapSettings(member), didSetAside: { _ in }, bootstrap: { try bootstrap(member) })
+            member.marks.hasCopy = try member.files.newestCopy() != nil
+            switch outcome {
+            case .running:
+                if member.marks.isSpoilt { throw Violation(checker: "healing", text: "\(member.name) runs with a damaged log") }
+            case .searching(let damage?) where !member.marks.isSpoilt:
+                throw Violation(checker: "healing", text: "\(member.name) gives up sound files: \(damage)")
+            case .searching(let damage): beginSearch(member, hasDamagedLog: damage != nil)
+            case .stayingOut: throw Violation(checker: "healing", text: "\(member.name) stays out, but no operator has removed it")
+            }
+        }
+    }
+
+    private func beginSearch(_ member: SimulatedMember, hasDamagedLog: Bool) {
+        if !hasDamagedLog { forgetID(of: member) }
         var search = ClusterSearch.Settings(
             local: member.listed, listed: listedMembers, mayFound: true, token: Self.joiningToken, traits: Self.joiningTraits,
             electionTimeout: .seconds(1))
-        search.hasDamagedLog = member.marks.isLogDamaged
+        search.hasDamagedLog = hasDamagedLog
         if member.marks.hasCopy, settings.bug != .overlookCopies { search.obstacle = "has set data aside" }
         member.incarnation += 1
         member.search = ClusterSearch(search, number: randomNumber(), now: clock(member))
@@ -85,7 +103,7 @@ extension Simulation {
         if joining.haveClientsBegun { return joining.isHistoryLost = true }
         (member.marks.gate, member.marks.hasNeverAsked, member.existingCluster) = (gate, false, nil)
         member.clusterToken = hexadecimal(randomNumber())
-        try startFirstLog(member, "founds a cluster")
+        try startFirstLog(member, .founder(votersAwaited: gate.votersAwaited), "founds a cluster")
     }
 
     private func ask(_ voter: ListedMember, of cluster: ClusterID, _ request: JoinRequest, for member: SimulatedMember) throws(Violation) {
@@ -95,36 +113,55 @@ extension Simulation {
         send(request, to: voter, of: cluster, from: member) { [self] answer in
             member.search?.answered(answer, freshNumber: randomNumber())
             guard case .granted(let all) = answer else { return pause(member, answer.map { "\($0)" } ?? "no answer") }
-            if request.wish == .assurance { return setAside(member) }
+            if request.wish == .assurance { return setAside(member, as: .damaged(reason: "simulated")) }
             try join(member, ExistingCluster(id: cluster, members: all, localID: request.number))
         }
     }
 
     private func join(_ member: SimulatedMember, _ cluster: ExistingCluster) throws(Violation) {
         (member.marks.gate, member.marks.hasNeverAsked, member.existingCluster) = (nil, true, cluster)
-        try startFirstLog(member, "joins as a learner")
+        try startFirstLog(member, .learner, "joins as a learner")
     }
 
-    private func startFirstLog(_ member: SimulatedMember, _ text: String) throws(Violation) {
+    private func startFirstLog(_ member: SimulatedMember, _ note: StandingNote, _ text: String) throws(Violation) {
         member.search = nil
         reached(text, by: member)
-        try start(member)
+        try starting(member) {
+            try member.files.write(note)
+            try bootstrap(member)
+        }
     }
 
-    private func setAside(_ member: SimulatedMember) {
-        counts.logsSetAside += 1
-        replaceDisk(of: member, marks: JoiningMarks(hasCopy: true))
+    private func setAside(_ member: SimulatedMember, as note: StandingNote) {
         reached("sets its data aside", by: member)
+        guard change(member, { _ = try $0.setAside(as: note) }) else { return }
+        counts.logsSetAside += 1
+        member.marks.hasCopy = true
+        startOver(member)
     }
 
-    /// Ends the process. The next one finds nothing but `marks`.
-    func replaceDisk(of member: SimulatedMember, marks: JoiningMarks) {
+    /// - Returns: false if the disk has failed, and the process has ended.
+    private func change(_ member: SimulatedMember, _ body: (MemberFiles) throws -> Void) -> Bool {
+        do {
+            try body(member.files)
+            return true
+        } catch {
+            exit(member, "\(error)")
+            return false
+        }
+    }
+
+    /// Ends the process. The next one needs another ID.
+    func startOver(_ member: SimulatedMember) {
         stop(member)
+        forgetID(of: member)
+        scheduleRestart(member)
+    }
+
+    private func forgetID(of member: SimulatedMember) {
         for other in members { other.connections[member.id] = nil }
         network.forgetLinks(of: member.slot)
-        (member.id, member.marks) = (0, marks)
-        member.disk = SimulatedDisk(seed: rng.next(), faults: DiskFaults(tearsSectors: false))
-        scheduleRestart(member)
+        (member.id, member.marks) = (0, JoiningMarks(hasCopy: member.marks.hasCopy))
     }
 
     // MARK: With a log
@@ -151,13 +188,14 @@ extension Simulation {
         member.doorkeeper?.observe(state.joinSituation)
         if member.isVoter { member.marks.wasVoter = true }
         if member.marks.gate?.opens(with: state.membership) == true {
+            guard change(member, { try $0.removeNote() }) else { return }
             member.marks.gate = nil
             reached("opens its gate", by: member)
         }
         if member.isVoter, member.marks.gate == nil { beginClients() }
         if members.contains(where: { !network.isCut($0.slot, member.slot) && $0.state?.membership.removed.contains(member.id) == true }) {
             if member.marks.wasVoter { throw Violation(checker: "healing", text: "the voter \(member.name) has its log, but is removed") }
-            return setAside(member)
+            return setAside(member, as: .evicted)
         }
         let again = { [self] in later(on: member, after: Self.roundPause) { [self] in try lookAfter(member) } }
         if member.isVoter { return again() }
@@ -167,7 +205,8 @@ extension Simulation {
             }
             try checkers.histories.deletedLog(of: member.id)
             counts.supersededLearners += 1
-            replaceDisk(of: member, marks: JoiningMarks(hasCopy: member.marks.hasCopy))
+            guard change(member, { try $0.write(.superseded) }) else { return }
+            startOver(member)
             reached("starts afresh", by: member)
         }
     }
@@ -177,6 +216,7 @@ extension Simulation {
         request(.readIndex, of: member) { [self] response in
             guard case .current(.success) = response, let membership = member.state?.membership else { return end() }
             if member.marks.hasNeverAsked {
+                guard change(member, { try $0.removeNote() }) else { return }
                 member.marks.hasNeverAsked = false
                 reached("asks for its promotion", by: member)
             }
@@ -189,6 +229,7 @@ extension Simulation {
 }
 
 extension SimulatedMember {
+    var files: MemberFiles { MemberFiles(DataDirectory("d"), disk) }
     var listed: ListedMember { ListedMember(name: name, peerURLs: [peerURL]) }
     /// Whether its process runs, be it only to search.
     var isUp: Bool { isRunning || search != nil }

@@ -57,6 +57,8 @@ final class SimulatedMember {
     var isVictim = false
     /// Whether the database was damaged since it was last replaced.
     var hasDamage = false
+    /// Whether any member has applied the removal of this one.
+    var isRemovalApplied = false
     /// When the member's file is checked again.
     var nextDatabaseCheck: VirtualTime = 0
     /// The errors with which the member has ended calls. Only scenarios record them.

@@ -41,8 +41,9 @@ final class DevMember {
     }
 
     var logPath: String { "\(directory)/\(place.name).log" }
-    var hasDatabase: Bool { access("\(directory)/\(place.name)/member/snap/db", F_OK) == 0 }
-    var hasData: Bool { access("\(directory)/\(place.name)/member", F_OK) == 0 }
+    var hasDatabase: Bool { access(layout.database, F_OK) == 0 }
+    private var layout: DataDirectory { DataDirectory("\(directory)/\(place.name)") }
+    var hasData: Bool { access(layout.member, F_OK) == 0 }
 
     /// Why the member must not start in a cluster that has run; nil if it may. Empty members would vote again under their old IDs, and
     /// could outvote the one that has the keys.

@@ -11,16 +11,13 @@ struct DataSwitch {
     /// The folder with a data directory for each attempt of a restore.
     let restored: String
 
-    /// A member knows copies by this name: they keep it from founding a cluster, and it deletes the older ones when it has caught up.
-    private static let asidePrefix = "member.aside."
-
-    private var member: String { data + "/member" }
+    private var member: String { DataDirectory(data).member }
 
     /// - Parameter token: the name of the restored data directory; empty for a member that shall join.
     /// - Returns: a line for each change.
     func run(token: String) throws -> [String] {
         var lines: [String] = []
-        let new = "\(restored)/\(token)/member"
+        let new = DataDirectory("\(restored)/\(token)").member
         if token.isEmpty {
             lines += try setAside()
         } else if try disk.exists(new) {
@@ -39,12 +36,7 @@ struct DataSwitch {
 
     private func setAside() throws -> [String] {
         guard try disk.exists(member) else { return [] }
-        let numbers = try disk.list(data).filter { $0.hasPrefix(Self.asidePrefix) }.compactMap {
-            UInt32($0.dropFirst(Self.asidePrefix.count))
-        }
-        let copy = "\(data)/\(Self.asidePrefix)\(UInt64(numbers.max() ?? 0) + 1)"
-        try disk.rename(member, to: copy)
-        try disk.syncDirectory(data)
+        let copy = try DataDirectory(data).setAside(disk)
         return ["Moved \(member) to \(copy)."]
     }
 }

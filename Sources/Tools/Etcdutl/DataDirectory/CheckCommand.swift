@@ -33,7 +33,8 @@ enum CheckCommand {
         try exactly(1, call)
         _ = try OutputFormat(call)
         let directory = DataDirectory(call.arguments[0], wal: call.string("wal-dir"))
-        if let names = try? disk.list(directory.path), names.contains(NewDataDirectory.stagingName), !names.contains("member") {
+        if let names = try? disk.list(directory.path), names.contains(DataDirectory.stagingName), !names.contains(DataDirectory.memberName)
+        {
             throw failure("a restore into \(directory.path) has not finished. Repeat it")
         }
         try requireFile(directory.database)
@@ -57,7 +58,7 @@ enum CheckCommand {
             return [checks.database([bboltText(error)], sizeBytes: 0)]
         }
         let reader = file.database.beginRead()
-        var problems = [directory.corruptionNote].compactMap(\.self) + directory.damage(reader)
+        var problems = [directory.notedCorruption].compactMap(\.self) + directory.damage(reader)
         if problems.isEmpty {
             do {
                 let findings = try Progress.show("checking the log and the history") { _ in try contents(directory, reader) }

@@ -4,6 +4,7 @@
 import EtcdBackend
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMVCC
 import EtcdMessages
@@ -20,7 +21,7 @@ struct DataDirectoryChecks {
     private var replacement: String { "etcdctl member replace \(memberName) --peer-urls=URL" }
 
     /// Adds the directory to a problem that does not name it, because the checks of several members often share one output.
-    private func naming(_ problem: String) -> String { problem.contains(join(path, "member")) ? problem : "\(path): \(problem)" }
+    private func naming(_ problem: String) -> String { problem.contains(DataDirectory(path).member) ? problem : "\(path): \(problem)" }
 
     func log(_ failure: String?) -> CheckFinding {
         guard let failure else { return .passed("log", "readable to its end") }

@@ -87,9 +87,9 @@ extension DataDirectory {
     }
 
     /// Why the member has found itself corrupt while it ran; nil if it has not.
-    var corruptionNote: String? {
-        let note = join(path, "member/corrupt")
-        return (try? disk.exists(note)) == true ? "the member has found that its data differ from the majority's (\(note))" : nil
+    var notedCorruption: String? {
+        (try? disk.exists(corruptionNote)) == true
+            ? "the member has found that its data differ from the majority's (\(corruptionNote))" : nil
     }
 }
 

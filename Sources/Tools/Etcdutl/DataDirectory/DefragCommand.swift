@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdServerLog
 

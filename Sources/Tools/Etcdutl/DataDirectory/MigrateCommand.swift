@@ -8,6 +8,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMembership
 import EtcdMessages

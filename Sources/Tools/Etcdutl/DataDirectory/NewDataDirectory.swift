@@ -13,7 +13,6 @@ import EtcdRaftMessages
 import EtcdWAL
 
 struct NewDataDirectory {
-    static let stagingName = "restore.tmp"
 
     /// The paths to which the files are written.
     let staged: DataDirectory
@@ -66,8 +65,8 @@ struct NewDataDirectory {
     private init(_ target: DataDirectory) {
         self.target = target
         namesToLog = Self.names(from: target.path, to: target.wal)
-        let path = join(target.path, Self.stagingName)
-        if let namesToLog, namesToLog.first == "member" {
+        let path = join(target.path, DataDirectory.stagingName)
+        if let namesToLog, namesToLog.first == DataDirectory.memberName {
             staged = DataDirectory(path, wal: namesToLog.reduce(path, join))
         } else {
             staged = DataDirectory(path, wal: target.wal)
@@ -89,7 +88,7 @@ struct NewDataDirectory {
     /// Accepts what file systems put into the root of a volume, an unfinished restore, and the directory for a separate log.
     private func checkDataDirectory() throws(CommandExit) {
         func isAccepted(_ name: String) -> Bool {
-            if name == Self.stagingName { return isPlainDirectory(staged.path) }
+            if name == DataDirectory.stagingName { return isPlainDirectory(staged.path) }
             return name == "lost+found" || name.hasPrefix(".") || (hasSeparateLog && name == namesToLog?.first)
         }
         guard (try? disk.list(target.path))?.allSatisfy(isAccepted) == true else { throw Self.notEmpty(target) }
@@ -131,11 +130,11 @@ struct NewDataDirectory {
     }
 
     private func separateLogFiles() throws(FileError) -> [String] {
-        try disk.list(target.wal).filter { $0.hasSuffix(".wal") || $0.hasSuffix(".tmp") }.map { join(target.wal, $0) }
+        try disk.list(target.wal).filter { target.isOwn($0, in: target.wal) }.map { join(target.wal, $0) }
     }
 
     private func publish() throws {
-        let member = join(staged.path, "member")
+        let member = staged.member
         if FileOwner.isRoot, let owner = FileOwner(of: target.path) {
             try owner.takeTree(member)
             if hasSeparateLog {
@@ -145,6 +144,6 @@ struct NewDataDirectory {
             }
         }
         try disk.syncDirectory(member)
-        try disk.rename(member, to: join(target.path, "member"))
+        try disk.rename(member, to: target.member)
     }
 }

@@ -5,6 +5,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdRaftMessages
 import EtcdStateMachine
 import EtcdWAL

@@ -8,6 +8,7 @@ import EtcdBBolt
 import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 
 enum RecoverCommand {
     static let command: Command = {
@@ -40,7 +41,7 @@ enum RecoverCommand {
     /// Lets the backups of the new cluster continue those of the old one.
     private static func history(after survivor: SurvivorSummary) -> HistoryNote? {
         do {
-            return HistoryNote(continuing: try HistoryNote.read(inMember: join(survivor.path, "member"), disk), at: survivor.end.index)
+            return HistoryNote(continuing: try HistoryNote.read(in: DataDirectory(survivor.path), disk), at: survivor.end.index)
         } catch {
             ConsoleLog.warn("the backups of the new cluster will not continue those of the old one", ["error": .text("\(error)")])
             return nil

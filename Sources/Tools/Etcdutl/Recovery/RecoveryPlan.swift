@@ -3,6 +3,7 @@
 
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdMembership
 
 /// The end of a log. As in Raft's elections, the terms of the last entries are compared first, and their indexes second. Therefore

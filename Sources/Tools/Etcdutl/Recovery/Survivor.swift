@@ -4,6 +4,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
 import EtcdRaftMessages
@@ -22,7 +23,7 @@ struct Survivor {
     /// - Throws: if the path is not a data directory, or a member uses it.
     init(_ path: String, _ call: Invocation) throws {
         directory = DataDirectory(path)
-        try requireFile(join(path, "member"))
+        try requireFile(directory.member)
         var summary = SurvivorSummary(path: path, clusterID: 0, memberID: 0, end: LogEnd(term: 0, index: 0), commit: 0)
         do throws(BBoltError) {
             let (file, databasePath) = try directory.openStartingDatabase(call)
@@ -53,7 +54,7 @@ struct Survivor {
             }
             let reader = file.database.beginRead()
             summary.databaseDamage =
-                directory.corruptionNote ?? directory.damage(reader).first ?? Self.alarm(reader, of: summary.memberID)
+                directory.notedCorruption ?? directory.damage(reader).first ?? Self.alarm(reader, of: summary.memberID)
         }
         self.summary = summary
     }

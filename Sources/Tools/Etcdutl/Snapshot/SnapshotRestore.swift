@@ -105,7 +105,7 @@ struct SnapshotRestore {
                 try copyDatabase(snapshot, to: new.staged.database)
                 try complete(new.staged.database)
                 try changeDatabase(new.staged.database)
-                try history?.write(inMember: join(new.staged.path, "member"), disk)
+                try history?.write(in: new.staged, disk)
                 try writeLog(new)
             }
         }

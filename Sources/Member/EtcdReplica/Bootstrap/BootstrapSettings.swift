@@ -1,17 +1,16 @@
-// The ways to start a member. The data directory and the flags determine the plan, and `Bootstrap` carries it out.
+// What `Bootstrap` needs to start a member, and how it fails.
 
 import EtcdAdmission
 package import EtcdBBolt
 package import EtcdBase
+package import EtcdCondition
+package import EtcdFileIO
 package import EtcdMembership
 
 /// The flags and other settings with which a member starts. It has more than 15 properties because each setting has its own.
 package struct BootstrapSettings: Sendable {
     package var name: String
-    /// The directory `<data-dir>/member`, which contains the snapshots and the database.
-    package var memberDirectory: String
-    package var walDirectory: String
-    package var snapshotDirectory: String
+    package var directory: DataDirectory
     package var initialMembers: [(name: String, peerURLs: [String])]
     package var token: String
     package var isNewCluster: Bool
@@ -50,15 +49,13 @@ package struct BootstrapSettings: Sendable {
     package var lostVoters: Set<MemberID> = []
 
     package init(
-        name: String, memberDirectory: String, walDirectory: String, snapshotDirectory: String,
+        name: String, directory: DataDirectory,
         initialMembers: [(name: String, peerURLs: [String])], token: String, isNewCluster: Bool, forcesNewCluster: Bool,
         electionTicks: Int, preVote: Bool, snapshotCount: UInt64, catchUpEntries: UInt64, quotaBytes: UInt64, learnersMax: Int,
         minimumLeaseTTL: Int64, seed: UInt64, unsafeNoSync: Bool
     ) {
         self.name = name
-        self.memberDirectory = memberDirectory
-        self.walDirectory = walDirectory
-        self.snapshotDirectory = snapshotDirectory
+        self.directory = directory
         self.initialMembers = initialMembers
         self.token = token
         self.isNewCluster = isNewCluster
@@ -74,9 +71,15 @@ package struct BootstrapSettings: Sendable {
         self.unsafeNoSync = unsafeNoSync
     }
 
-    package var databasePath: String { snapshotDirectory + "/db" }
-    /// The file is not in the snapshot directory, because Go etcd logs a warning for each unknown file there.
-    package var keyIndexPath: String { memberDirectory + "/key-index" }
+    package var databasePath: String { directory.database }
+    var keyIndexPath: String { directory.keyIndex }
+    var walDirectory: String { directory.wal }
+    var snapshotDirectory: String { directory.snapshots }
+
+    func situation(hasLog: Bool) -> StartSituation {
+        StartSituation(
+            mode: isNewCluster ? .new : .existing, forcesNewCluster: forcesNewCluster, repairsDatabase: repairsDatabase, hasLog: hasLog)
+    }
 }
 
 /// The running cluster that a new member joins.
@@ -95,32 +98,14 @@ package struct ExistingCluster: Sendable {
     }
 }
 
-package enum BootstrapPlan: Sendable, Equatable {
-    case newCluster
-    case joinCluster
-    case restart
-    case forceNewCluster
-
-    package init(hasLog: Bool, settings: BootstrapSettings) {
-        if hasLog {
-            self = settings.forcesNewCluster ? .forceNewCluster : .restart
-        } else {
-            self = settings.isNewCluster ? .newCluster : .joinCluster
-        }
-    }
-}
-
 /// The reason why a member cannot start.
 package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package var description: String
-    /// Whether another database would remove the reason.
-    let isDatabaseDamaged: Bool
-    /// Whether the log is damaged or missing, so that the member cannot go on under its ID.
-    package let isLogDamaged: Bool
+    /// Nil if the contents of the files are not the reason.
+    package let damage: StartDamage?
 
-    package init(_ description: String, isDatabaseDamaged: Bool = false, isLogDamaged: Bool = false) {
-        self.isLogDamaged = isLogDamaged
+    package init(_ description: String, damage: StartDamage? = nil) {
         self.description = description
-        self.isDatabaseDamaged = isDatabaseDamaged
+        self.damage = damage
     }
 }

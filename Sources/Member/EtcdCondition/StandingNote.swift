@@ -1,0 +1,48 @@
+// The contents of `member/standing`.
+
+package import EtcdBase
+
+/// What a member must remember over a restart, beside its log. Most of the time there is nothing, and no file.
+package enum StandingNote: Sendable, Equatable {
+    /// The member has founded its cluster, and serves no clients until it has this many voters.
+    case founder(votersAwaited: Int)
+    /// The member has joined as a learner, and never asked for its promotion.
+    case learner
+    /// Such a learner has heard another cluster, and its files are being deleted.
+    case superseded
+    case damaged(reason: String)
+    /// The member was removed before it had become a voter, as happens to one that is silent for too long. It joins again.
+    case evicted
+    case removed
+
+    private static let version: UInt64 = 1
+
+    package var encoded: Bytes {
+        let version = JSONValue.unsigned(Self.version)
+        let json: JSONValue =
+            switch self {
+            case .founder(let voters): .object(["version": version, "state": .string("founder"), "voters": .unsigned(UInt64(voters))])
+            case .learner: .object(["version": version, "state": .string("learner")])
+            case .superseded: .object(["version": version, "state": .string("superseded")])
+            case .damaged(let reason): .object(["version": version, "state": .string("damaged"), "reason": .string(reason)])
+            case .evicted: .object(["version": version, "state": .string("evicted")])
+            case .removed: .object(["version": version, "state": .string("removed")])
+            }
+        return Bytes(json.encoded)
+    }
+
+    package init?(decoding bytes: Bytes) {
+        guard let json = try? JSONValue(parsing: bytes), json["version"]?.unsigned == Self.version else { return nil }
+        switch json["state"]?.string {
+        case "founder":
+            guard let voters = json["voters"]?.unsigned else { return nil }
+            self = .founder(votersAwaited: Int(clamping: voters))
+        case "learner": self = .learner
+        case "superseded": self = .superseded
+        case "damaged": self = .damaged(reason: json["reason"]?.string ?? "")
+        case "evicted": self = .evicted
+        case "removed": self = .removed
+        default: return nil
+        }
+    }
+}

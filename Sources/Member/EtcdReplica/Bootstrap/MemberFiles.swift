@@ -1,0 +1,119 @@
+// The files of a member with `--initial-cluster-state=auto` or `join`. Gathers the facts for `StartDecision`, and carries it out.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBase
+package import EtcdCondition
+package import EtcdFileIO
+import EtcdWAL
+
+/// How far a start gets without the other members.
+package enum StartOutcome<Host> {
+    case running(Host)
+    /// - Parameter damage: why the files must be set aside before the member joins; nil if there are none.
+    case searching(damage: String?)
+    case stayingOut
+}
+
+/// All functions block.
+package struct MemberFiles: Sendable {
+    private let directory: DataDirectory
+    private let files: any FileSystem
+
+    package init(_ directory: DataDirectory, _ files: any FileSystem) {
+        self.directory = directory
+        self.files = files
+    }
+
+    // MARK: The start
+
+    /// - Parameters:
+    ///   - didSetAside: gets the path of the copy of a learner that was removed.
+    ///   - bootstrap: runs `Bootstrap` with these settings.
+    package func start<Host>(
+        _ settings: BootstrapSettings, didSetAside: (String) -> Void, bootstrap: () throws -> Host
+    ) throws -> StartOutcome<Host> {
+        if settings.forcesNewCluster, try note() != .superseded { try removeNote() }
+        var situation: StartSituation = settings.situation(hasLog: try hasLog)
+        (situation.mode, situation.note) = (.automatic, try note())
+        var failure: BootstrapError?
+        if case .damaged(let reason) = situation.note {
+            failure = BootstrapError(reason, damage: .log)
+        } else if !situation.hasLog, try hasUsedDatabase {
+            let reason = "\(directory.database) has data, but \(directory.wal) has no WAL. If it is elsewhere, set --wal-dir"
+            failure = BootstrapError(reason, damage: .log)
+        } else if [.run, .forceNewCluster].contains(StartDecision(situation)) {
+            do { return .running(try bootstrap()) } catch let error as BootstrapError where error.damage != nil { failure = error }
+        }
+        situation.damage = failure?.damage
+        switch StartDecision(situation) {
+        case .stayOut: return .stayingOut
+        case .joinAnew: return .searching(damage: failure?.description)
+        case .setAside: didSetAside(try setAside(as: .evicted))
+        case .discard: try directory.discard(files)
+        case .search: break
+        // `Bootstrap` has tried what it can.
+        case .refuse, .repair, .run, .forceNewCluster, .foundCluster, .joinCluster: if let failure { throw failure }
+        }
+        return .searching(damage: nil)
+    }
+
+    private var hasLog: Bool { get throws(FileError) { try WALDirectory.holdsLog(files, directory.wal) } }
+
+    /// A database that cannot be read may have applied something.
+    private var hasUsedDatabase: Bool {
+        get throws(FileError) { try files.status(directory.database)?.sizeBytes ?? 0 > 0 && storedConsistentIndex != 0 }
+    }
+
+    /// Nil if the database cannot be read.
+    package var storedConsistentIndex: UInt64? {
+        var options = DatabaseOptions()
+        options.readOnly = true
+        guard let database = try? Database.open(directory.database, fileSystem: files, options: options) else { return nil }
+        defer { database.close() }
+        return (try? StoredMeta(database.beginRead()))?.consistentIndex
+    }
+
+    /// Whether the operator has deleted the data. A mount point can only be emptied.
+    package func areDeleted() throws(FileError) -> Bool {
+        let rest: [String] = files.isLinkOrMountPoint(directory.member) ? [directory.standingNote, directory.database] : [directory.member]
+        for path in rest where try files.exists(path) { return false }
+        return try !hasLog
+    }
+
+    // MARK: The note
+
+    package func note() throws -> StandingNote? {
+        guard try files.exists(directory.standingNote) else { return nil }
+        guard let note = StandingNote(decoding: try files.contents(of: directory.standingNote)) else {
+            throw BootstrapError("\(directory.standingNote) is damaged or of a newer release; delete it to start with the data as they are")
+        }
+        return note
+    }
+
+    /// A crash leaves the old note or the new one.
+    package func write(_ note: StandingNote) throws(FileError) {
+        try files.createDirectory(directory.member, mode: 0o700)
+        try files.syncDirectory(directory.path)
+        let file = try files.open(directory.standingNote + ".tmp", .createOrTruncate)
+        defer { file.close() }
+        try file.write(note.encoded, at: 0)
+        try file.synchronizeData()
+        try files.rename(directory.standingNote + ".tmp", to: directory.standingNote)
+        try files.syncDirectory(directory.member)
+    }
+
+    package func removeNote() throws(FileError) { try directory.removeStandingNote(files) }
+
+    // MARK: Copies
+
+    /// The note comes first, so that a start after a crash does not use what is left.
+    /// - Returns: the path of the copy.
+    package func setAside(as note: StandingNote) throws(FileError) -> String {
+        try write(note)
+        return try directory.setAside(files)
+    }
+
+    package func newestCopy() throws(FileError) -> String? { try directory.newestCopy(files) }
+    package func removeOlderCopies() throws(FileError) -> [String] { try directory.removeOlderCopies(files) }
+}
