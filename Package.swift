@@ -82,7 +82,7 @@ let modules: [Target] = [
     module("EtcdThreads", in: "Core", ["CEtcdSystem", "EtcdGoCompatibility", "EtcdBase"]),
     module("EtcdRaftMessages", in: "Messages", ["EtcdBase", "EtcdWireFormat"]),
     module("EtcdMessages", in: "Messages", ["EtcdBase", "EtcdWireFormat", protobuf]),
-    module("EtcdFileIO", in: "Storage", ["EtcdBase"]),
+    module("EtcdFileIO", in: "Storage", ["EtcdBase", "CEtcdSystem"]),
     module("EtcdBackup", in: "Storage", ["EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdFileIO", crypto]),
     module("EtcdBBolt", in: "Storage", ["EtcdBase", "EtcdFileIO"]),
     module("EtcdBackend", in: "Storage", ["EtcdBase", "EtcdFileIO", "EtcdBBolt"]),
@@ -167,7 +167,7 @@ let modules: [Target] = [
         "EtcdStatusPage", in: "Server",
         [
             "EtcdBase", "EtcdClientListener", "EtcdCredentials", "EtcdGoCompatibility", "EtcdMember", "EtcdMembership", "EtcdMessages",
-            "EtcdMetrics", "EtcdServerLog", "EtcdWireFormat", "EtcdAdmission",
+            "EtcdMetrics", "EtcdServerLog", "EtcdWireFormat", "EtcdAdmission", "EtcdCondition",
         ]),
     module(
         "EtcdAccessLog", in: "Server",
@@ -201,14 +201,14 @@ let modules: [Target] = [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
             "EtcdPeerTransport", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdReplica",
-            "EtcdMembership",
+            "EtcdMembership", "EtcdCondition", "EtcdWireFormat",
         ]),
     module(
         "Etcdutl", in: "Tools",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup",
             "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdServerLog",
-            "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", "EtcdTransportSecurity", protobuf, crypto,
+            "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", "EtcdTransportSecurity", protobuf, crypto, "EtcdCondition",
         ]),
     module(
         "EtcdProgram", in: "Tools",
@@ -273,6 +273,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdRaft", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdLease",
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdSimulatedDisk", protobuf, "EtcdAdmission",
+            "EtcdCondition",
         ]),
     tests("EtcdHostLookupTests", in: "Network", ["EtcdHostLookup", nioCore, nioPosix]),
     tests("EtcdListenerTests", in: "Network", ["EtcdListener", nioCore, nioPosix]),
@@ -343,13 +344,13 @@ let modules: [Target] = [
         "EtcdctlTests", in: "Tools",
         [
             "EtcdBase", "EtcdGoCompatibility", "EtcdMessages", "EtcdClient", "EtcdServerLog", "EtcdCommandLineKit", "Etcdctl", protobuf,
-            "EtcdFileIO", "EtcdSimulatedDisk",
+            "EtcdFileIO", "EtcdSimulatedDisk", "EtcdCondition",
         ]),
     tests(
         "EtcdutlTests", in: "Tools",
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdWAL",
-            "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdCommandLineKit", "Etcdutl", protobuf,
+            "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdCommandLineKit", "Etcdutl", protobuf, "EtcdCondition",
         ]),
     tests("EtcdSimulatedDiskTests", in: "Testing", ["EtcdBase", "EtcdFileIO", "EtcdSimulatedDisk"]),
     tests(

@@ -203,7 +203,7 @@ def test_damage_that_the_start_does_not_read_is_reported(tmp_path):
         assert "\netcd_server_is_corrupt 1\n" in member.get("/metrics")[1]["text"]
         # Balancers still use the member, because the others can have damaged files, too.
         status, body = member.get("/readyz")
-        assert status == 200 and "the database file is damaged" in body["text"] and "etcdctl member replace" in body["text"]
+        assert status == 200 and "the database file is damaged" in body["text"] and "etcdutl repair-keys" in body["text"]
         status, body = member.get("/health")
         assert status == 200 and "the database file is damaged" in body["reason"]
         assert member.post("/v3/kv/range", {"key": b64("k150")})[0] == 503

@@ -49,7 +49,7 @@ groups:
       - alert: EtcdMemberCorrupt
         expr: etcd_server_is_corrupt{job="etcd"} == 1
         labels: {severity: critical}
-        annotations: {summary: "The data of {{ $labels.instance }} are corrupt. Replace this member."}
+        annotations: {summary: "The data of {{ $labels.instance }} are corrupt. Its log names the remedy."}
       - alert: EtcdAlarm
         expr: max by (job, alarm_type, server_id) (etcd_debugging_server_alarms{job="etcd"}) > 0
         labels: {severity: critical}

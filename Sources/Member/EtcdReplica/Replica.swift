@@ -5,6 +5,7 @@ package import EtcdAdmission
 package import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
+package import EtcdCondition
 package import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
@@ -77,7 +78,8 @@ package struct Replica: ~Copyable {
     var installing: [Snapshot] = []
     /// Messages that Raft gets when the snapshots in `installing` are installed.
     var installResponses: [Message] = []
-    package var repair = ReplicaRepair()
+    var repair = ReplicaRepair()
+    package var condition = Condition()
 
     /// While applying has stopped, the log takes entries up to this index however many wait.
     package var neededIndex: LogIndex = 0
@@ -245,7 +247,7 @@ package struct Replica: ~Copyable {
         for (position, entry) in entries.enumerated() {
             if budget <= 0 { return position }
             if entry.index <= repair.copiedIndex { continue }
-            guard case .applied(let change, let keys) = try apply.applyUnlessDamaged(entry, now: now) else {
+            guard case .applied(let change, let keys) = try apply.applyUnlessDamaged(entry, &condition, now: now) else {
                 stall.sliceEnded()
                 budget = 0
                 return position

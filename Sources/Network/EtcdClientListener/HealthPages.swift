@@ -146,7 +146,7 @@ struct HealthChecks {
             listener.calls.status { status in
                 // The check passes with a damaged file: if it failed, a balancer would stop using a cluster in which all members have one.
                 if let damage = status.databaseDamage { report.remark(damage) }
-                next(status.alarms.contains(.corrupt) ? "alarm activated: CORRUPT" : status.corruption?.description)
+                next(status.alarms.contains(.corrupt) ? "alarm activated: CORRUPT" : status.readRefusal)
             }
         case "non_learner": listener.calls.status { next($0.isLearner ? "not supported for learner" : nil) }
         default: listener.calls.probe(isSerializable: name == "serializable_read") { next($0?.message) }

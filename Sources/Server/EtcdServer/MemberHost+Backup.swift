@@ -4,6 +4,7 @@ import EtcdBBolt
 import EtcdBackup
 import EtcdBackupThread
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
@@ -45,7 +46,7 @@ extension MemberHost {
     /// The position as soon as the member has applied everything that is committed now. After the timeout, the position without that.
     private func backupPosition() -> EventLoopFuture<MemberPosition> {
         // The revision of the empty state must not get into a backup.
-        if lacksDatabase { return eventLoop.makeFailedFuture(BackupInterruption.databaseBusy) }
+        if !condition.allows(.showState) { return eventLoop.makeFailedFuture(BackupInterruption.databaseBusy) }
         let promise = eventLoop.makePromise(of: MemberPosition.self)
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         // The timeout has no effect if the promise already has its value.
@@ -67,7 +68,7 @@ extension MemberHost {
             time: Int64(Date().timeIntervalSince1970 * 1e9), index: appliedIndex, revision: view.latestRevision)
         return MemberPosition(
             mark: mark, term: state.replica.consensus.term(at: mark.index) ?? 0, isCurrent: isCurrent,
-            isCorrupt: hasDamagedData)
+            isCorrupt: !condition.allows(.vouch))
     }
 
     private func databaseReader() -> EventLoopFuture<RevocableReader> {

@@ -44,12 +44,9 @@ extension MemberHost {
 
     // MARK: Leadership
 
-    /// Transfers leadership to another voter, if there is one.
-    /// - Parameters:
-    ///   - shuffled: whether the voters are tried in random order, and not by priority and then in the order in which they have
-    ///     connected.
-    ///   - done: called when another member leads, or when the transfer was given up.
-    func handOver(shuffled: Bool = false, _ done: @escaping @Sendable () -> Void) {
+    /// Transfers leadership to another voter, if there is one. They are tried by priority, and then in the order of connecting.
+    /// - Parameter done: called when another member leads, or when the transfer was given up.
+    func handOver(_ done: @escaping @Sendable () -> Void) {
         let ids: [LogField] = [
             .string("local-member-id", hexadecimal(memberID)), .string("current-leader-member-id", hexadecimal(raftStatus.lead)),
         ]
@@ -64,7 +61,7 @@ extension MemberHost {
         }
         let connected = voters.compactMap { id in transport?.activeSince(id).map { (id, $0) } }
         let ranked = connected.sorted { (priority(of: $1.0), $0.1) < (priority(of: $0.0), $1.1) }
-        let targets = (shuffled ? connected.shuffled() : ranked).map { $0.0 }
+        let targets = ranked.map { $0.0 }
         transferLeadership(to: targets[...], deadline: NIODeadline.now() + requestTimeout, done)
     }
 

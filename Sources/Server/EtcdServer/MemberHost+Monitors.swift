@@ -4,6 +4,7 @@ import EtcdAuth
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdLease
@@ -111,7 +112,7 @@ extension MemberHost {
     /// Begins to serve clients if a restarted member has found no leader. Clients can then read, take a snapshot and see the
     /// member's state, even if the majority of the cluster is lost for good.
     func serveWithoutLeader() {
-        guard let whenReady, services.hasLostLeader, membership.clusterVersion != nil, !lacksDatabase else { return }
+        guard let whenReady, services.hasLostLeader, membership.clusterVersion != nil, condition.allows(.showState) else { return }
         logger.warn(
             "serving clients without a leader: only serializable reads, status requests and snapshots succeed",
             [.string("local-member-id", hexadecimal(memberID))])

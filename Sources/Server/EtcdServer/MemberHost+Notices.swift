@@ -26,7 +26,7 @@ extension MemberHost {
         case .event(let event): handle(event)
         case .status(let status): if status.role != .leader { peerComponents?.heartbeats.reset() }
         case .stallChanged: recordStall()
-        case .transferBegins(let target): logTransfer("leadership transfer starting", target)
+        case .transferBegins(let target), .resigns(let target): logTransfer("leadership transfer starting", target)
         case .priorityTransfer(let target): logPriorityTransfer(to: target)
         case .readReplicaVotes: logReadReplicaVotes()
         case .leadershipSettled: peerComponents?.versions.updateClusterVersion()
@@ -74,21 +74,20 @@ extension MemberHost {
         case .snapshotRefused(let target, let problem):
             logger.error(
                 "sent no snapshot, because the database has a problem",
-                [.string("remote-peer-id", hexadecimal(target)), .error(problem), repair])
-        case .damageFound(let problem): logger.error("the database file is damaged", [.error(problem), repair])
+                [.string("remote-peer-id", hexadecimal(target)), .error(problem)] + advice)
+        case .damageFound(let problem): logger.error("the database file is damaged", [.error(problem)] + advice)
         case .damagedRows(let rows):
             for row in rows {
                 let (key, revision) = (row.key.description.excerpt(), row.rowKey.revision.main)
-                logger.error("a key is damaged in the database file", [.string("key", key), .int("revision", revision), repair])
+                logger.error("a key is damaged in the database file", [.string("key", key), .int("revision", revision)] + advice)
             }
         case .compactionHashed(let hash): write(hash)
         case .compacted(let report): write(report)
         case .membershipChangeRefused(let change): logger.write(change, localID: memberID)
         case .corruptionChanged(let corruption):
-            // If the checksums have found the cause, they are right, and a start without them would accept the damage. If they confirm
-            // all rows, the majority may be wrong, and a start without them would give way to it.
-            if corruption != nil, services.databaseProblem == nil, state.hasUnconfirmedRows { threads.keyIndexFile?.discard() }
+            if !condition.allows(.keepChecksums) { threads.keyIndexFile?.discard() }
             peerComponents?.selfCheck.corruptionChanged(corruption)
+        case .remedyChanged(let finding): logger.warn("the remedy for this member has changed", [.error(finding.cause)] + finding.fields)
         case .keysAgreed(let hash):
             logger.info("the keys of this member are those of a majority", [.int("revision", hash.revision), .uint("hash", hash.hash)])
         case .repair(let event): write(event)

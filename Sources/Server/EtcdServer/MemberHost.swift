@@ -9,6 +9,7 @@ import EtcdAdmission
 import EtcdBBolt
 import EtcdBackupThread
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdHTTP2
@@ -87,7 +88,9 @@ final class MemberHost {
         if storage.compactionBatchLimitSetting > 0 {
             state.replica.apply.compactionRowsMax = Int(clamping: storage.compactionBatchLimitSetting)
         }
-        if lacksDatabase { logger.error("the database cannot be loaded, so this member serves no clients until it is repaired") }
+        if !condition.allows(.showState) {
+            logger.error("the database cannot be loaded, so this member serves no clients until it is repaired")
+        }
         watchSlowRequests()
         startTimers()
         startClientLimits()
@@ -289,7 +292,7 @@ final class MemberHost {
         iterations.dropRequests()
         threads.stop(waitsForJobs: waitsForJobs) { writer in
             // After a failure, the key index may be wrong. The next start then reads the database.
-            if !hasFailed, state.corruption == nil { saveKeyIndex(writer) }
+            if !hasFailed, condition.allows(.saveChecksums) { saveKeyIndex(writer) }
         }
     }
 
@@ -330,15 +333,11 @@ extension MemberHost {
     var isAuthEnabled: Bool { state.isAuthEnabled }
     var statistics: DatabaseStatistics { state.statistics }
     var versionReport: Bytes { state.versionReport }
-    /// Whether this member knows that its keys differ from those of a majority, or that its database file is damaged.
-    var hasDamagedData: Bool { state.corruption != nil || services.databaseProblem != nil }
-    /// Whether the database could not be loaded, so that the state is an empty one until it is repaired.
-    var lacksDatabase: Bool { state.replica.repair.loadProblem != nil }
+    var condition: Condition { state.condition }
     /// Tells the reader of a log line about damaged data what to do.
-    var repair: LogField {
-        guard membership.members.count > 1 else {
-            return .string("repair", "stop the member, and run etcdutl repair-keys --data-dir=DIRECTORY --from=BACKUP")
-        }
-        return .string("repair", "etcdctl member replace \(configuration.name) --peer-urls=URL")
-    }
+    var advice: [LogField] { state.finding?.fields ?? [] }
+}
+
+extension Finding {
+    var fields: [LogField] { [.string("finding", code.rawValue), .string("repair", remedy.line)] }
 }

@@ -2,6 +2,7 @@
 
 import EtcdAdmission
 import EtcdBase
+import EtcdCondition
 import EtcdGoCompatibility
 import EtcdMember
 import EtcdMembership
@@ -38,6 +39,12 @@ extension MemberSettings {
             unixOffset: MemberHost.unixOffset)
         role = MemberRole(leaderPriority: configuration.cluster.leaderPriority, isReadReplica: configuration.cluster.isReadReplica)
         repairsDatabase = configuration.storage.autoRepair
+        // A command must work in any directory.
+        func absolute(_ path: String) -> String {
+            path.isEmpty || path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
+        }
+        (paths.data, paths.wal) = (absolute(configuration.dataDirectory), absolute(configuration.walDirectory))
+        (paths.backup, paths.backupKey) = (absolute(configuration.backup.directory), absolute(configuration.backup.keyFile))
         // Each comparison makes all voters read their whole database.
         comparisonInterval = .seconds(3600)
         let isDecided = configuration.featureGates.isSet(.leaseCheckpoint)

@@ -4,6 +4,7 @@ import EtcdAdmission
 import EtcdBBolt
 import EtcdBackupThread
 import EtcdBase
+import EtcdCondition
 import EtcdMVCC
 import EtcdMember
 import EtcdMembership
@@ -64,7 +65,7 @@ struct MetricsPageData: Sendable {
         isInstalling = member.state.replica.isInstalling
         membership = member.membership
         alarms = member.alarms
-        isCorrupt = member.hasDamagedData
+        isCorrupt = !member.condition.allows(.vouch)
         unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount
         repair = member.services.repairStatus
         authRevision = member.state.authRevision

@@ -5,6 +5,7 @@ import EtcdBBolt
 import EtcdBackupThread
 import EtcdBase
 import EtcdClientListener
+import EtcdCondition
 import EtcdMVCC
 import EtcdMember
 import EtcdMembership
@@ -114,7 +115,8 @@ extension MemberHost {
     var statusReport: Bytes {
         let measured = backup?.meter.all
         return StatusReport.encoded(
-            services.statusResponse, isBackupFailing: measured?.isFailing == true, lacksFullBackup: measured?.hasFullSnapshot == false)
+            services.statusResponse, isBackupFailing: measured?.isFailing == true, lacksFullBackup: measured?.hasFullSnapshot == false,
+            remedy: state.finding?.remedy)
     }
 }
 

@@ -1,6 +1,7 @@
 // What needs attention in a cluster, and the commands that help.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -103,13 +104,12 @@ extension StatusPageData {
         }
         let corrupt = raised(.corrupt)
         if !corrupt.isEmpty {
-            let replaced = alarms.filter { $0.alarm == .corrupt }.compactMap { member($0.memberID) }
             found.append(
                 StatusFinding(
                     severity: .critical, title: "The cluster refuses writes: data are corrupt",
-                    text: "The alarm CORRUPT is on for \(list(corrupt)). Replace the member whose data differ, and then end the "
-                        + "alarm.",
-                    commands: replaced.map(replacing) + ["etcdctl alarm disarm"]))
+                    text: "The alarm CORRUPT is on for \(list(corrupt)). It may name the wrong member, so compare the hashes, and follow "
+                        + "what the members report. End the alarm when all hashes are equal.",
+                    commands: Remedy(.corruptAlarm, Circumstances(name: "", others: .unknown)).commands + ["etcdctl alarm disarm"]))
         }
         return found
     }
@@ -131,17 +131,24 @@ extension StatusPageData {
                     commands: ["etcdctl endpoint health --cluster"])
             ]
         }
-        return errors.map { error in
-            if error == QuotaMonitor.refusalText {
-                return StatusFinding(
+        var found: [StatusFinding] = []
+        if errors.contains(QuotaMonitor.refusalText) {
+            found.append(
+                StatusFinding(
                     severity: .critical, title: "\(member.name) refuses ordinary writes",
                     text: "Only the reserve of its quota is left, for deletes and compactions. Delete old revisions, and return "
                         + "the free space to the disk.",
-                    commands: freeingSpace)
-            }
-            return StatusFinding(
-                severity: .warning, title: "\(member.name) reports a problem", text: "\(error).", commands: [replacing(member)])
+                    commands: freeingSpace))
         }
+        let problems = errors.filter { $0 != QuotaMonitor.refusalText }
+        guard let report = member.report, !problems.isEmpty else { return found }
+        let sentences = problems + [report.loss.map { "The command may lose \($0)" }].compactMap(\.self)
+        // The texts of an earlier release do not show whether the member has the only right data.
+        let commands = report.code == nil ? remedy(.dataDisputed, member).commands : report.commands
+        let title = "\(member.name) reports a problem" + (report.code.map { ": \($0.rawValue)" } ?? "")
+        return found + [
+            StatusFinding(severity: .warning, title: title, text: sentences.map { "\($0)." }.joined(separator: " "), commands: commands)
+        ]
     }
 
     private func backupFinding(_ member: Member) -> StatusFinding? {
@@ -188,11 +195,13 @@ extension StatusPageData {
             case 0: "The cluster works, and stops if one more voter fails."
             default: "The cluster works, even if \(quorum.spare) more fail."
             }
+        let replacements = lost.map { remedy(.memberSilent, $0) }.filter { $0.action != .startMembers }
+        let advice = replacements.isEmpty ? Remedy.Action.startMembers.text : "If a member is lost for good, replace it"
         return [
             StatusFinding(
                 severity: .warning, title: "\(list(lost.map(\.name))) \(lost.count == 1 ? "does" : "do") not respond",
-                text: "\(local?.name ?? "This member") has no connection there. \(rest) If a member is lost for good, replace it.",
-                commands: ["etcdctl endpoint health --cluster"] + lost.map(replacing))
+                text: "\(local?.name ?? "This member") has no connection there. \(rest) \(advice).",
+                commands: ["etcdctl endpoint health --cluster"] + replacements.flatMap(\.commands))
         ]
     }
 
@@ -218,13 +227,14 @@ extension StatusPageData {
         }
     }
 
-    private func replacing(_ member: Member) -> String {
-        // No other member could send it the data.
-        if members.count == 1 { return "etcdutl repair-keys --data-dir=DIRECTORY --from=BACKUP" }
-        let name = shellWord(member.name)
-        // etcdctl would read a name with a hyphen at its beginning as a flag.
-        return member.name.hasPrefix("-")
-            ? "etcdctl member replace --peer-urls=URL -- \(name)" : "etcdctl member replace \(name) --peer-urls=URL"
+    private func remedy(_ code: Finding.Code, _ shown: Member) -> Remedy {
+        let voters = members.filter { !$0.member.isLearner && $0.member.id != shown.member.id }
+        let others = Circumstances.Others(
+            voters.map { ($0.contact != .unreachable, $0.report?.code != nil) },
+            isSilentVoter: shown.contact == .unreachable && !shown.member.isLearner)
+        var circumstances = Circumstances(name: shown.name, id: shown.member.id, peerURLs: shown.member.peerURLs, others: others)
+        circumstances.isReadReplica = shown.isReadReplica
+        return Remedy(code, circumstances)
     }
 }
 
@@ -237,20 +247,4 @@ extension StatusReport {
 private func list(_ names: [String]) -> String {
     guard let last = names.last, names.count > 1 else { return names.first ?? "" }
     return names.dropLast().joined(separator: ", ") + " and " + last
-}
-
-/// The text as one word of a shell's command line. Members choose their names, and people copy the commands.
-func shellWord(_ text: String) -> String {
-    let isPlain = text.unicodeScalars.allSatisfy { scalar in
-        switch scalar {
-        case "a"..."z", "A"..."Z", "0"..."9", ".", "_", "-": true
-        default: false
-        }
-    }
-    if isPlain, !text.isEmpty { return text }
-    // A quote and a combining mark after it are one `Character`, but a shell sees the quote. So this compares scalars.
-    let quoted = text.unicodeScalars.reduce(into: "") { output, scalar in
-        if scalar == "'" { output += "'\\''" } else { output.unicodeScalars.append(scalar) }
-    }
-    return "'" + quoted + "'"
 }

@@ -1,6 +1,7 @@
 // The status of one member.
 
 package import EtcdBase
+package import EtcdCondition
 package import EtcdWireFormat
 
 /// What a member says about itself: the fields of a `Status` response that the page shows.
@@ -17,19 +18,25 @@ package struct StatusReport: Sendable, Equatable {
     var lastRepair: String?
     var isBackupFailing = false
     var lacksFullBackup = false
+    /// The member's own verdict on its data. An earlier release sends none.
+    var code: Finding.Code?
+    var commands: [String] = []
+    var loss: String?
 }
 
 extension StatusReport {
     /// Fields that only members send each other, with numbers far from etcd's. These problems are not among the errors, because
     /// clients would then take the member for unhealthy.
-    private static let lastRepairField = 1000, backupFailingField = 1001, lacksFullBackupField = 1002
+    private static let lastRepairField = 1000, backupFailingField = 1001, lacksFullBackupField = 1002, commandField = 1004, lossField = 1005
 
-    /// Adds the state of the member's backup to an encoded `Status` response.
-    package static func encoded(_ response: Bytes, isBackupFailing: Bool, lacksFullBackup: Bool) -> Bytes {
+    /// Adds the state of the member's backup, and its remedy, to an encoded `Status` response.
+    package static func encoded(_ response: Bytes, isBackupFailing: Bool, lacksFullBackup: Bool, remedy: Remedy? = nil) -> Bytes {
         var writer = WireWriter()
         writer.append(response)
         writer.field(backupFailingField, isBackupFailing)
         writer.field(lacksFullBackupField, lacksFullBackup)
+        for command in remedy?.commands ?? [] { writer.explicit(commandField, command) }
+        if let loss = remedy?.loss { writer.explicit(lossField, loss) }
         return writer.bytes
     }
 }
@@ -50,6 +57,9 @@ extension StatusReport {
             case Self.backupFailingField: isBackupFailing = try reader.uint64(field) != 0
             case Self.lacksFullBackupField: lacksFullBackup = try reader.uint64(field) != 0
             case Self.lastRepairField: lastRepair = try reader.string(field)
+            case Finding.Code.statusField: code = Finding.Code(rawValue: try reader.string(field))
+            case Self.commandField: commands.append(try reader.string(field))
+            case Self.lossField: loss = try reader.string(field)
             default: try reader.skip(field)
             }
         }

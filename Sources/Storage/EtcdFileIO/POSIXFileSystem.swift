@@ -1,5 +1,6 @@
 // The `FileSystem` protocol over the operating system's calls.
 
+import CEtcdSystem
 import EtcdBase
 
 #if canImport(Glibc)
@@ -120,8 +121,8 @@ package struct POSIXFileSystem: FileSystem {
         var information = stat()
         guard lstat(path, &information) == 0 else { return false }
         guard information.st_mode & S_IFMT == S_IFDIR else { return information.st_mode & S_IFMT == S_IFLNK }
-        // A bind mount can have the device of its parent. Linux never renames ".", but first refuses a rename between two mounts.
-        return Glibc.rename(path + "/.", path + "/../.") != 0 && errno == EXDEV
+        // A bind mount can have the device of its parent.
+        return file_is_mount_root(path) != 0 || device(path + "/..").map { $0 != UInt64(information.st_dev) } == true
     }
 
     /// Reads everything from a path, which may be a file or a pipe.

@@ -4,6 +4,7 @@
 // unconfirmed rows, clients avoid it, and its snapshots for Raft get lost. Nothing can tell it that these rows are wrong.
 
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
@@ -121,8 +122,8 @@ extension Simulation {
     /// No member is left with damage, known or not.
     func checkRepaired(_ member: SimulatedMember) throws(Violation) {
         guard settings.damage != nil, let state = member.state else { return }
-        let problem = member.running?.services.databaseProblem ?? state.corruption?.description
-        guard problem == nil, !state.replica.hasStoppedApplying, !state.hasUnconfirmedRows else {
+        let problem = state.condition.cause
+        guard problem == nil, !state.replica.hasStoppedApplying, state.condition.hasConfirmedRows else {
             let status = member.running?.services.repairStatus.state ?? .none
             throw Violation(checker: "repair", text: "at the end \(member.name) has \(problem ?? "unconfirmed rows"): \(status)")
         }
@@ -144,7 +145,7 @@ extension Simulation {
         else { return }
         switch transit.query.query {
         case .hash(let revision):
-            let hash = state.replica.repair.loadProblem == nil ? try? state.view.hashKV(revision) : nil
+            let hash = state.condition.allows(.showState) ? try? state.view.hashKV(revision) : nil
             answer(number, hash.map(PeerAnswer.hash) ?? .none)
         case .copy(let request):
             target.post(.request(number, .sendCopy(request)))

@@ -420,7 +420,9 @@ extension Simulation {
             member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))
         case .repair(let event): try handle(event, of: member)
         case .corruptionChanged(let corruption?):
-            guard member.isVictim else { throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption)") }
+            guard member.isVictim else {
+                throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
+            }
         case .quotaExceeded: counts.alarmsRaised += 1
         case .quota(.alarmEnds): counts.alarmsEnded += 1
         case .event(.memberRemoved(let id, _)):

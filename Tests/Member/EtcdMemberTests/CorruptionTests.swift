@@ -1,5 +1,6 @@
 import EtcdBBolt
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
@@ -82,17 +83,18 @@ struct CorruptionTests {
     @Test("a member is corrupt until a later comparison finds that its keys are those of a majority")
     func end() {
         var comparison = CompactionComparison(localID: 1)
-        func compare(_ others: UInt32, at revision: Int64, before: MemberCorruption?) -> MemberCorruption? {
+        var condition = Condition()
+        func compare(_ others: UInt32, at revision: Int64) -> MemberCorruption? {
             _ = comparison.votersToAsk(newest: Self.hash(1, at: revision), voters: [1, 2, 3], clusterVersion: .server, now: .seconds(1))
             for id in [2, 3] as [MemberID] { comparison.received(Self.hash(others, at: revision), from: id) }
-            return comparison.corruption(before: before, voters: [1, 2, 3])
+            if let evidence = comparison.takeEvidence(voters: [1, 2, 3]) { condition.record(evidence) }
+            return condition.corruption
         }
         let found = MemberCorruption(revision: 7)
-        #expect(compare(2, at: 7, before: nil) == found)
-        #expect(compare(2, at: 8, before: found) == found)
-        #expect(compare(1, at: 9, before: found) == nil)
-        // A member that has become the only voter decides alone.
-        #expect(comparison.corruption(before: found, voters: [1]) == nil)
+        #expect(compare(2, at: 7) == found)
+        #expect(compare(2, at: 8) == found)
+        #expect(compare(1, at: 9) == nil)
+        #expect(comparison.takeEvidence(voters: [1, 2, 3]) == nil, "an old verdict would overrule a newer one")
     }
 
     @Test("a comparison ends when a leader's snapshot has replaced the member's keys")
@@ -102,7 +104,7 @@ struct CorruptionTests {
         comparison.received(Self.hash(2), from: 2)
         comparison.update(newest: nil)
         comparison.received(Self.hash(2), from: 3)
-        #expect(comparison.corruption(before: nil, voters: [1, 2, 3]) == nil)
+        #expect(comparison.takeEvidence(voters: [1, 2, 3]) == nil)
     }
 
     @Test("a hash of keys that a leader's snapshot has replaced only reaches the callers that wait for it", arguments: [false, true])
@@ -130,7 +132,7 @@ struct CorruptionTests {
         let host = try HostedMember()
         let watcher = RecordingClient()
         host.watches?.received(.create(WatchCreateRequest(key: "k")), CallMetadata(), watcher)
-        try host.run([.corruptionChanged(MemberCorruption(revision: 7))])
+        try host.run([.evidence(.outvoted(MemberCorruption(revision: 7)))])
         #expect(watcher.error == .unhealthy && EtcdError.unhealthy.code == .unavailable)
         let put = PutRequest(key: "k", value: "v")
         var putWithPrevious = put
@@ -147,7 +149,7 @@ struct CorruptionTests {
         for case .probed(let id, let error) in host.responses { #expect((error == nil) == (id == 2)) }
         #expect(host.responses.count == 2)
         host.responses = []
-        try host.run([.corruptionChanged(nil)])
+        try host.run([.evidence(.agreed(revision: 7))])
         #expect(try host.response(to: .range, RangeRequest(key: "k").encoded()) != nil)
     }
 
@@ -155,10 +157,15 @@ struct CorruptionTests {
     private func checkDatabase(_ host: HostedMember, isReplaced: Bool = false) throws -> [String?] {
         (host.areJobsPaused, host.hostResponses) = (true, [])
         try host.run([.request(1, .checkDatabase(pause: {}))])
-        if isReplaced { host.services?.storeReplaced() }
+        if isReplaced { pretendReplacement(host) }
         host.areJobsPaused = false
         try host.run([])
         return host.problems
+    }
+
+    private func pretendReplacement(_ host: HostedMember) {
+        host.state?.replica.databaseReplaced(at: 0)
+        host.services?.storeReplaced()
     }
 
     /// Overwrites each occurrence of `old` in the database file.
@@ -188,7 +195,7 @@ struct CorruptionTests {
         let found = try checkDatabase(host)
         #expect(found.count == 1 && found.first??.contains("a key is in the wrong place") == true)
         #expect(try host.response(to: .status, Bytes())?.description.contains("the database file is damaged") == true)
-        #expect(try host.response(to: .range, RangeRequest(key: "k").encoded()) != nil && host.state?.corruption == nil)
+        #expect(try host.response(to: .range, RangeRequest(key: "k").encoded()) != nil && host.state?.condition.corruption == nil)
         // With this code, clients repeat the read at another member.
         #expect(try error(host, .range, RangeRequest(key: "k", revision: 2).encoded())?.code == .unavailable)
 
@@ -237,7 +244,7 @@ struct CorruptionTests {
         try replace(Array("sound-key".utf8), with: Array("wrong-key".utf8), host)
         host.areJobsPaused = true
         try sendSnapshot(host)
-        host.services?.storeReplaced()
+        pretendReplacement(host)
         host.areJobsPaused = false
         try host.run([])
         #expect(host.snapshots.isEmpty && host.services?.databaseProblem == nil && host.state?.replica.sending.needsLog == false)

@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdLease
 import EtcdMVCC
@@ -122,7 +123,7 @@ struct DamageTests {
         put.prevKV = true
         #expect(try Self.error(host, .txn, TxnRequest(success: [.put(put), .put(PutRequest(key: "k"))]).encoded())?.code == .unavailable)
         #expect(try host.response(to: .range, RangeRequest(key: "precious").encoded())?.description.contains("new") == true)
-        #expect(host.state?.view.contains("k") == true && host.state?.replica.apply.stoppedAt == nil)
+        #expect(host.state?.view.contains("k") == true && host.state?.condition.unappliableIndex == nil)
     }
 
     @Test("applying stops before an entry whose effect a damaged row decides, and goes on with a sound file", arguments: 0..<3)
@@ -140,7 +141,7 @@ struct DamageTests {
         let applied = try #require(host.state).appliedIndex
         #expect(try host.response(to: requests[kind].0, requests[kind].1) == nil)
         #expect(try host.response(to: .put, PutRequest(key: "later").encoded()) == nil)
-        #expect(host.state?.replica.apply.stoppedAt == applied + 1 && host.services?.databaseProblem != nil)
+        #expect(host.state?.condition.unappliableIndex == applied + 1 && host.services?.databaseProblem != nil)
         #expect(host.state?.view.contains("k") == false && !host.notices.contains { if case .failed = $0 { true } else { false } })
         #expect(try host.shutDown())
         let disk = host.disk.copy()

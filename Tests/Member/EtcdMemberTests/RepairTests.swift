@@ -4,6 +4,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
@@ -63,7 +64,7 @@ struct RepairTests {
         (host.queries, host.time) = ([], host.time + 10_000_000_000)
         try host.run([.tick(connections: [:])])
         guard let question = host.queries.popLast() else { return nil }
-        #expect(host.state?.replica.repair.isPaused == false)
+        #expect(host.state?.condition.awaitsCopy == false)
         try host.run([.peerAnswered(question, .copy(.ready))])
         guard case .copy(let request)? = host.queries.last?.query else { return nil }
         return request
@@ -153,7 +154,7 @@ struct RepairTests {
     @Test("a member whose rows match their checksums does not give way to a majority, and a damaged one gives no copy")
     func outvoted() throws {
         let host = try member()
-        try host.run([.corruptionChanged(MemberCorruption(revision: 2))])
+        try host.run([.evidence(.outvoted(MemberCorruption(revision: 2)))])
         #expect(try offer(host) == nil && blockade(host).contains("the majority may be wrong"))
         let damaged = try member()
         try damage(damaged)
@@ -172,7 +173,7 @@ struct RepairTests {
             try checksums.synchronizeData()
             checksums.close()
             try damage(host)
-            if keepsOldFile { try host.run([.corruptionChanged(MemberCorruption(revision: 2))]) }
+            if keepsOldFile { try host.run([.evidence(.outvoted(MemberCorruption(revision: 2)))]) }
             let offered = try #require(try offer(host))
             let message = try receive(offered, from: twin, host)
             host.disk.plan(DiskFaults(powerFailsAtOperation: host.disk.operationCount + step))

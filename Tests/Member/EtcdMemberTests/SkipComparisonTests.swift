@@ -1,6 +1,7 @@
 // The comparison with the other voters after an entry that could not be applied.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMVCC
 import EtcdMember
 import Testing
@@ -52,14 +53,19 @@ struct SkipComparisonTests {
     }
 
     @Test("equal keys at an earlier compaction do not make the member sound again")
-    func earlierCompaction() {
+    func earlierCompaction() throws {
         var comparison = CompactionComparison(localID: 1)
         let hash = HashKVResult(hash: 1, compactRevision: 2, revision: 7)
         comparison.update(newest: hash)
         comparison.received(hash, from: 2)
+        let evidence = try #require(comparison.takeEvidence(voters: [1, 2, 3]) as Evidence?)
         for found in [MemberCorruption(revision: 8), .authRevision] {
-            #expect(comparison.corruption(before: found, voters: [1, 2, 3]) == found)
-            #expect(comparison.corruption(before: found, voters: [1]) == nil)
+            var condition = Condition()
+            condition.record(.missedEntry(found))
+            condition.record(evidence)
+            #expect(condition.corruption == found)
+            condition.record(.voters(isAlone: true))
+            #expect(condition.corruption == nil)
         }
     }
 

@@ -93,7 +93,7 @@ struct StatusPageTests {
             findings.first?.commands
                 == ["etcdctl compaction --physical 77", "etcdctl defrag --cluster", "etcdctl alarm disarm"])
         #expect(findings.last?.text.contains("for m3.") == true)
-        #expect(findings.last?.commands == ["etcdctl member replace m3 --peer-urls=URL", "etcdctl alarm disarm"])
+        #expect(findings.last?.commands == ["etcdctl endpoint hashkv --cluster -w table", "etcdctl alarm disarm"])
     }
 
     @Test("a warning comes at 80 % of the quota")
@@ -199,8 +199,8 @@ struct StatusPageTests {
         let page = page(data)
         #expect(page.ranges(of: "<script>").count == 1 && !page.contains("alert(1)</script>"))
         #expect(page.contains("&lt;script&gt;alert(1)&lt;/script&gt;&quot;&#39;&amp;\\u0007\\u009b\\u202e"))
-        #expect(shellWord("m-1.a_b") == "m-1.a_b" && shellWord("a; rm 'x'") == "'a; rm '\\''x'\\'''" && shellWord("") == "''")
-        #expect(Array(shellWord("a'\u{301}b").utf8) == Array("'a'\\''\u{301}b'".utf8), "the mark belongs to no quote for a shell")
+        #expect("m-1.a_b".shellWord == "m-1.a_b" && "a; rm 'x'".shellWord == "'a; rm '\\''x'\\'''" && "".shellWord == "''")
+        #expect(Array("a'\u{301}b".shellWord.utf8) == Array("'a'\\''\u{301}b'".utf8), "the mark belongs to no quote for a shell")
         data.members[2] = member(3, name: "--endpoints=evil")
         data.members[2].contact = .unreachable
         #expect(data.findings.first?.commands.last == "etcdctl member replace --peer-urls=URL -- '--endpoints=evil'")

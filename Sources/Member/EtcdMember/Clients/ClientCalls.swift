@@ -254,7 +254,7 @@ extension MemberServices {
     var memberStatus: MemberStatus {
         MemberStatus(
             versionReport: member.versionReport, alarms: member.alarms, raft: member.raftStatus,
-            isLearner: member.servesAsLearner, refusesWrites: member.quota.refusesWrites, corruption: member.corruption,
+            isLearner: member.servesAsLearner, refusesWrites: member.quota.refusesWrites, readRefusal: member.readRefusal,
             databaseDamage: maintenance.databaseCheck.report)
     }
 }

@@ -86,7 +86,7 @@ package struct MemberStatus: Sendable {
     /// Whether the member refuses ordinary writes because only the reserve of the quota is left.
     package let refusesWrites: Bool
     /// Why the member serves no reads; nil if it serves them.
-    package let corruption: MemberCorruption?
+    package let readRefusal: String?
     /// The damage in the database file, and its remedy; nil if there is none, as far as is known.
     package let databaseDamage: String?
 }

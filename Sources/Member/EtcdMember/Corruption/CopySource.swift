@@ -2,6 +2,7 @@
 // confirmed all rows, and `DatabaseCheck` compares the pinned file with their checksums, as for a snapshot.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMembership
 import EtcdMessages
 import EtcdReplica
@@ -9,22 +10,17 @@ import EtcdStateMachine
 
 final class CopySource {
     private let member: MemberState
-    private let check: DatabaseCheck
     /// The number of the last request of each member for which a copy was begun.
     private var begun: [MemberID: UInt64] = [:]
 
-    init(_ member: MemberState, _ check: DatabaseCheck) {
+    init(_ member: MemberState) {
         self.member = member
-        self.check = check
     }
 
     func answer(_ request: CopyRequest) -> CopyAnswer {
         let localID = member.settings.services.memberID
         guard request.from != localID, member.membership.member(request.from) != nil else { return .stranger }
-        if check.problem != nil || member.corruption != nil || member.replica.hasStoppedApplying { return .damaged }
-        if member.alarms.isRaised(.corrupt, by: localID) { return .damaged }
-        // The only voter is the majority.
-        if member.hasUnconfirmedRows, member.membership.voters.map(\.id) != [localID] { return .unconfirmed }
+        guard member.condition.allows(.giveCopy) else { return member.condition.isUnsuspected ? .unconfirmed : .damaged }
         guard let indexMin = request.indexMin else { return .ready }
         let isSending = member.replica.isSending(to: request.from)
         // A member that has got its copy asks no more.

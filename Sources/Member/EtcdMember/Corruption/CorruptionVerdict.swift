@@ -2,6 +2,7 @@
 // The host requests these hashes.
 
 package import EtcdBase
+package import EtcdCondition
 package import EtcdMVCC
 
 /// The result of comparing a member's keys with those of the voters.
@@ -60,6 +61,7 @@ package struct CompactionComparison: Sendable {
     package private(set) var own: HashKVResult?
     private var others: [MemberID: HashKVResult] = [:]
     private var attempts = ComparisonAttempts()
+    private var isReported = false
 
     package init(localID: MemberID) {
         self.localID = localID
@@ -99,14 +101,10 @@ package struct CompactionComparison: Sendable {
             own: own, isVoter: voters.contains(localID), others: voters.compactMap { others[$0] }, voters: voters.count)
     }
 
-    /// Why this member is corrupt after the comparison; nil if it is not.
-    /// - Parameter before: why the member was corrupt before the comparison; nil if it was not.
-    package func corruption(before: MemberCorruption?, voters: [MemberID]) -> MemberCorruption? {
-        switch verdict(voters: voters) {
-        // Equal keys say nothing about later revisions, or about users and roles.
-        case .sound: voters == [localID] || (own?.revision ?? 0) >= (before?.revision ?? 0) ? nil : before
-        case .corrupt: before ?? MemberCorruption(revision: own?.revision ?? 0)
-        case .unknown: before
-        }
+    /// The verdict, once. A later comparison of the newest keys may overrule it.
+    package mutating func takeEvidence(voters: [MemberID]) -> Evidence? {
+        guard let own, !isReported, case let verdict = verdict(voters: voters), verdict != .unknown else { return nil }
+        isReported = true
+        return verdict == .sound ? .agreed(revision: own.revision) : .outvoted(MemberCorruption(revision: own.revision))
     }
 }

@@ -1,6 +1,7 @@
 // Connects the parts that find damage with those that repair it.
 
 import EtcdBase
+import EtcdCondition
 import EtcdLease
 import EtcdMessages
 import EtcdReplica
@@ -12,10 +13,10 @@ struct DamageControl {
     let repair: DatabaseRepair
     let source: CopySource
 
-    init(_ shared: SharedComponents, _ hasher: KeyHasher, _ check: DatabaseCheck) {
+    init(_ shared: SharedComponents, _ hasher: KeyHasher) {
         comparison = KeyComparison(shared.member, hasher)
-        repair = DatabaseRepair(shared, check, comparison)
-        source = CopySource(shared.member, check)
+        repair = DatabaseRepair(shared, comparison)
+        source = CopySource(shared.member)
     }
 
     func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
@@ -35,7 +36,7 @@ extension MemberServices {
         switch request.rpc {
         case .status, .healthCheck, .healthWatch, .healthList: return
         // Without its database, a member does not even know the users.
-        case _ where member.replica.repair.loadProblem != nil: break
+        case _ where !member.condition.allows(.showState): break
         case .memberList, .moveLeader, .hashKV, .hash, .clientUsage, .queueUsage: return
         case .range: if case .range(let range) = try request.decoded(), range.serializable { return }
         default: break
@@ -46,10 +47,12 @@ extension MemberServices {
 
 extension Member {
     /// Called with every tick.
-    func controlDamage() {
-        let found = services.damage.comparison.tick(isDamaged: services.databaseProblem != nil)
-        if let found, state.corruption == nil { corruptionChanged(found) }
+    mutating func controlDamage() {
+        services.damage.comparison.tick()
+        followCondition()
         services.damage.repair.tick()
+        updateFinding()
+        resignIfUnfit()
     }
 
     /// Ends what would go wrong while no entries are applied. Watchers would miss changes, and a leader would revoke leases whose

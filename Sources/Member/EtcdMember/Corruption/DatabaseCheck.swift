@@ -1,13 +1,10 @@
 // Checks the member's database file: slowly in the background, and before anything copies it. All reads of the store report their
-// damage here, too.
-//
-// Damage is reported, but doesn't stop reads: all members can have damaged files, and the checksums keep wrong rows from clients. A read
-// that needs such a row fails, and clients repeat it at another member. A damaged file is never copied. A follower would have the same
-// damage without knowing it, and could form a majority with this member, against the sound ones.
+// damage to the member's `Condition`.
 
 import EtcdAuth
 import EtcdBBolt
 import EtcdBase
+import EtcdCondition
 package import EtcdMVCC
 import EtcdMessages
 import EtcdRaftMessages
@@ -25,17 +22,12 @@ enum DatabaseCopy {
 final class DatabaseCheck {
     /// So many damaged rows are named. `etcdutl repair-keys` names all.
     static let namedRowsMax = 20
-    private static let remedy =
-        "Replace this member with `etcdctl member replace`, or without a sound member stop it and use `etcdutl repair-keys`"
 
     private let member: MemberState
     private let jobs: WorkerJobs
     private unowned let maintenance: MaintenanceService
     /// How often another member's database has replaced this one since the start. Problems of the old one no longer matter.
     private var replacements = 0
-    /// Damage that no read of the store has found.
-    private var otherDamage: MVCCError?
-    private var isReported = false
     /// The members for which a refused snapshot was logged.
     private var refused: Set<MemberID> = []
     /// The first damaged rows, as soon as they are known.
@@ -51,36 +43,26 @@ final class DatabaseCheck {
 
     // MARK: Findings
 
-    private var damage: MVCCError? { otherDamage ?? member.replica.apply.state.store.damage }
-    /// The first problem that was found. It names no key, because everybody may read it.
-    var problem: String? { damage.map { EtcdError($0).message } }
     /// The problem and its remedy.
     var report: String? { report(naming: []) }
     /// The same with the damaged keys, unless some users must not know them.
     var reportWithKeys: String? { report(naming: member.replica.apply.state.auth.isEnabled ? [] : damagedRows) }
 
     private func report(naming rows: [DamagedRow]) -> String? {
-        guard let problem else { return nil }
+        guard let problem = member.condition.damage else { return nil }
         let names = rows.map { RequestText.excerpt($0.key) { $0.description.debugDescription } }
         let keys = names.isEmpty ? "" : ". Damaged keys: " + names.joined(separator: ", ")
-        let stop = member.replica.apply.stoppedAt.map { ". Nothing is applied from entry \($0) on, whose effect depends on the damage" }
-        return "the database file is damaged: \(problem)\(keys)\(stop ?? ""). \(Self.remedy)"
+        let stop = member.condition.unappliableIndex.map { ". Nothing is applied from entry \($0) on, whose effect depends on the damage" }
+        return "the database file is damaged: \(problem)\(keys)\(stop ?? "")\(member.advice)"
     }
 
     /// Records damage that another task has found in the file of the start.
     func found(_ error: BBoltError) {
-        if replacements == 0, damage == nil { otherDamage = .backend(error) }
+        if replacements == 0 { member.observe(.damaged(EtcdError(MVCCError.backend(error)).message)) }
     }
 
-    /// Records why the current file cannot be loaded or written.
-    func foundUnusable(_ error: BBoltError) {
-        if damage == nil { otherDamage = .backend(error) }
-    }
-
-    /// Reports new damage, and begins to search for the damaged keys. To be called with every tick.
-    func tick() {
-        guard !isReported, let problem else { return }
-        isReported = true
+    /// Reports new damage, and begins to search for the damaged keys.
+    func report(_ problem: String) {
         member.record(.damageFound(problem: problem))
         jobs.run(.findDamagedRows(member.view), then: .damagedRows(replacements: replacements))
     }
@@ -93,8 +75,7 @@ final class DatabaseCheck {
 
     func storeReplaced() {
         replacements += 1
-        (otherDamage, isReported, refused, damagedRows) = (nil, false, [], [])
-        member.replica.apply.state.store.forgetDamage()
+        (refused, damagedRows) = ([], [])
     }
 
     // MARK: The slow pass
@@ -126,14 +107,14 @@ final class DatabaseCheck {
 
     /// Checks the next part of a state of the file, or refuses the copy.
     func run(_ check: StoreCheck, before copy: DatabaseCopy) {
-        if let damage { return refuse(copy, damage) }
+        if let damage = member.condition.damage { return refuse(copy, damage) }
         jobs.run(.checkDatabase(check, pause: nil), then: .copyCheck(copy))
     }
 
     func partChecked(before copy: DatabaseCopy, _ outcome: Result<StoreCheck, MVCCError>) {
         switch (outcome, copy) {
         case (_, .client(let writer)) where !writer.isOpen: break
-        case (.failure(let error), _): refuse(copy, error)
+        case (.failure(let error), _): refuse(copy, EtcdError(error).message)
         case (.success(let check), _) where !check.isFinished: run(check, before: copy)
         case (.success, .follower(let snapshot)): checkedSnapshots.append(snapshot)
         case (.success(let check), .client(let writer)): maintenance.beginSnapshot(of: check.reader, writer)
@@ -144,9 +125,8 @@ final class DatabaseCheck {
         }
     }
 
-    private func refuse(_ copy: DatabaseCopy, _ error: MVCCError) {
-        let problem = EtcdError(error).message
-        let text = "the database file is damaged: \(problem). \(Self.remedy)"
+    private func refuse(_ copy: DatabaseCopy, _ problem: String) {
+        let text = "the database file is damaged: \(problem)\(member.advice)"
         switch copy {
         case .follower(let snapshot):
             // Raft asks again after each heartbeat.
@@ -162,7 +142,7 @@ final class DatabaseCheck {
 
 extension MemberServices {
     /// The first problem that was found in the database file; nil if there is none, as far as is known.
-    package var databaseProblem: String? { maintenance.databaseCheck.problem }
+    package var databaseProblem: String? { member.condition.damage }
     /// The first damaged rows, a moment after the problem was found.
     package var damagedKeys: [DamagedRow] { maintenance.databaseCheck.damagedRows }
 }

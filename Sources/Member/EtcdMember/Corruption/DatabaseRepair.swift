@@ -6,6 +6,7 @@
 // next member, and after the last one to a pause.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
@@ -39,7 +40,6 @@ final class DatabaseRepair {
     }
 
     private let member: MemberState
-    private let check: DatabaseCheck
     private let comparison: KeyComparison
     private let proposer: RequestProposer
     private var phase = Phase.idle
@@ -49,9 +49,9 @@ final class DatabaseRepair {
     private var nextPoll = Instant(nanoseconds: 0)
     /// It doubles with each failure in a row.
     private var pause = Duration.seconds(1)
-    /// When leadership may be handed over again, and how often that was tried.
-    private var nextTransfer = Instant(nanoseconds: 0)
-    private var handOvers = 0
+    /// The members that the last round could ask, and what each has answered last.
+    private var sources: [MemberID] = []
+    private var answers: [MemberID: CopyAnswer] = [:]
     /// Identifies the attempt. It differs between starts, because a source remembers the last one.
     private var number: UInt64
     /// The members that this round has not asked yet, and why the others have not helped.
@@ -64,17 +64,36 @@ final class DatabaseRepair {
     private var cause = ""
     private(set) var status = RepairStatus()
 
-    init(_ shared: SharedComponents, _ check: DatabaseCheck, _ comparison: KeyComparison) {
+    init(_ shared: SharedComponents, _ comparison: KeyComparison) {
         member = shared.member
         proposer = shared.proposer
-        self.check = check
         self.comparison = comparison
         number = member.settings.services.startMilliseconds &* 1000
     }
 
     private var localID: MemberID { member.settings.services.memberID }
     private var now: Instant { member.now }
-    var damage: String? { check.problem ?? member.corruption?.cause }
+    private var damage: String? { member.condition.cause }
+    /// Whether a comparison has had its time.
+    private var hasWaitedLong: Bool { pause == Self.pauseMax }
+
+    /// The member whose copy is fetched as soon as this one no longer leads.
+    var waitingSource: MemberID? { if case .handingOver(let source) = phase { source } else { nil } }
+
+    func knowsDamage(of id: MemberID) -> Bool { answers[id] == .damaged }
+
+    /// Whether a repair runs, or will begin without an operator.
+    var isExpected: Bool {
+        guard member.settings.repairsDatabase, member.condition.allows(.takeCopy), member.membership.members.count > 1 else { return false }
+        guard case .blocked = status.state else { return true }
+        return sources.contains { id in
+            switch answers[id] {
+            case _ where member.activeSince(id) == nil, .damaged, .unsupported, .stranger: false
+            case .unconfirmed: !hasWaitedLong
+            case .ready, .sending, .later, .failed, nil: true
+            }
+        }
+    }
 
     private func name(_ id: MemberID) -> String {
         member.membership.member(id).flatMap { $0.name.isEmpty ? nil : $0.name } ?? hexadecimal(id)
@@ -97,8 +116,6 @@ final class DatabaseRepair {
         case .waitingForLog(let copy): install(copy)
         case .installing: break
         }
-        // Raft may elect this member at any time, for example if it has the longest log.
-        if member.replica.hasStoppedApplying { _ = transferLeadership(preferring: nil) }
     }
 
     /// Ends this member's CORRUPT alarm after a repair.
@@ -114,19 +131,25 @@ final class DatabaseRepair {
     // MARK: Finding a source
 
     private func beginRound() {
+        sources = []
         transfers.removeAll { now >= $0 + Self.limitPeriod }
         repairs.removeAll { now >= $0 + Self.limitPeriod }
         if repairs.count >= Self.repairsMax { return block("it has done so \(repairs.count) times in 24 hours. Check its disk") }
         if transfers.count >= Self.transfersMax { return block("it has asked for \(transfers.count) copies in 24 hours") }
         candidates = member.membership.members.map(\.id).filter { $0 != localID }
         if candidates.isEmpty { return block("there is no other member") }
-        if check.problem == nil {
-            if member.corruption == .authRevision { return block("no hash shows whose users and roles are right") }
-            // Two members with the same damage outvote a sound one.
-            if !member.hasUnconfirmedRows { return block("its rows match their checksums, so the majority may be wrong") }
+        guard member.condition.allows(.takeCopy) else {
+            let isOfUsers = member.condition.corruption == .authRevision
+            return block(
+                isOfUsers ? "no hash shows whose users and roles are right" : "its rows match their checksums, so the majority may be wrong"
+            )
+        }
+        if member.condition.damage == nil {
+            if !hasWaitedLong { sources = candidates }
             candidates = comparison.differingMajority
             if candidates.isEmpty { return block("no comparison has shown yet which members have equal keys") }
         }
+        sources = candidates
         // The leader has enough to do. The order changes, so that a source whose copies fail does not get all attempts.
         let turn = transfers.count % candidates.count, leader = member.raftStatus.lead
         candidates = candidates.filter { $0 != leader } + candidates.filter { $0 == leader }
@@ -165,12 +188,14 @@ final class DatabaseRepair {
 
     private func endAttempt() {
         if case .waitingForLog(let copy) = phase { discard(copy) }
-        (member.replica.repair.isPaused, member.replica.neededIndex) = (false, 0)
+        member.observe(.copy(isAwaited: false))
+        member.replica.neededIndex = 0
         phase = .idle
     }
 
     func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
         guard query.number == number else { return }
+        answers[query.target] = if case .copy(let answer) = answer { answer } else { nil }
         switch (phase, answer) {
         case (.asking(let source), .copy(.ready)):
             (phase, deadline) = (.handingOver(source), now + Self.stepTime)
@@ -188,32 +213,17 @@ final class DatabaseRepair {
     private func handOver(_ source: MemberID) {
         // A comparison may have found the keys sound again.
         guard let damage else { return endAttempt() }
-        if transferLeadership(preferring: source) {
+        if member.raftStatus.role == .leader, member.membership.voters.contains(where: { $0.id != localID }) {
             if now >= deadline { failed(source, "has a copy, but no other member takes over the leadership") }
             return
         }
-        member.replica.repair.isPaused = true
+        member.observe(.copy(isAwaited: true))
         cause = damage
         transfers.append(now)
         (phase, deadline, begun) = (.fetching(source, until: now + Self.transferTime), now + Self.stepTime, now)
         status.state = .running(source: name(source))
         member.record(.repair(.began(source: source, damage: damage)))
         poll(source)
-    }
-
-    /// - Returns: whether this member still leads, although there is another voter.
-    private func transferLeadership(preferring source: MemberID?) -> Bool {
-        let status = member.raftStatus
-        guard status.role == .leader else { return false }
-        let voters = member.membership.voters.map(\.id).filter { $0 != localID }
-        let connected = voters.filter { member.activeSince($0) != nil }
-        // Raft refuses all writes during a transfer, so one that has failed is not repeated at once.
-        if status.leadTransferee == 0, now >= nextTransfer, !connected.isEmpty {
-            nextTransfer = now + member.settings.services.electionTimeout * 3
-            handOvers += 1
-            member.replica.consensus.transferLeadership(to: connected.first { $0 == source } ?? connected[handOvers % connected.count])
-        }
-        return !voters.isEmpty
     }
 
     private func poll(_ source: MemberID) {
@@ -239,8 +249,9 @@ final class DatabaseRepair {
     // MARK: Installing
 
     private func install(_ copy: RepairCopy) {
-        // If this member was outvoted, its file may be the last sound one.
-        switch member.replica.install(copy, keepsOldFile: member.corruption != nil) {
+        // A comparison may have found the keys sound while the copy was on its way.
+        guard member.condition.allows(.takeCopy) else { return failed(copy.source, "has sent a copy that is no longer needed") }
+        switch member.replica.install(copy) {
         case .begun: phase = .installing(copy)
         case .waitsForLog: if now >= deadline { failed(copy.source, "has sent a copy whose entries this member's log has not committed") }
         case .refused(let reason): failed(copy.source, "has sent a copy that cannot be used: \(reason)")
@@ -268,6 +279,7 @@ final class DatabaseRepair {
     private func succeeded(from source: String, _ damage: String) {
         endAttempt()
         repairs.append(now)
+        answers = [:]
         pause = .seconds(1)
         deadline = now
         status.repairs += 1

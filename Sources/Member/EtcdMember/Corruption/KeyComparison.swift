@@ -2,6 +2,7 @@
 // intervals. It needs no compaction. Agreement with a majority confirms the rows whose checksums were made from the file.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMVCC
 import EtcdMembership
 import EtcdRaft
@@ -34,8 +35,7 @@ final class KeyComparison {
     private var round: Round?
     private var number: UInt64 = 0
     private var next: Instant?
-    /// It doubles with each failure in a row.
-    private var pause = Duration.seconds(1)
+    private var pause = RetryPause(Duration.seconds(1)...KeyComparison.pauseMax)
     /// Whether the last result was a difference. One alone proves nothing: a voter that has just compacted a store without keys has
     /// another kind of hash for that revision.
     private var hasDiffered = false
@@ -50,63 +50,61 @@ final class KeyComparison {
     }
 
     /// Called with every tick.
-    /// - Parameter isDamaged: whether the file is known to be damaged, so that its hash means nothing.
-    /// - Returns: why this member is corrupt, if a comparison has just found that.
-    func tick(isDamaged: Bool) -> MemberCorruption? {
-        guard let interval = member.settings.comparisonInterval else { return nil }
+    func tick() {
+        let isDamaged = !member.condition.allows(.copyFile)
+        guard let interval = member.settings.comparisonInterval else { return }
         let voters = member.membership.voters.map(\.id), others = voters.filter { $0 != member.settings.services.memberID }
         guard let round else {
-            let next = next ?? member.now + (member.hasUnconfirmedRows ? .zero : Self.startDelay)
+            let next = next ?? member.now + (isInDoubt ? .zero : Self.startDelay)
             self.next = next
             if member.now >= next, !isDamaged, canCompare(with: others, of: voters.count) { begin() }
-            return nil
+            return
         }
         // The checksums have found the damage, and a hash could only repeat that.
         if isDamaged {
             endRound()
-            return nil
+            return
         }
         guard let missing = round.missing else {
             // The voters are asked a tick later, so that they have reached the revision.
             self.round?.missing = Set(others)
             for id in others { member.ask(id, .hash(revision: round.revision), number: number) }
-            return nil
+            return
         }
-        guard let own = round.own else { return nil }
+        guard let own = round.own else { return }
         let verdict = CorruptionVerdict(
             own: own, isVoter: others.count < voters.count, others: others.compactMap { round.others[$0] }, voters: voters.count)
-        if verdict == .unknown, !missing.isEmpty, member.now < round.deadline { return nil }
+        if verdict == .unknown, !missing.isEmpty, member.now < round.deadline { return }
         endRound()
         switch verdict {
         case .unknown:
-            // A follower with this member's snapshot would decide the dispute by copying one side.
             let differing = others.first { id in
                 guard let hash = round.others[id] else { return false }
                 return (hash.revision, hash.compactRevision) == (own.revision, own.compactRevision) && hash != own
             }
-            if let differing, member.isLeader, member.hasUnconfirmedRows { member.replica.consensus.transferLeadership(to: differing) }
-            return nil
+            member.observe(.undecided(differing: differing))
         case .sound where round.isForOldRows:
             (agreedCompaction, next) = (own.compactRevision, member.now)
-            return nil
         case .sound:
             member.replica.apply.state.store.confirmRows(through: own.revision)
+            member.observe(.agreed(revision: own.revision))
             member.record(.keysAgreed(own))
             (hasDiffered, differingMajority, next) = (false, [], member.now + interval)
-            pause = .seconds(1)
-            return nil
+            pause.succeeded()
         case .corrupt:
             guard hasDiffered else {
                 hasDiffered = true
                 next = member.now + .seconds(1)
-                return nil
+                return
             }
             differingMajority = others.filter { id in
                 round.others[id].map { hash in others.count { round.others[$0] == hash } > voters.count / 2 } ?? false
             }
-            return MemberCorruption(revision: own.revision)
+            member.observe(.outvoted(MemberCorruption(revision: own.revision)))
         }
     }
+
+    private var isInDoubt: Bool { !member.condition.hasConfirmedRows || member.condition.corruption != nil }
 
     private func canCompare(with others: [MemberID], of voters: Int) -> Bool {
         guard let version = member.membership.clusterVersion, version >= CompactionComparison.clusterVersionMin else { return false }
@@ -119,7 +117,7 @@ final class KeyComparison {
         // A hash leaves out the rows that the last compaction has kept and that were overwritten since. Clients can still read them,
         // so they are compared first, at the oldest revision that all members hash alike.
         let oldest = view.compactRevision + 1
-        let isForOldRows = member.hasUnconfirmedRows && (1..<max(1, view.latestRevision)).contains(oldest) && agreedCompaction != oldest - 1
+        let isForOldRows = isInDoubt && (1..<max(1, view.latestRevision)).contains(oldest) && agreedCompaction != oldest - 1
         let revision = isForOldRows ? oldest : view.latestRevision == view.compactRevision ? 0 : view.latestRevision
         number += 1
         round = Round(revision: revision, isForOldRows: isForOldRows, deadline: member.now + Self.roundTime)
@@ -128,8 +126,7 @@ final class KeyComparison {
 
     private func endRound() {
         round = nil
-        next = member.now + pause
-        pause = min(pause * 2, Self.pauseMax)
+        next = member.now + pause.failed()
     }
 
     func hashed(_ outcome: Result<HashKVResult, MVCCError>, number: UInt64) {
@@ -145,7 +142,7 @@ final class KeyComparison {
 
     /// Compares as soon as possible, because something else has put this member's keys in doubt.
     func hurry() {
-        pause = .seconds(1)
+        pause.succeeded()
         next = member.now
     }
 

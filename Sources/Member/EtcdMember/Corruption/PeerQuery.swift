@@ -67,7 +67,4 @@ extension MemberState {
     func ask(_ target: MemberID, _ query: PeerQuery, number: UInt64) {
         effects.queries.append(AddressedQuery(target: target, number: number, query: query))
     }
-
-    /// Whether checksums were made from the file, and no majority has confirmed their rows since.
-    package var hasUnconfirmedRows: Bool { replica.apply.state.store.unconfirmedRevision != nil }
 }

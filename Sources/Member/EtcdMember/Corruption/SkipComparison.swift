@@ -4,6 +4,7 @@
 // read does, and then looks at this member. It has now applied all that they had, so none of their revisions may be higher.
 
 package import EtcdBase
+package import EtcdCondition
 package import EtcdMVCC
 import EtcdReplica
 import EtcdStateMachine

@@ -1,6 +1,7 @@
 // Connects `LeaderChoice` and `LeaderSilence` with Raft.
 
 package import EtcdBase
+import EtcdCondition
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
@@ -11,6 +12,7 @@ import EtcdStateMachine
 /// The state of `--leader-priority` and `--read-replica`.
 struct Leadership {
     var choice: LeaderChoice
+    var resignation: Resignation
     var silence: LeaderSilence
     var isDraining = false
     var hasReportedVote = false
@@ -18,6 +20,7 @@ struct Leadership {
     init(_ settings: MemberSettings) {
         let timeout = settings.services.electionTimeout
         choice = LeaderChoice(id: settings.services.memberID, role: settings.role, electionTimeout: timeout)
+        resignation = Resignation(electionTimeout: timeout)
         silence = LeaderSilence(electionTimeout: timeout)
     }
 }
@@ -86,12 +89,9 @@ extension Member {
     /// - Parameter sender: a member that is active for certain. For Raft, none is right after a check of the quorum.
     private func situation(hearing sender: MemberID = 0) -> LeaderChoice.Situation {
         let raft = state.fullRaftStatus
-        let isDamaged =
-            state.corruption != nil || services.databaseProblem != nil || state.replica.hasStoppedApplying
-            || state.alarms.isRaised(.corrupt, by: raft.basic.id)
         var situation = LeaderChoice.Situation(
             raft: raft.basic, applied: state.appliedIndex,
-            isHealthy: tasks.hasPublished && !isDamaged && !state.isStalled && !state.leadership.isDraining,
+            isHealthy: tasks.hasPublished && state.condition.allows(.lead) && !state.isStalled && !state.leadership.isDraining,
             voters: state.membership.voters.map(\.id), connections: state.connections, roles: state.roles)
         for position in raft.progress.indices {
             let (id, progress) = (raft.progress.id(at: position), raft.progress[position: position])

@@ -6,6 +6,7 @@ import EtcdAdmission
 package import EtcdBBolt
 import EtcdBackend
 package import EtcdBase
+import EtcdCondition
 import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
@@ -22,6 +23,8 @@ package struct Member: ~Copyable {
     private let clientCalls: [ClientCalls]
     var tasks = BackgroundTasks()
     var effects = Effects()
+    /// The condition whose consequences have been drawn.
+    var followedCondition = Condition()
     /// Results of the last step, which the next step delivers to watchers and callers.
     private var results: ReplicaOutbox?
     private var hasFailed = false
@@ -33,9 +36,7 @@ package struct Member: ~Copyable {
         let state = MemberState(settings, replica, statistics: statistics, clock: clock)
         let services = MemberServices(state)
         services.isLearner = state.servesAsLearner
-        if let problem = state.replica.repair.loadProblem {
-            services.maintenance.databaseCheck.foundUnusable(.changed(path: "at the start", reason: problem))
-        }
+        state.replica.collectEvidence()
         clientCalls = (0..<settings.clientLoops).map { _ in ClientCalls(services) }
         self.state = state
         self.services = services
@@ -65,6 +66,7 @@ package struct Member: ~Copyable {
     /// before its proposer gets the response, unless there are thousands of them.
     package mutating func handle(_ events: [MemberEvent], now: Instant) -> Effects {
         state.now = now
+        if !events.isEmpty { followCondition() }
         services.admission.meter.advance(to: now)
         services.shared.proposals.advance(to: now)
         let hadResults = deliverResults()
@@ -78,6 +80,7 @@ package struct Member: ~Copyable {
         if !hasFailed, !hadResults || !events.isEmpty || hasSteps { step() }
         if !hasFailed, !hadResults, !effects.areUrgent { deliverResults() }
         if !hasWork {
+            followCondition()
             collectResponses()
             services.admission.iterationEnded()
         }
@@ -122,7 +125,9 @@ package struct Member: ~Copyable {
             for message in messages {
                 if let copy = RepairCopy(message) { services.damage.repair.arrived(copy) } else { receiveFromPeer(message) }
             }
-        case .peerAnswered(let query, let answer): services.damage.answered(query, answer)
+        case .peerAnswered(let query, let answer):
+            services.damage.answered(query, answer)
+            updateFinding()
         case .unreachable(let id): state.replica.consensus.reportUnreachable(id)
         case .snapshotReported(let id, let succeeded): state.replica.reportSnapshot(id, success: succeeded, now: state.now)
         case .forwarded(let token, let request): services.respond(to: request, token: token)
@@ -132,7 +137,6 @@ package struct Member: ~Copyable {
             state.roles.merge(roles) { $1 }
             state.replica.tick(now: state.now)
             recordStall()
-            services.maintenance.databaseCheck.tick()
             controlDamage()
             tickLeadership()
             services.expire(now: state.now)
@@ -146,9 +150,11 @@ package struct Member: ~Copyable {
         case .campaign: state.replica.consensus.campaign()
         case .transferLeadership(let target): state.replica.consensus.transferLeadership(to: target)
         case .defragment: defragment(0)
-        case .corruptionChanged(let corruption):
-            if corruption != nil { services.damage.comparison.hurry() }
-            corruptionChanged(corruption)
+        case .evidence(let evidence):
+            let before = state.condition.corruption
+            state.observe(evidence)
+            if before == nil, state.condition.corruption != nil { services.damage.comparison.hurry() }
+            followCondition()
         case .limitsChanged(let limits): services.admission.set(limits)
         case .request(let token, let request): services.begin(request, token: token)
         case .propose(let body): services.proposeInternally(body)
@@ -167,7 +173,7 @@ package struct Member: ~Copyable {
         case .installed(let snapshot, let result, let keys):
             state.statistics = result.statistics
             do throws(StateLoadError) {
-                let damage = services.damage.repair.damage
+                let damage = state.condition.cause
                 try state.replica.installed(snapshot, result, keys)
                 services.damage.repair.snapshotInstalled(ending: damage)
                 storeReplaced()
@@ -187,8 +193,7 @@ package struct Member: ~Copyable {
             state.replica.copyRefused(result)
             services.damage.repair.refused(copy, reason)
         case .unwritable(let error):
-            state.replica.databaseBecameUnwritable()
-            services.maintenance.databaseCheck.foundUnusable(error)
+            state.replica.databaseBecameUnwritable(EtcdError(MVCCError.backend(error)).message)
         case .defragmented(let token, let result):
             state.statistics = result.statistics
             state.replica.committed(result)
@@ -206,8 +211,7 @@ package struct Member: ~Copyable {
         // Forgets the row counts of running compactions. The compactions continue in the new store, whose count of removed rows starts
         // at zero.
         tasks.compactions = [:]
-        // The new database has replaced all data of this member, also the corrupt ones.
-        corruptionChanged(nil)
+        followCondition()
     }
 
     private mutating func compactionSlice() {
@@ -229,7 +233,7 @@ package struct Member: ~Copyable {
             return fail(.state(error))
         }
         if let job = state.replica.apply.state.takeJob() { services.shared.jobs.run(.entry(job), then: .entry) }
-        services.setDatabaseBehind(state.replica.apply.isDatabaseBehind)
+        services.setDatabaseBehind(state.replica.apply.isDatabaseBehind || state.condition.unappliableIndex != nil)
         passResults()
         if state.replica.hasStoppedApplying { applyingStopped() } else { recordFirstCommit() }
         tasks.hasStoppedApplying = state.replica.hasStoppedApplying

@@ -3,6 +3,7 @@
 package import EtcdAuth
 package import EtcdBBolt
 package import EtcdBase
+package import EtcdCondition
 package import EtcdMVCC
 package import EtcdMembership
 package import EtcdMessages
@@ -56,8 +57,8 @@ package enum MemberEvent: Sendable {
     case transferLeadership(to: MemberID)
     /// Defragments the database file.
     case defragment
-    /// A comparison with the other voters has found that this member's keys are corrupt, or that they are sound again.
-    case corruptionChanged(MemberCorruption?)
+    /// A detector of the host has found out something about this member's data.
+    case evidence(Evidence)
     /// The file of `--client-limits` has changed.
     case limitsChanged(ClientLimits)
     /// A request of the host itself. The response has the same token.
@@ -110,6 +111,8 @@ package enum MemberNotice: Sendable {
     case stallChanged
     /// Leadership is being transferred to another member, because this member's disk hangs.
     case transferBegins(to: MemberID)
+    /// Leadership is being transferred, because the condition of this member does not allow it to lead.
+    case resigns(to: MemberID)
     /// Leadership is being transferred to a member with a higher priority, which may be this one.
     case priorityTransfer(to: MemberID)
     /// This member has a vote, although it runs with `--read-replica`.
@@ -145,6 +148,8 @@ package enum MemberNotice: Sendable {
     case membershipChangeRefused(RefusedMembershipChange)
     /// The member has stopped serving reads, or serves them again.
     case corruptionChanged(MemberCorruption?)
+    /// The remedy for this member's data has become another one.
+    case remedyChanged(Finding)
     /// This member's keys are those of a majority.
     case keysAgreed(HashKVResult)
     case repair(RepairEvent)

@@ -1,6 +1,7 @@
 // The settings of a member.
 
 import EtcdBase
+package import EtcdCondition
 import EtcdLease
 
 package struct MemberSettings: Sendable {
@@ -26,6 +27,8 @@ package struct MemberSettings: Sendable {
     package var repairsDatabase = false
     /// How often the keys are compared with those of the voters; nil for never, not even after a start.
     package var comparisonInterval: Duration?
+    /// For the commands in findings.
+    package var paths = Circumstances.Paths()
     package var role = MemberRole()
 
     package init(

@@ -3,6 +3,7 @@
 import EtcdAuth
 package import EtcdBBolt
 package import EtcdBase
+package import EtcdCondition
 package import EtcdLease
 package import EtcdMVCC
 package import EtcdMembership
@@ -55,8 +56,8 @@ package final class MemberState {
     package internal(set) var leaderChanges = 0
     package var quota: QuotaMonitor
     var verifiedTokens = VerifiedTokens()
-    /// Why this member serves no reads; nil if it serves them.
-    package internal(set) var corruption: MemberCorruption?
+    /// What follows from `condition` for an operator; nil if nothing is wrong with the data.
+    package internal(set) var finding: Finding?
     /// The other members that are connected, and since when.
     var connections: [MemberID: Instant] = [:]
     /// What the other members have said when they last connected.

@@ -124,7 +124,7 @@ final class KVService {
     func probe(_ probe: Probe, isSerializable: Bool) {
         if isSerializable { return respond(to: probe) }
         // Serializable probes still succeed, because a failure would make an orchestrator restart the member, which would not help.
-        if let corruption = member.corruption { return probe.finish(EtcdError(code: .unavailable, message: corruption.description)) }
+        if let refusal = member.readRefusal { return probe.finish(EtcdError(code: .unavailable, message: refusal)) }
         if member.replica.hasStoppedApplying { return probe.finish(.notApplying) }
         if member.isDatabaseStalled { return probe.finish(.databaseStalled) }
         if member.isStalled { return probe.finish(.stalled(member.settings.walDirectory)) }

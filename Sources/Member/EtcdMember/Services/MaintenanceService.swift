@@ -3,6 +3,7 @@
 import EtcdAdmission
 import EtcdBBolt
 import EtcdBase
+import EtcdCondition
 import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
@@ -36,7 +37,7 @@ final class MaintenanceService {
     private var defragmentations: [UInt64: any ResponseWriter] = [:]
     private var snapshotReaders = SnapshotReaders()
     private(set) lazy var databaseCheck = DatabaseCheck(member, jobs, self)
-    /// Set once, because the repair needs `databaseCheck`.
+    /// Set once, after the services exist.
     var repair: DatabaseRepair?
 
     init(_ shared: SharedComponents, _ hasher: KeyHasher, _ health: HealthService) {
@@ -94,7 +95,7 @@ final class MaintenanceService {
         if raft.lead == 0 { writer.explicit(8, EtcdError.noLeader.message) }
         for alarm in member.alarms.members { writer.explicit(8, alarm.text) }
         if member.quota.refusesWrites { writer.explicit(8, QuotaMonitor.refusalText) }
-        if let corruption = member.corruption { writer.explicit(8, corruption.description) }
+        if let refusal = member.readRefusal { writer.explicit(8, refusal) }
         if let report = databaseCheck.reportWithKeys { writer.explicit(8, report) }
         if let problem = repair?.status.problem { writer.explicit(8, problem) }
         writer.field(9, Int64(statistics.sizeInUseBytes))
@@ -107,6 +108,7 @@ final class MaintenanceService {
         downgrade.field(2, membership.downgrade.targetVersion)
         writer.explicit(13, downgrade.bytes)
         if isForPage, let outcome = repair?.status.outcome { writer.explicit(1000, outcome) }
+        if let finding = member.finding { writer.explicit(Finding.Code.statusField, finding.code.rawValue) }
         return member.message(member.view.latestRevision, writer.bytes, term: raft.term)
     }
 

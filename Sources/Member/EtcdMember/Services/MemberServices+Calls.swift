@@ -2,6 +2,7 @@
 
 import EtcdAdmission
 import EtcdBase
+import EtcdCondition
 import EtcdMessages
 import EtcdRaft
 import EtcdReplica
@@ -35,7 +36,7 @@ extension MemberServices {
     /// Handles one request of a watch stream.
     package func watch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isLearner { return writer.finish(.notSupportedForLearner) }
-        if member.corruption != nil || member.replica.hasStoppedApplying { return writer.finish(.unhealthy) }
+        if !member.condition.allows(.read) || member.replica.hasStoppedApplying { return writer.finish(.unhealthy) }
         watchService.watch(request, metadata, writer)
     }
 
@@ -69,7 +70,7 @@ extension MemberServices {
     /// Throws if this member does not serve the call in its current state. The caller's permissions are checked later.
     private func checkServes(_ request: CheckedRequest, _ metadata: CallMetadata) throws(EtcdError) {
         if isLearner { try checkLearnerServes(request) }
-        if member.corruption != nil { try checkCorruptMemberServes(request) }
+        if !member.condition.allows(.read) { try checkCorruptMemberServes(request) }
         if member.replica.hasStoppedApplying { try checkStoppedMemberServes(request) }
         if metadata.requiresLeader, member.raftStatus.lead == 0 { throw .noLeader }
     }

@@ -48,7 +48,7 @@ package final class MemberServices {
         hasher = KeyHasher(shared)
         health = HealthService(member.settings.services)
         maintenance = MaintenanceService(shared, hasher, health)
-        damage = DamageControl(shared, hasher, maintenance.databaseCheck)
+        damage = DamageControl(shared, hasher)
         maintenance.repair = damage.repair
         usage = UsageService(shared, watches)
         queues = KeyQueues(shared, kv, watches)

@@ -4,6 +4,7 @@ import EtcdAdmission
 package import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
+import EtcdCondition
 package import EtcdMVCC
 package import EtcdMessages
 package import EtcdRaftMessages
@@ -108,8 +109,6 @@ package struct Applier: ~Copyable {
     private var pauses = (begun: Instant(nanoseconds: 0), nanoseconds: UInt64(0), count: UInt64(0))
     /// Set while a leader's snapshot is about to replace the state.
     package private(set) var isReplaced = false
-    /// The entry whose effect a damaged row decides. Nothing is applied from it on, until the state is replaced.
-    package private(set) var stoppedAt: LogIndex?
     private var flushWaiters: [(token: UInt64, batch: BatchNumber)] = []
     private var lastBatch: BatchNumber = 0
     private var committedBatch: BatchNumber = 0
@@ -187,18 +186,19 @@ package struct Applier: ~Copyable {
     }
 
     /// Like `apply`, for a member: damage only ends the applying, because the member can still vote, and be repaired.
-    mutating func applyUnlessDamaged(_ entry: Entry, now: Instant) throws(StateMachineFailure) -> ApplyOutcome {
+    mutating func applyUnlessDamaged(_ entry: Entry, _ condition: inout Condition, now: Instant) throws(StateMachineFailure) -> ApplyOutcome
+    {
         do throws(StateMachineFailure) {
             return try apply(entry, now: now)
         } catch {
             guard case .store(let cause) = error, cause.isDamage else { throw error }
-            stoppedAt = entry.index
+            condition.record(.unappliable(entry.index, EtcdError(cause).message))
             return .unfinished
         }
     }
 
-    /// Whether further writes have to wait, because the database writes much more slowly than the log, or nothing is applied.
-    package var isDatabaseBehind: Bool { state.backend.uncommittedBytes > uncommittedBytesMax || stoppedAt != nil }
+    /// Whether further writes have to wait, because the database writes much more slowly than the log.
+    package var isDatabaseBehind: Bool { state.backend.uncommittedBytes > uncommittedBytesMax }
 
     /// Closes the open batch and passes it to the backend writer.
     package mutating func seal() {
@@ -277,7 +277,6 @@ package struct Applier: ~Copyable {
         successor.databaseSizeBytes = result.statistics.sizeBytes
         state = successor
         isReplaced = !isLast
-        stoppedAt = nil
         lastBatch = 0
         committedBatch = 0
         finishedCompaction = nil

@@ -6,6 +6,7 @@ import EtcdBackend
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
+import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
@@ -57,7 +58,8 @@ extension Bootstrap {
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
         member.replica.apply.beginReplacement()
-        member.replica.repair.loadProblem = problem.description
+        member.replica.condition.record(
+            .unloadable(EtcdError(MVCCError.backend(.changed(path: "at the start", reason: "\(problem)"))).message))
         member.commit.isUnwritable = true
         return member
     }

@@ -6,6 +6,7 @@
 
 package import EtcdBackend
 package import EtcdBase
+import EtcdCondition
 package import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
@@ -13,14 +14,8 @@ import EtcdRaft
 import EtcdRaftMessages
 package import EtcdStateMachine
 
-/// Why a replica applies no entries, and how far their replacement has come.
-package struct ReplicaRepair: Sendable {
-    /// Why the database could not be loaded at the start. The state is an empty one then, and must not be shown to anybody.
-    package internal(set) var loadProblem: String?
-    /// Whether a commit has met a damaged page, so that the database accepts no more changes.
-    var isUnwritable = false
-    /// Whether a copy is on its way, which has to contain everything that is applied.
-    package var isPaused = false
+/// How far the replacement of the database has come.
+struct ReplicaRepair: Sendable {
     /// The changes for Raft while the backend writer installs a copy.
     fileprivate var installing: [ConfChangeV2]?
     /// The index of the last installed copy.
@@ -38,7 +33,16 @@ package enum CopyInstallation: Sendable, Equatable {
 
 extension Replica {
     /// Whether committed entries wait because of a damaged database.
-    package var hasStoppedApplying: Bool { repair.isPaused || repair.isUnwritable || repair.loadProblem != nil || apply.stoppedAt != nil }
+    package var hasStoppedApplying: Bool { !condition.allows(.apply) }
+
+    /// Records what the state knows. Reads on other threads report their damage to the store.
+    package mutating func collectEvidence() {
+        if condition.damage == nil, let error = apply.state.store.damage { condition.record(.damaged(EtcdError(error).message)) }
+        let id = apply.state.membership.localID
+        condition.record(.rows(areConfirmed: apply.state.store.unconfirmedRevision == nil))
+        condition.record(.alarm(isOn: apply.state.alarms.isRaised(.corrupt, by: id)))
+        condition.record(.voters(isAlone: apply.state.membership.isOnlyVoter))
+    }
 
     // MARK: The source
 
@@ -54,15 +58,15 @@ extension Replica {
     // MARK: The damaged member
 
     /// Records that a commit has met a damaged page. Its changes stay in memory.
-    package mutating func databaseBecameUnwritable() {
-        repair.isUnwritable = true
+    package mutating func databaseBecameUnwritable(_ problem: String) {
+        condition.record(.unwritable(problem))
         for target in sending.abandonWaiting() { consensus.reportSnapshot(target, success: false) }
         consensus.keepsLog = sending.needsLog
     }
 
     /// Has the backend writer replace the database with the copy, if the log is ready for that. Applying must be paused.
-    package mutating func install(_ copy: RepairCopy, keepsOldFile: Bool) -> CopyInstallation {
-        precondition(repair.isPaused && repair.installing == nil, "a copy is installed while entries are applied")
+    package mutating func install(_ copy: RepairCopy) -> CopyInstallation {
+        precondition(condition.awaitsCopy && repair.installing == nil, "a copy is installed while entries are applied")
         let metadata = copy.snapshot.metadata
         if copy.index < apply.appliedIndex { return .refused("it ends at index \(copy.index), before this member's data") }
         // A start would otherwise find a database that is ahead of its log.
@@ -77,7 +81,9 @@ extension Replica {
         collectApplied()
         apply.beginReplacement()
         repair.installing = changes
-        outbox.commit.append(.repair(copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: keepsOldFile && apply.state.store.damage == nil))
+        // If this member was outvoted, its file may be the last sound one.
+        let keepsOldFile = condition.corruption != nil
+        outbox.commit.append(.repair(copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: !condition.allows(.keepChecksums)))
         return .begun
     }
 
@@ -97,14 +103,17 @@ extension Replica {
     /// Goes on with the old database, because the backend writer has refused the copy.
     /// - Parameter result: the state of the old database. Its commits were ignored in the meantime.
     package mutating func copyRefused(_ result: CommitResult) {
-        guard repair.installing.take() != nil, installing.isEmpty, repair.loadProblem == nil else { return }
+        guard repair.installing.take() != nil, installing.isEmpty, condition.allows(.showState) else { return }
         apply.cancelReplacement()
         committed(result)
     }
 
     /// Records that another member's database has replaced this one, as a copy or as a leader's snapshot.
     mutating func databaseReplaced(at index: LogIndex) {
-        (repair.loadProblem, repair.isUnwritable, repair.isPaused, neededIndex) = (nil, false, false, 0)
+        apply.state.store.forgetDamage()
+        condition.record(.replaced)
+        collectEvidence()
+        neededIndex = 0
         outbox.snapshotInstalled = index
     }
 }
@@ -122,6 +131,8 @@ extension Membership {
         }
         return accepted
     }
+
+    fileprivate var isOnlyVoter: Bool { !members.isEmpty && members.allSatisfy { $0.isLearner == ($0.id != localID) } }
 
     /// Whether the voters and the learners are those of Raft's configuration.
     func has(_ configuration: ConfState) -> Bool {

@@ -3,6 +3,7 @@
 
 import EtcdBBolt
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
@@ -36,7 +37,8 @@ final class DatabaseUpkeep {
     func run() {
         if let database = unsearched.take() { searchFreePages(database) }
         let (view, now) = (member.view, MemberHost.now())
-        guard !isSaving, member.state.corruption == nil, schedule.isDue(journalBytes: file.journalBytes, keyCount: view.keyCount, now: now)
+        guard !isSaving, member.condition.allows(.saveChecksums),
+            schedule.isDue(journalBytes: file.journalBytes, keyCount: view.keyCount, now: now)
         else { return }
         guard hasSpace(keyCount: view.keyCount) else { return schedule.ended(now: now) }
         // There is none while a compaction is under way.
@@ -65,7 +67,7 @@ final class DatabaseUpkeep {
         let pace = BackgroundPace(pauseFactor: 1, until: member.threads.isStopping)
         member.run(.searchFreePages(database, pause: { pace.pause() })) { [weak self] error in
             guard let self, let error else { return }
-            member.logger.error("cannot search the free pages of the database, so it only grows", [.error(error), member.repair])
+            member.logger.error("cannot search the free pages of the database, so it only grows", [.error(error)] + member.advice)
         }
     }
 }

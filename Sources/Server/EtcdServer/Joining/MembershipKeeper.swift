@@ -199,7 +199,7 @@ final class MembershipKeeper {
         let voter = voters[progress.requests % voters.count]
         // Nobody calls a learner that was removed before it got any entry, so it has to ask.
         guard let local else { return member.raftStatus.lead == 0 ? ask(.assurance, of: voter, done) : done() }
-        guard wantsVote, local.isStarted, !member.hasDamagedData else { return done() }
+        guard wantsVote, local.isStarted, member.condition.allows(.vouch) else { return done() }
         member.whenCurrent { [self] outcome in
             guard case .success = outcome, let member = self.member, removeNote() else { return done() }
             hasNeverAsked = false

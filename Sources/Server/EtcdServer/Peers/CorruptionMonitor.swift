@@ -2,6 +2,7 @@
 // on the leader. A difference raises the CORRUPT alarm, which makes the cluster refuse writes.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMVCC
 import EtcdMember
 import EtcdMembership
@@ -52,7 +53,7 @@ final class CorruptionMonitor {
             [local, .duration("timeout", member.configuration.raft.requestTimeout)])
         hashLocally { [self] outcome in
             // The checksums keep known damage from clients, and only a member that runs can be repaired.
-            if member.services.databaseProblem != nil, member.state.settings.repairsDatabase, member.membership.members.count > 1 {
+            if !member.condition.allows(.copyFile), member.state.settings.repairsDatabase, member.membership.members.count > 1 {
                 member.logger.warn("skipped the initial corruption check, so that the damaged database can be repaired", [local])
                 return done(nil)
             }
@@ -90,10 +91,12 @@ final class CorruptionMonitor {
     // MARK: Periodically
 
     func checkPeriodically() {
-        guard !isChecking, member.raftStatus.lead == member.memberID, !member.lacksDatabase else { return }
+        guard !isChecking, member.raftStatus.lead == member.memberID, member.condition.allows(.showState) else { return }
         isChecking = true
         hashLocally { [self] outcome in
             guard case .success(let before) = outcome else { return fail("failed to hash the keys") }
+            // Hashing has compared the rows with their checksums.
+            guard member.condition.allows(.vouch) else { return fail("the data of this member are damaged, so it judges no other") }
             requestPeerHashes(before.revision) { [self] responses in
                 member.whenCurrent { [self] outcome in
                     if case .failure(let error) = outcome { return fail(error.message) }
@@ -239,6 +242,7 @@ final class CorruptionMonitor {
     }
 
     private func raise(_ id: MemberID) {
+        guard id == member.memberID || member.condition.allows(.vouch) else { return }
         member.post(.propose(.alarm(AlarmRequest(action: .activate, memberID: id, alarm: .corrupt))))
     }
 

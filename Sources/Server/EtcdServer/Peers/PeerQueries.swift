@@ -63,7 +63,7 @@ extension MemberHost {
         case .began(let source, let damage):
             logger.warn("repairing the database with another member's copy", [local, remote(source), .error(damage)])
         case .failed(let reason): logger.warn("an attempt to repair the database has failed", [local, .error(reason)])
-        case .impossible(let reason): logger.error(RepairStatus.blockedText, [local, .error(reason), repair])
+        case .impossible(let reason): logger.error(RepairStatus.blockedText, [local, .error(reason)] + advice)
         case .finished(let source, let index, let took, let oldFile):
             let kept = oldFile.map { [LogField.string("old-database", $0)] } ?? []
             logger.warn("repaired the database", [local, remote(source), .uint("index", index), .duration("took", took)] + kept)

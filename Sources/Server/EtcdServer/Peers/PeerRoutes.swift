@@ -2,6 +2,7 @@
 
 import EtcdBBolt
 import EtcdBase
+import EtcdCondition
 import EtcdLease
 import EtcdMVCC
 import EtcdMember
@@ -148,7 +149,7 @@ final class PeerRoutes {
             return reply(.text(412, "cluster ID mismatch"))
         }
         guard let revision = Self.hashRevision(request.body) else { return reply(.text(400, "error unmarshalling request")) }
-        if member.lacksDatabase { return reply(.text(503, "this member has no database")) }
+        if !member.condition.allows(.showState) { return reply(.text(503, "this member has no database")) }
         let view = member.view
         let respond: (Result<HashKVResult, MVCCError>) -> Void = { [self] outcome in
             switch outcome {

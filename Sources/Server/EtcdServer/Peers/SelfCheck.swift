@@ -5,6 +5,7 @@
 import Dispatch
 import EtcdBBolt
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
@@ -32,20 +33,15 @@ final class SelfCheck {
     /// Rows that nobody reads would otherwise be found damaged only when they are needed.
     private static let databaseCheckInterval = Duration.seconds(24 * 3600)
     private var nextDatabaseCheck = Instant(nanoseconds: 0)
-    /// The time from which on this member hands leadership over again.
-    private var nextHandOver = Instant(nanoseconds: 0)
-    /// The next leader may be corrupt, too, and hand leadership back. The pauses limit how often this happens.
-    private var handOverPause = RetryPause(Duration.seconds(10) ... .seconds(600))
 
     init(_ member: MemberHost, _ hashes: CorruptionMonitor, _ pool: NIOThreadPool) {
         self.member = member
         self.hashes = hashes
         comparison = CompactionComparison(localID: member.memberID)
         note = CorruptionNote(path: member.configuration.layout.corruptionNote, pool)
-        let before = note.revision.map { MemberCorruption(revision: $0) }
-        if let corruption = comparison.corruption(before: before, voters: member.membership.voters.map(\.id)) {
+        if let revision = note.revision, member.membership.voters.map(\.id) != [member.memberID] {
             // The event loop has not begun its first iteration yet, so this needs no other call.
-            member.iterations.add(.corruptionChanged(corruption))
+            member.iterations.add(.evidence(.outvoted(MemberCorruption(revision: revision))))
         } else {
             // This member may have become the only voter.
             note.remove()
@@ -57,7 +53,6 @@ final class SelfCheck {
 
     func run() {
         if MemberHost.now() >= nextDatabaseCheck { checkDatabase() }
-        if member.hasDamagedData { giveUpLeadership() }
         compareAfterSkip()
         let voters = member.membership.voters
         let asked = comparison.votersToAsk(
@@ -73,15 +68,13 @@ final class SelfCheck {
     }
 
     private func decide() {
-        let before = member.state.corruption
-        let after = comparison.corruption(before: before, voters: member.membership.voters.map(\.id))
-        if after != before { member.post(.corruptionChanged(after)) }
+        if let evidence = comparison.takeEvidence(voters: member.membership.voters.map(\.id)) { member.post(.evidence(evidence)) }
     }
 
     /// Compares this member's data with those of the voters, if it has skipped an entry and an attempt is due.
     func compareAfterSkip() {
         let others = member.membership.voters.filter { $0.id != member.memberID }
-        guard !others.isEmpty, member.state.corruption == nil, let client = member.transport?.client,
+        guard !others.isEmpty, member.condition.corruption == nil, let client = member.transport?.client,
             skipComparison.begin(skipped: member.state.lastSkippedIndex, now: MemberHost.now())
         else { return }
         let (revision, isVoter) = (member.view.latestRevision, others.count < member.membership.voters.count)
@@ -115,7 +108,7 @@ final class SelfCheck {
         let corruption = skipComparison.finish(
             own: own, others: others, isVoter: isVoter, clusterVersion: member.membership.clusterVersion,
             skipped: member.state.lastSkippedIndex)
-        if let corruption { return member.post(.corruptionChanged(corruption)) }
+        if let corruption { return member.post(.evidence(.missedEntry(corruption))) }
         guard own != nil else { return }
         member.logger.info(
             "found no majority with other data after a skipped entry",
@@ -123,17 +116,6 @@ final class SelfCheck {
                 localID, .int("voters-asked", others.count), .int("hashes", others.count { $0.hash != nil }),
                 .int("auth-revisions", others.count { $0.authRevision != 0 }),
             ])
-    }
-
-    /// Hands leadership to another member, because the snapshots of this one would spread its data. A member that replaces it could
-    /// not start with them.
-    private func giveUpLeadership() {
-        let now = MemberHost.now()
-        guard member.membership.voters.count > 1, member.raftStatus.lead == member.memberID, member.raftStatus.leadTransferee == 0,
-            now >= nextHandOver
-        else { return }
-        nextHandOver = now + handOverPause.failed()
-        member.handOver(shuffled: true) {}
     }
 
     /// Begins the check of the database, unless space is short. The check reads from a transaction, and until this ends, after up
@@ -144,7 +126,7 @@ final class SelfCheck {
         let pace = BackgroundPace(until: member.threads.isStopping)
         member.run(.checkDatabase(pause: { pace.pause() })) { [weak self] problem in
             guard let self, let problem else { return }
-            member.logger.error("the regular check has found a problem in the database", [localID, .error(problem), member.repair])
+            member.logger.error("the regular check has found a problem in the database", [localID, .error(problem)] + member.advice)
         }
     }
 
@@ -155,8 +137,8 @@ final class SelfCheck {
             return member.logger.info("the data of this member are sound again, and it serves reads", [localID])
         }
         note.write(corruption.revision)
-        member.logger.error("the data of this member are corrupt", [localID, .error(corruption.description), member.repair])
-        giveUpLeadership()
+        member.logger.error(
+            "the data of this member are corrupt", [localID, .error(member.state.readRefusal ?? corruption.cause)] + member.advice)
     }
 
     private var localID: LogField { .string("local-member-id", hexadecimal(member.memberID)) }
@@ -181,7 +163,7 @@ private final class CorruptionNote {
     }
 
     func write(_ revision: Int64) {
-        if exists { return }
+        if exists, revision != MemberCorruption.authRevision.revision || self.revision == revision { return }
         exists = true
         // Errors are ignored. Without the file, the member only serves reads after a restart, until the next compaction.
         pool.submit { [path] _ in

@@ -18,6 +18,7 @@ struct UnconfirmedRows: Sendable {
     }
 
     var revisions: [ClosedRange<Int64>] { runs.map(\.revisions) }
+    var last: Int64? { runs.last?.revisions.upperBound }
     var count: Int { runs.reduce(0) { $0 + $1.rows } }
 
     /// Counts rows, or with a negative number their removal, if their revision is unconfirmed.
@@ -34,7 +35,7 @@ extension Store {
     /// The main revisions of these rows. They stay when the rows are compacted, because wrong rows can have decided later changes.
     package var unconfirmedRevisions: [ClosedRange<Int64>] { unconfirmed.revisions }
     /// The revision that a hash must cover to confirm everything; nil if everything is confirmed.
-    package var unconfirmedRevision: Int64? { unconfirmedRevisions.last?.upperBound }
+    package var unconfirmedRevision: Int64? { unconfirmed.last }
 
     /// Records that a hash up to this revision has agreed with a majority. A run of revisions is only confirmed as a whole.
     package mutating func confirmRows(through revision: Int64) { unconfirmed.confirm(through: revision) }

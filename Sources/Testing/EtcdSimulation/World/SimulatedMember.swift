@@ -2,6 +2,7 @@
 // place of the server's threads.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -86,7 +87,7 @@ final class SimulatedMember {
 
     var isRunning: Bool { state != nil }
     /// Whether it may have damage that it cannot know of yet. No promise covers its answers then.
-    var isInDoubt: Bool { isVictim && state?.hasUnconfirmedRows == true }
+    var isInDoubt: Bool { isVictim && state?.condition.hasConfirmedRows == false }
     /// Whether the member considers itself the leader. It may have been replaced.
     var isLeader: Bool { state?.raftStatus.role == .leader }
     /// Nil if the member does not consider itself the leader.

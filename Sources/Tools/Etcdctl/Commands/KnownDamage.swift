@@ -1,6 +1,7 @@
 // Finds the members whose data must not be copied, from what the members say. `MemberQueries` collects their reports.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMessages
 import SwiftProtobuf
 
@@ -16,7 +17,7 @@ struct KnownDamage: Equatable {
     init(_ reports: [MemberReport]) {
         let alarmed = Set(reports.flatMap(\.status.errors).compactMap(Self.corruptMember))
         for report in reports {
-            if let error = report.status.errors.first(where: Self.isReportOfDamage) {
+            if let error = report.status.errors.first(where: Self.isReportOfDamage) ?? report.code?.rawValue {
                 reasons[report.member.id] = "\(report.name) reports damage (\(error))"
             } else if alarmed.contains(report.member.id) {
                 reasons[report.member.id] = "\(report.name) has the alarm CORRUPT"
@@ -56,7 +57,7 @@ struct KnownDamage: Equatable {
         return status.errors.contains { corruptMember($0) == 0 } ? "the cluster has an alarm CORRUPT that can mean any member" : nil
     }
 
-    /// A status has only texts, and some are about other troubles: alarms, a missing leader, a full quota.
+    /// The status of Go etcd or an earlier release has only texts, and some are about other troubles: alarms, a missing leader, a full quota.
     private static func isReportOfDamage(_ error: String) -> Bool {
         error.split(separator: " ").contains { word in ["damage", "differ", "corrupt"].contains(where: word.hasPrefix) }
     }

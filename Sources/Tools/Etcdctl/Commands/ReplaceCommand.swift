@@ -5,6 +5,7 @@
 
 import EtcdClient
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdGoCompatibility
 import EtcdMembership
 import EtcdMessages
@@ -59,6 +60,10 @@ struct MemberReplacement {
     func objection(_ damage: KnownDamage, _ reports: [MemberReport], old: Etcdserverpb_Member?) -> String? {
         if let dispute = damage.dispute {
             return "\(dispute). Remove the member whose keys are wrong (etcdctl member remove ID), or restore a backup"
+        }
+        if let kept = reports.first(where: { $0.member.id == old?.id && $0.code == .dataDisputed }) {
+            return "\(kept.name) differs from the majority, but its rows match their checksums. Nothing was removed; "
+                + kept.remedy(.dataDisputed, among: reports).line
         }
         let damaged = reports.filter { damage.reasons[$0.member.id] != nil }
         guard !damaged.isEmpty else { return nil }
@@ -228,7 +233,7 @@ enum ReplaceCommand {
         if damage.lacksComparison { Terminal.out("The keys of some members could not be compared.\n") }
         for report in reports {
             guard let reason = damage.reasons[report.member.id] else { continue }
-            if report.member.id != old?.id { Terminal.out("\(reason). Replace it next.\n") }
+            if report.member.id != old?.id { Terminal.out(reason + (report.code == nil ? ". Replace it next.\n" : ".\n")) }
             // The leader may have changed while the members hashed their keys.
             guard let endpoint = report.endpoint, let target = MemberReplacement.soundVoters(damage, reports).first,
                 ((try? await context.client.call(.status, .init(), at: endpoint)) ?? report.status).leader == report.member.id

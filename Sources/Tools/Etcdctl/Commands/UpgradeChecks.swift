@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdMessages
 
 /// One member's report about itself and the cluster.
@@ -36,13 +37,15 @@ enum UpgradeChecks {
     static func findings(_ reports: [MemberReport], alarms: [Etcdserverpb_AlarmMember], target: SemanticVersion) -> [CheckFinding] {
         let responding = reports.filter { $0.failure == nil }
         return [
-            responses(reports), members(responding), versions(responding, target: target), hashes(responding),
+            responses(reports), members(reports), versions(responding, target: target), hashes(reports),
             Self.alarms(alarms, reports), space(responding), clocks(responding), permissions(responding),
         ]
     }
 
-    private static func replacement(_ names: [String]) -> String {
-        names.map { "etcdctl member replace \($0) --peer-urls=URL" }.joined(separator: "; ")
+    private static func advice(for names: [String], _ reports: [MemberReport], _ code: (MemberReport) -> Finding.Code) -> String {
+        var seen: Set<String> = []
+        return reports.filter { names.contains($0.name) }.map { $0.remedy(code($0), among: reports).line }
+            .filter { seen.insert($0).inserted }.joined(separator: "; ")
     }
 
     // MARK: Members
@@ -52,7 +55,7 @@ enum UpgradeChecks {
         if !away.isEmpty {
             return .failed(
                 "responses", away.map { "\($0.name) does not respond (\($0.failure ?? ""))" }.joined(separator: ", "),
-                repair: "start the member again, or replace it: \(replacement(away.map(\.name)))")
+                repair: advice(for: away.map(\.name), reports) { _ in .memberSilent })
         }
         let leaderless = reports.filter { $0.status.leader == 0 }.map(\.name)
         if !leaderless.isEmpty {
@@ -103,7 +106,8 @@ enum UpgradeChecks {
         case .all: return .passed("members", "the members agree on who belongs to the cluster")
         case .except(let names):
             return .failed(
-                "members", "\(names.joined(separator: ", ")) lists other members than the majority", repair: replacement(names))
+                "members", "\(names.joined(separator: ", ")) lists other members than the majority",
+                repair: advice(for: names, reports) { $0.code ?? .dataDiffer })
         case .none:
             return .failed(
                 "members", "the members list different members",
@@ -157,7 +161,7 @@ enum UpgradeChecks {
     // MARK: Data
 
     static func hashes(_ reports: [MemberReport]) -> CheckFinding {
-        let voters = reports.filter { !$0.member.isLearner }
+        let voters = reports.filter { $0.failure == nil && !$0.member.isLearner }
         let missing = voters.filter { $0.hash == nil }.map(\.name)
         if !missing.isEmpty {
             return .failed(
@@ -175,7 +179,8 @@ enum UpgradeChecks {
             return .passed("hashes", "the keys up to revision \(first.hashRevision) have the hash \(first.hash) on all voters")
         case .except(let names):
             return .failed(
-                "hashes", "\(names.joined(separator: ", ")) has other keys than the majority", repair: replacement(names))
+                "hashes", "\(names.joined(separator: ", ")) has other keys than the majority",
+                repair: advice(for: names, reports, \.codeIfOutvoted))
         case .none:
             return .failed(
                 "hashes", "the members have different keys, and none of them is in a majority",
@@ -188,7 +193,9 @@ enum UpgradeChecks {
         func name(_ id: UInt64) -> String { reports.first { $0.member.id == id }?.name ?? hex(id) }
         let texts = alarms.map { $0.alarm.name + " at " + name($0.memberID) }
         let corrupt = alarms.filter { $0.alarm == .corrupt }.map { name($0.memberID) }
-        let cause = corrupt.isEmpty ? freeing : replacement(corrupt)
+        // The alarm of a former member, or of the whole cluster, may mean any of them.
+        let meant = reports.contains { corrupt.contains($0.name) } ? corrupt : reports.map(\.name)
+        let cause = corrupt.isEmpty ? freeing : advice(for: meant, reports) { $0.code ?? .corruptAlarm }
         return .failed("alarms", texts.joined(separator: ", "), repair: "\(cause); then etcdctl alarm disarm")
     }
 

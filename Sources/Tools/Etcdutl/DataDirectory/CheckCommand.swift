@@ -5,6 +5,7 @@ import EtcdBackend
 import EtcdBase
 import EtcdCertificates
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
@@ -54,11 +55,12 @@ enum CheckCommand {
             if case .locked = error {
                 throw failure("a member uses \(directory.path). Stop it, or use etcdctl check upgrade")
             }
-            checks.memberName = memberName(directory, nil) ?? checks.memberName
+            checks.circumstances = circumstances(directory, nil)
             return [checks.database([bboltText(error)], sizeBytes: 0)]
         }
         let reader = file.database.beginRead()
-        var problems = [directory.notedCorruption].compactMap(\.self) + directory.damage(reader)
+        let damage = directory.damage(reader)
+        var problems = [directory.notedCorruption].compactMap(\.self) + damage
         if problems.isEmpty {
             do {
                 let findings = try Progress.show("checking the log and the history") { _ in try contents(directory, reader) }
@@ -67,33 +69,45 @@ enum CheckCommand {
                 problems = [(error as? CommandExit)?.message ?? "\(error)"]
             }
         }
-        checks.memberName = memberName(directory, reader) ?? checks.memberName
-        return [checks.database(problems, sizeBytes: reader.sizeBytes)]
+        checks.circumstances = circumstances(directory, reader)
+        // The note does not say whether the member's checksums speak for it.
+        let isOnlyNoted = damage.isEmpty && directory.notedCorruption != nil
+        return [checks.database(problems, sizeBytes: reader.sizeBytes, isOnlyNoted ? .dataDisputed : .databaseDamaged)]
     }
 
-    /// The name of a member whose database is damaged, from the first place that still has it: the database's rows, the log's
-    /// snapshot, or the entry that added the member.
-    private static func memberName(_ directory: DataDirectory, _ reader: ReadTransaction?) -> String? {
+    private static func circumstances(_ directory: DataDirectory, _ reader: ReadTransaction?) -> Circumstances {
+        let stored = reader.flatMap { try? Membership(clusterID: 0, localID: 0, rows: MembershipRows($0)) }?.members ?? []
+        let local = stored.count == 1 && !stored[0].name.isEmpty ? stored[0] : localMember(directory, among: stored)
+        var found = Circumstances(
+            name: local?.name ?? "NAME", id: local?.id ?? 0, peerURLs: local?.peerURLs ?? [], others: stored.count == 1 ? .absent : .unknown
+        )
+        // Any learner may be one, and must not come back as a voter.
+        found.isReadReplica = stored.contains { $0.id == local?.id && $0.isLearner }
+        (found.paths.data, found.paths.database) = (directory.path, directory.database)
+        if directory.wal != directory.defaultWAL { found.paths.wal = directory.wal }
+        return found
+    }
+
+    /// The member, from the first place that still has its name: the database's rows, the log's snapshot, or the entry that added it.
+    private static func localMember(_ directory: DataDirectory, among stored: [ClusterMember]) -> ClusterMember? {
         guard let log = try? StoppedLog(directory, applied: .max), let identity = try? LogMetadata(decoding: log.contents.metadata)
         else { return nil }
-        let (clusterID, id) = (identity.clusterID, identity.memberID)
-        let stored = reader.flatMap { try? Membership(clusterID: clusterID, localID: id, rows: MembershipRows($0)) }
+        let id = identity.memberID
         let changes = log.contents.entries.filter { $0.type == .confChange }.compactMap { try? ConfChange(decoding: $0.data) }
-        let added = changes.first { $0.nodeID == id }.flatMap { try? JSONValue(parsing: $0.context) }
-        let snapshot = Membership(clusterID: clusterID, localID: id, v2Snapshot: log.tree)
-        return [stored?.local?.name, snapshot?.local?.name, added?["name"]?.string].compactMap(\.self).first { !$0.isEmpty }
+        let added = changes.first { $0.nodeID == id }.flatMap { try? ClusterMember(json: JSONValue(parsing: $0.context)) }
+        let snapshot = Membership(clusterID: identity.clusterID, localID: id, v2Snapshot: log.tree)
+        return [stored.first { $0.id == id }, snapshot?.local, added].compactMap(\.self).first { !$0.name.isEmpty }
     }
 
     private static func contents(_ directory: DataDirectory, _ reader: ReadTransaction) throws -> [CheckFinding] {
         let meta = try StoredMeta(reader)
         let rows = try MembershipRows(reader)
-        var checks = DataDirectoryChecks(path: directory.path)
+        let checks = DataDirectoryChecks(path: directory.path, circumstances: circumstances(directory, reader))
         var findings: [CheckFinding] = []
         do {
             let scanned = try WriteAheadLog.scan(disk, directory.wal)
             let identity = try LogMetadata(decoding: scanned.metadata)
             let stored = try Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: rows)
-            if let name = stored.local?.name, !name.isEmpty { checks.memberName = name }
             let log = try StoppedLog(directory, scanned, applied: meta.consistentIndex)
             findings.append(checks.log(nil))
             let position = DatabasePosition(scanned, meta)

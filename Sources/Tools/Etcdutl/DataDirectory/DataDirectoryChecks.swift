@@ -4,6 +4,7 @@
 import EtcdBackend
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMVCC
@@ -15,24 +16,23 @@ import EtcdStateMachine
 struct DataDirectoryChecks {
     /// The path of the data directory, for the suggested repair commands.
     let path: String
-    /// The member's name; NAME if its files don't contain it.
-    var memberName = "NAME"
+    /// What the files tell about the member and its cluster.
+    var circumstances = Circumstances(name: "NAME", others: .unknown)
 
-    private var replacement: String { "etcdctl member replace \(memberName) --peer-urls=URL" }
+    private func remedy(_ code: Finding.Code) -> String { Remedy(code, circumstances).line }
 
     /// Adds the directory to a problem that does not name it, because the checks of several members often share one output.
     private func naming(_ problem: String) -> String { problem.contains(DataDirectory(path).member) ? problem : "\(path): \(problem)" }
 
     func log(_ failure: String?) -> CheckFinding {
         guard let failure else { return .passed("log", "readable to its end") }
-        return .failed("log", naming(failure), repair: replacement)
+        return .failed("log", naming(failure), repair: remedy(.logDamaged))
     }
 
-    func database(_ problems: [String], sizeBytes: UInt64) -> CheckFinding {
+    func database(_ problems: [String], sizeBytes: UInt64, _ code: Finding.Code = .databaseUnusable) -> CheckFinding {
         guard let first = problems.first else { return .passed("database", "sound, \(humanizedBytes(sizeBytes))") }
         let more = problems.count == 1 ? "" : ", and \(problems.count - 1) more errors"
-        let alone = first.contains("; damaged keys: ") ? "; without a sound member: etcdutl repair-keys --data-dir=\(path)" : ""
-        return .failed("database", naming(first) + more, repair: replacement + alone)
+        return .failed("database", naming(first) + more, repair: remedy(code))
     }
 
     /// Checks that the log contains all entries that the database has applied.
@@ -42,18 +42,18 @@ struct DataDirectoryChecks {
     func order(_ position: DatabasePosition, applied: LogIndex, hasStart: Bool) -> CheckFinding {
         guard hasStart else {
             return .failed(
-                "order", "the log begins after index \(applied), where the database ends", repair: replacement)
+                "order", "the log begins after index \(applied), where the database ends", repair: remedy(.databaseUnusable))
         }
         return switch position {
         case .covered: .passed("order", "the log has all that the database has applied, up to index \(applied)")
         case .ahead:
             .failed(
                 "order", "the log lacks entries that the database has applied, up to index \(applied)",
-                repair: "start this release, which goes on from the database. For Go etcd: \(replacement)")
+                repair: "start this release, which goes on from the database. For Go etcd: \(remedy(.logDamaged))")
         case .contradicted:
             .failed(
                 "order", "the log has lost entries that the database has applied, and has others in their place",
-                repair: replacement)
+                repair: remedy(.logDamaged))
         }
     }
 
@@ -96,7 +96,7 @@ struct DataDirectoryChecks {
         let isCorrupt = alarms.contains { $0.alarm == .corrupt }
         return .failed(
             "alarms", texts.joined(separator: ", "),
-            repair: (isCorrupt ? "replace that member" : "etcdutl defrag --data-dir=\(path)")
+            repair: (isCorrupt ? remedy(.corruptAlarm) : "etcdutl defrag --data-dir=\(path)")
                 + "; when the cluster runs: etcdctl alarm disarm")
     }
 

@@ -1,7 +1,7 @@
 // The pauses between the attempts of work that has failed.
 
 /// A pause that doubles with each failure in a row.
-package struct RetryPause {
+package struct RetryPause: Sendable {
     private let range: ClosedRange<Duration>
     private var next: Duration
 

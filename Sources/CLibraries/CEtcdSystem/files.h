@@ -1,0 +1,14 @@
+// A function for files that is missing in Swift's module of the C library.
+#include <fcntl.h>
+#include <stdint.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+/// Whether the path is the root of a mount. Always 0 before Linux 5.8.
+static inline int file_is_mount_root(const char *path) {
+    // SAFETY: On all architectures, `struct statx` has 256 bytes, with its attributes in the second 64-bit word. <sys/stat.h> declares
+    // it only if GNU's extensions are enabled.
+    uint64_t status[32] = {0};
+    const uint64_t mount_root = 0x2000;
+    return syscall(SYS_statx, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, 0, status) == 0 && (status[1] & mount_root) != 0;
+}

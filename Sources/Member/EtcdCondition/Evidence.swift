@@ -1,0 +1,49 @@
+// What the detectors of a member report. They decide nothing themselves.
+
+package import EtcdBase
+
+/// How a member's data differ from those of a majority of the voters.
+package struct MemberCorruption: Sendable, Equatable {
+    /// The majority had other keys at this revision.
+    package let revision: Int64
+
+    package init(revision: Int64) { self.revision = revision }
+
+    /// The majority had a higher auth revision. No hash of keys can disprove that, so its revision is one that no store reaches.
+    package static let authRevision: MemberCorruption = MemberCorruption(revision: .max)
+
+    package var cause: String {
+        "its " + (self == .authRevision ? "users and roles" : "keys at revision \(revision)") + " differ from those of a majority"
+    }
+}
+
+/// The texts name no key, because everybody may read them.
+package enum Evidence: Sendable, Equatable {
+    /// A row does not match its checksum, or a page is malformed.
+    case damaged(String)
+    /// The database could not be loaded at the start. The state is an empty one.
+    case unloadable(String)
+    /// A commit has met a damaged page, so the database accepts no more changes.
+    case unwritable(String)
+    /// A damaged row decides the effect of this entry.
+    case unappliable(LogIndex, String)
+    /// Whether no row has a checksum that was made from the file and that no majority has confirmed since.
+    case rows(areConfirmed: Bool)
+
+    case outvoted(MemberCorruption)
+    /// The same, after this member has skipped an entry. Checksums say nothing about what was never written.
+    case missedEntry(MemberCorruption)
+    /// A majority has the same keys at this revision.
+    case agreed(revision: Int64)
+    /// A comparison has found no majority. It names a voter with other keys, if there is one.
+    case undecided(differing: MemberID?)
+    /// Whether this member is the only voter, and so the majority.
+    case voters(isAlone: Bool)
+    /// Whether the alarm CORRUPT names this member.
+    case alarm(isOn: Bool)
+
+    /// Whether another member's copy is on its way, which has to contain everything that is applied.
+    case copy(isAwaited: Bool)
+    /// Another member's database has replaced this one.
+    case replaced
+}

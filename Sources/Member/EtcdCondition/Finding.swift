@@ -1,0 +1,94 @@
+// A problem of a member's data, as the log, the status page and the tools show it.
+
+package import EtcdBase
+
+package struct Finding: Sendable, Equatable {
+    /// The raw values are in logs, on the wire and in the manual, and never change.
+    package enum Code: String, Sendable, CaseIterable {
+        /// Rows or pages of the database are damaged.
+        case databaseDamaged = "database-damaged"
+        /// The database is missing, or does not open.
+        case databaseUnusable = "database-unusable"
+        case logDamaged = "log-damaged"
+        /// A majority has other data, and nothing speaks for this member's.
+        case dataDiffer = "data-differ"
+        /// A majority has other data, but this member's may be the right ones.
+        case dataDisputed = "data-disputed"
+        /// The alarm can rest on the word of one leader.
+        case corruptAlarm = "corrupt-alarm"
+        case memberSilent = "member-silent"
+
+        /// The field of a `Status` response that has a member's code. Its number is far from etcd's.
+        package static let statusField: Int = 1003
+    }
+
+    /// The place in the manual that explains each code.
+    package static let manual: String = "Documentation/Operations/Repair.md#findings"
+
+    package let code: Code
+    package let cause: String
+    package let remedy: Remedy
+
+    package init(_ code: Code, cause: String, _ circumstances: Circumstances) {
+        self.code = code
+        self.cause = cause
+        remedy = Remedy(code, circumstances)
+    }
+}
+
+/// What decides about the remedy for a member, and what its commands need. Unknown values appear as placeholders in capitals.
+package struct Circumstances: Sendable, Equatable {
+    /// What the other voters could do for the member.
+    package enum Others: Sendable, CaseIterable {
+        /// The member is the only voter.
+        case absent
+        /// Nobody has asked them.
+        case unknown
+        /// Too few respond to remove the member, or to go on without it.
+        case tooFew
+        /// All are known to be damaged.
+        case damaged
+        case sound
+
+        /// - Parameters:
+        ///   - voters: the other voters.
+        ///   - isSilentVoter: whether the member counts for the quorum that has to remove it, but does not take part.
+        package init(_ voters: [(responds: Bool, isDamaged: Bool)], isSilentVoter: Bool = false) {
+            let hasQuorum: Bool = 2 * voters.count(where: \.responds) > voters.count + (isSilentVoter ? 1 : 0)
+            if voters.isEmpty {
+                self = .absent
+            } else if voters.allSatisfy(\.isDamaged) {
+                self = .damaged
+            } else {
+                self = hasQuorum && voters.contains { $0.responds && !$0.isDamaged } ? .sound : .tooFew
+            }
+        }
+    }
+
+    /// The paths on the member's machine. Empty ones are not set.
+    package struct Paths: Sendable, Equatable {
+        package var data: String = "DIRECTORY"
+        package var database: String = "DATABASE"
+        package var wal: String = ""
+        package var backup: String = ""
+        package var backupKey: String = ""
+
+        package init() {}
+    }
+
+    package var name: String
+    package var id: MemberID
+    package var peerURLs: [String]
+    package var others: Others
+    package var isReadReplica: Bool = false
+    /// Whether the member's own repair runs, or can still be expected.
+    package var repairsItself: Bool = false
+    package var paths: Paths = Paths()
+
+    package init(name: String, id: MemberID = 0, peerURLs: [String] = [], others: Others) {
+        self.name = name
+        self.id = id
+        self.peerURLs = peerURLs
+        self.others = others
+    }
+}

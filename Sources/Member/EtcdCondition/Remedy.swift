@@ -1,0 +1,131 @@
+// The table of advice about a member's data. A member is given up only if its data are proved wrong and a quorum has the right ones.
+
+import EtcdBase
+
+package struct Remedy: Sendable, Equatable {
+    package enum Action: Sendable {
+        case wait
+        case startMembers
+        /// Only a person can tell whose data are right.
+        case compare
+        case replace
+        /// `member replace` would give a read replica a vote.
+        case addReplicaAgain
+        case repairKeys
+        /// Damaged databases may still have newer writes than any backup.
+        case repairOthers
+        case restoreBackup
+        /// Make a new cluster of the member's database.
+        case restoreDatabase
+
+        package init(_ code: Finding.Code, _ circumstances: Circumstances) {
+            self =
+                switch (code, circumstances.others) {
+                case (.dataDisputed, _), (.corruptAlarm, _): .compare
+                case _ where circumstances.repairsItself: .wait
+                case (_, .sound), (_, .unknown): circumstances.isReadReplica ? .addReplicaAgain : .replace
+                case (_, .tooFew), (.memberSilent, _): .startMembers
+                case (.dataDiffer, _): .compare
+                case (.databaseDamaged, _): .repairKeys
+                case (_, .damaged): .repairOthers
+                case (.databaseUnusable, _): .restoreBackup
+                case (.logDamaged, _): .restoreDatabase
+                }
+        }
+    }
+
+    package let action: Action
+    /// What to do, without a full stop. It names no path, because everybody may read it.
+    package let text: String
+    /// For a terminal, in this order.
+    package let commands: [String]
+    /// What the commands may lose; nil if it is nothing.
+    package let loss: String?
+    /// All of this in one line, for logs and tools.
+    package let line: String
+
+    package init(_ code: Finding.Code, _ circumstances: Circumstances) {
+        action = Action(code, circumstances)
+        text = code == .memberSilent && action != .startMembers ? "Start it again. If it is lost for good, replace it" : action.text
+        commands = circumstances.commands(for: action, code)
+        loss = action.loss
+        let script: String = commands.joined(separator: " && ")
+        if circumstances.others == .unknown, action == .replace {
+            var alone: Circumstances = circumstances
+            alone.others = .absent
+            let start: String = code == .logDamaged ? "" : "start the member, so that it repairs itself. Otherwise, "
+            line =
+                start + "if the other members are sound and have a quorum: \(script) ; without a sound member: \(Remedy(code, alone).line)"
+        } else if action == .replace, code != .memberSilent {
+            // The command says the rest.
+            line = script
+        } else if action == .repairKeys {
+            line = "stop the member, and run " + script
+        } else {
+            line =
+                text.prefix(1).lowercased() + text.dropFirst() + (loss.map { ". This may lose \($0)" } ?? "")
+                + (script.isEmpty ? "" : ": " + script)
+        }
+    }
+}
+
+extension Remedy.Action {
+    package var text: String {
+        switch self {
+        case .wait: "No command is needed: this member repairs itself"
+        case .startMembers: "Start the members that are down, and remove none until then"
+        case .compare: "Keep this member's data, which may be the only right ones, and compare the members' keys (\(Finding.manual))"
+        case .replace: "Replace this member with `etcdctl member replace`"
+        case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
+        case .repairKeys: "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`"
+        case .repairOthers: "The other voters are damaged, too: follow their findings first. If no database opens, restore a backup"
+        case .restoreBackup: "Stop all members, restore a backup as a cluster of one, and start this member on the new directory"
+        case .restoreDatabase: "Stop all members, restore the database as a cluster of one, and start this member on the new directory"
+        }
+    }
+
+    fileprivate var loss: String? {
+        switch self {
+        case .restoreBackup: "the writes after the backup"
+        case .restoreDatabase: "the last writes, which only the log had"
+        case .wait, .startMembers, .compare, .replace, .addReplicaAgain, .repairKeys, .repairOthers: nil
+        }
+    }
+}
+
+extension Circumstances {
+    fileprivate func commands(for action: Remedy.Action, _ code: Finding.Code) -> [String] {
+        // A member that is lost for good gets another machine.
+        let urls: [String] = peerURLs.isEmpty || code == .memberSilent ? ["URL"] : peerURLs
+        let peers: String = flag("peer-urls", urls.joined(separator: ","))
+        let backup: String = flag("from", paths.backup.isEmpty ? "BACKUP" : paths.backup) + flag("backup-key-file", paths.backupKey)
+        let cluster: String =
+            flag("data-dir", paths.data.trimmingFinalSlashes + ".restored") + flag("name", name)
+            + flag("initial-cluster", urls.map { "\(name)=\($0)" }.joined(separator: ","))
+            + flag("initial-advertise-peer-urls", urls.joined(separator: ","))
+            // With the old token, the new cluster could have the old one's ID.
+            + " --initial-cluster-token=restored-$(date +%s)"
+        return switch action {
+        case .wait: []
+        case .startMembers: ["etcdctl endpoint health --cluster"]
+        case .repairOthers: ["etcdctl endpoint status --cluster -w table"]
+        case .compare: ["etcdctl endpoint hashkv --cluster -w table"]
+        case .replace: ["etcdctl member replace" + argument(name, peers)]
+        case .addReplicaAgain: ["etcdctl member remove \(hexadecimal(id))", "etcdctl member add" + argument(name, " --learner" + peers)]
+        case .repairKeys: ["etcdutl repair-keys" + flag("data-dir", paths.data) + flag("wal-dir", paths.wal) + backup]
+        case .restoreBackup: ["etcdutl snapshot restore" + backup + cluster]
+        case .restoreDatabase:
+            [
+                "etcdutl snapshot restore"
+                    + argument(paths.database, " --skip-hash-check --bump-revision=1000000000 --mark-compacted" + cluster)
+            ]
+        }
+    }
+
+    private func flag(_ name: String, _ value: String) -> String { value.isEmpty ? "" : " --\(name)=\(value.shellWord)" }
+
+    /// The tools would read a word with a hyphen at its beginning as a flag.
+    private func argument(_ word: String, _ flags: String) -> String {
+        word.utf8.first == UInt8(ascii: "-") ? "\(flags) -- \(word.shellWord)" : " \(word.shellWord)\(flags)"
+    }
+}

@@ -1,0 +1,61 @@
+// What follows from evidence, and when a leader resigns.
+
+import EtcdBase
+import EtcdCondition
+import Testing
+
+@Suite("Condition")
+struct ConditionTests {
+    private static let outvoted = Evidence.outvoted(MemberCorruption(revision: 7))
+
+    private func condition(_ evidence: [Evidence]) -> Condition {
+        ([.rows(areConfirmed: true)] + evidence).reduce(into: Condition()) { $0.record($1) }
+    }
+
+    private func forbidden(_ evidence: Evidence...) -> Set<Condition.Act> {
+        Set(Condition.Act.allCases.filter { !condition(evidence).allows($0) })
+    }
+
+    @Test("each evidence forbids its acts")
+    func acts() {
+        let damaged: Set<Condition.Act> = [.lead, .copyFile, .vouch, .giveCopy]
+        let corrupt: Set<Condition.Act> = [.read, .lead, .vouch, .giveCopy, .saveChecksums]
+        #expect(forbidden() == [.takeCopy] && !Condition().allows(.giveCopy))
+        #expect(forbidden(.damaged("")) == damaged)
+        #expect(forbidden(.unwritable(""), .damaged("")) == damaged.union([.apply]))
+        #expect(forbidden(.unappliable(3, "")) == damaged.union([.apply]))
+        #expect(forbidden(.unloadable(""), .unwritable("")) == damaged.union([.apply, .showState]))
+        #expect(forbidden(Self.outvoted) == corrupt.union([.takeCopy]))
+        #expect(forbidden(Self.outvoted, .rows(areConfirmed: false)) == corrupt.union([.keepChecksums]))
+        #expect(forbidden(.alarm(isOn: true)) == [.lead, .giveCopy, .takeCopy])
+        #expect(forbidden(.undecided(differing: 2)) == [.takeCopy])
+        #expect(forbidden(.undecided(differing: 2), .rows(areConfirmed: false)) == [.lead, .giveCopy, .takeCopy])
+        #expect(forbidden(.rows(areConfirmed: false), .voters(isAlone: true)) == [.takeCopy])
+    }
+
+    @Test("agreement clears only the difference that it covers, and another database clears all")
+    func clearing() {
+        #expect(condition([Self.outvoted, .agreed(revision: 6)]).code == .dataDisputed)
+        #expect(condition([Self.outvoted, .agreed(revision: 7)]) == condition([]))
+        #expect(condition([Self.outvoted, .missedEntry(.authRevision), .agreed(revision: 9)]).code == .dataDiffer)
+        #expect(condition([.missedEntry(MemberCorruption(revision: 7))]).code == .dataDiffer)
+        #expect(condition([.damaged("first"), .damaged("second"), .agreed(revision: 7)]).cause == "first")
+        #expect(condition([.unloadable(""), Self.outvoted, .copy(isAwaited: true), .replaced]) == Condition())
+    }
+
+    @Test("a leader resigns less and less often, unless it applies nothing, and in a dispute only to its rival")
+    func resignation() {
+        func transfers(_ evidence: Evidence..., source: MemberID? = nil) -> [Int: MemberID] {
+            var resignation = Resignation(electionTimeout: .seconds(1))
+            return (0...10).reduce(into: [:]) { found, second in
+                let now = Instant(nanoseconds: UInt64(second) * 1_000_000_000)
+                found[second] = resignation.successor(condition(evidence), candidates: [2, 3], source: source, now: now)
+            }
+        }
+        #expect(transfers().isEmpty)
+        #expect(transfers(.damaged("")) == [0: 3, 3: 2, 9: 3])
+        #expect(transfers(.unwritable("")) == [0: 3, 3: 2, 6: 3, 9: 2])
+        #expect(transfers(.damaged(""), source: 2) == [0: 2, 3: 2, 6: 2, 9: 2])
+        #expect(transfers(.rows(areConfirmed: false), .undecided(differing: 2)) == [0: 2, 3: 2, 9: 2])
+    }
+}

@@ -1,0 +1,47 @@
+// Advice never harms, in any row of the table.
+
+import EtcdCondition
+import Testing
+
+@Suite("Remedy")
+struct RemedyTests {
+    @Test("a member is given up only beside a sound quorum, and writes only if nobody else has data", arguments: Finding.Code.allCases)
+    func harm(code: Finding.Code) {
+        for others in Circumstances.Others.allCases {
+            for bits in 0..<4 {
+                var circumstances = Circumstances(name: "m1", id: 1, others: others)
+                (circumstances.isReadReplica, circumstances.repairsItself) = (bits & 1 > 0, bits & 2 > 0)
+                let remedy = Remedy(code, circumstances)
+                let script = remedy.commands.joined()
+                if script.contains("member re") {
+                    #expect([.sound, .unknown].contains(others) && ![.dataDisputed, .corruptAlarm].contains(code), "\(circumstances)")
+                    #expect(!circumstances.repairsItself && script.contains("member replace") != circumstances.isReadReplica)
+                }
+                if script.contains("snapshot restore") {
+                    #expect(others == .absent && remedy.line.contains("may lose"), "\(circumstances)")
+                }
+                #expect(!script.isEmpty || circumstances.repairsItself)
+            }
+        }
+    }
+
+    @Test("the others count as sound only if they can remove the member, and go on without it")
+    func others() {
+        let (sound, down, damaged) = ((true, false), (false, false), (true, true))
+        #expect(Circumstances.Others([]) == .absent && Circumstances.Others([damaged, damaged]) == .damaged)
+        #expect(Circumstances.Others([sound, damaged]) == .sound && Circumstances.Others([sound, down]) == .tooFew)
+        #expect(Circumstances.Others([sound]) == .sound && Circumstances.Others([sound], isSilentVoter: true) == .tooFew)
+        #expect(Circumstances.Others([damaged, damaged, damaged, down]) == .tooFew)
+    }
+
+    @Test("names and paths stay single words")
+    func quoting() {
+        var circumstances = Circumstances(name: "-a; b", peerURLs: ["http://[::1]:2380"], others: .sound)
+        #expect(Remedy(.dataDiffer, circumstances).commands == ["etcdctl member replace --peer-urls='http://[::1]:2380' -- '-a; b'"])
+        (circumstances.others, circumstances.paths.data, circumstances.paths.backupKey) = (.absent, "/my data", "/$key")
+        #expect(
+            Remedy(.databaseDamaged, circumstances).commands == [
+                "etcdutl repair-keys --data-dir='/my data' --from=BACKUP --backup-key-file='/$key'"
+            ])
+    }
+}
