@@ -223,7 +223,7 @@ package final class Database: Sendable {
     private static let initialPages: UInt64 = 4
 
     /// Whether the file is empty, or a crash interrupted its creation before there was a meta page.
-    private static func isUninitialized(_ file: any File, _ size: UInt64, _ options: DatabaseOptions) throws(BBoltError) -> Bool {
+    package static func isUninitialized(_ file: any File, _ size: UInt64, _ options: DatabaseOptions) throws(BBoltError) -> Bool {
         if size == 0 { return true }
         if size > initialPages * UInt64(options.pageSize) { return false }
         return try onFile { () throws(FileError) in

@@ -10,6 +10,7 @@ extension Series {
             Series("a voter with a damaged log that a recovery has removed joins again once its directory is deleted") { findings in
                 for seed: UInt64 in [600_340_595, 700_000_705] { findings.run(JoiningPlan.random.settings(seed: seed)) }
             },
+            Series("a database whose creation was interrupted counts as none") { $0.run(JoiningPlan.random.settings(seed: 700)) },
         ]
     }
 

@@ -60,9 +60,15 @@ package struct MemberFiles: Sendable {
 
     private var hasLog: Bool { get throws(FileError) { try WALDirectory.holdsLog(files, directory.wal) } }
 
-    /// A database that cannot be read may have applied something.
+    /// A database that cannot be read may have applied something, unless a crash has interrupted its creation.
     private var hasUsedDatabase: Bool {
-        get throws(FileError) { try files.status(directory.database)?.sizeBytes ?? 0 > 0 && storedConsistentIndex != 0 }
+        get throws(FileError) {
+            guard try files.exists(directory.database) else { return false }
+            if let index = storedConsistentIndex { return index != 0 }
+            guard let file = try? files.open(directory.database, .read) else { return true }
+            defer { file.close() }
+            return (try? Database.isUninitialized(file, file.size(), DatabaseOptions())) != true
+        }
     }
 
     /// Nil if the database cannot be read.
