@@ -18,19 +18,20 @@ package struct Resignation: Sendable {
     /// The member that shall lead from now on; nil if no transfer begins now.
     /// - Parameters:
     ///   - candidates: the other voters that are connected; empty unless this member leads and no transfer runs.
-    ///   - source: the member that has offered a copy, if the repair waits for the transfer.
-    package mutating func successor(_ condition: Condition, candidates: [MemberID], source: MemberID?, now: Instant) -> MemberID? {
+    ///   - delaysRepair: whether a repair waits for the transfer.
+    package mutating func successor(_ condition: Condition, candidates: [MemberID], delaysRepair: Bool, now: Instant) -> MemberID? {
         if condition.allows(.lead) {
             pause.succeeded()
             last?.pause = pauseMin
             return nil
         }
-        let isUrgent: Bool = source != nil || !condition.allows(.apply)
+        let isUrgent: Bool = delaysRepair || !condition.allows(.apply)
         // In a dispute, any voter but the rival may have its data from this member.
         let candidates: [MemberID] = candidates.filter { !condition.isUnsuspected || $0 == condition.rival }
         guard !candidates.isEmpty, last.map({ now >= $0.time + (isUrgent ? pauseMin : $0.pause) }) ?? true else { return nil }
         last = (now, pause.failed())
         attempts += 1
-        return candidates.first { $0 == source } ?? candidates[attempts % candidates.count]
+        // Each gets its turn. One that needs a snapshot can never take over, because a damaged leader sends none.
+        return candidates[attempts % candidates.count]
     }
 }

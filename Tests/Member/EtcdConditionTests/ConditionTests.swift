@@ -45,17 +45,17 @@ struct ConditionTests {
 
     @Test("a leader resigns less and less often, unless it applies nothing, and in a dispute only to its rival")
     func resignation() {
-        func transfers(_ evidence: Evidence..., source: MemberID? = nil) -> [Int: MemberID] {
+        func transfers(_ evidence: Evidence..., delays: Bool = false) -> [Int: MemberID] {
             var resignation = Resignation(electionTimeout: .seconds(1))
             return (0...10).reduce(into: [:]) { found, second in
                 let now = Instant(nanoseconds: UInt64(second) * 1_000_000_000)
-                found[second] = resignation.successor(condition(evidence), candidates: [2, 3], source: source, now: now)
+                found[second] = resignation.successor(condition(evidence), candidates: [2, 3], delaysRepair: delays, now: now)
             }
         }
         #expect(transfers().isEmpty)
         #expect(transfers(.damaged("")) == [0: 3, 3: 2, 9: 3])
         #expect(transfers(.unwritable("")) == [0: 3, 3: 2, 6: 3, 9: 2])
-        #expect(transfers(.damaged(""), source: 2) == [0: 2, 3: 2, 6: 2, 9: 2])
+        #expect(transfers(.damaged(""), delays: true) == [0: 3, 3: 2, 6: 3, 9: 2])
         #expect(transfers(.rows(areConfirmed: false), .undecided(differing: 2)) == [0: 2, 3: 2, 9: 2])
     }
 }

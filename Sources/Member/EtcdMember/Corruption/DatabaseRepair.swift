@@ -77,8 +77,8 @@ final class DatabaseRepair {
     /// Whether a comparison has had its time.
     private var hasWaitedLong: Bool { pause == Self.pauseMax }
 
-    /// The member whose copy is fetched as soon as this one no longer leads.
-    var waitingSource: MemberID? { if case .handingOver(let source) = phase { source } else { nil } }
+    /// Whether a copy is fetched as soon as this member no longer leads.
+    var waitsForSuccessor: Bool { if case .handingOver = phase { true } else { false } }
 
     func knowsDamage(of id: MemberID) -> Bool { answers[id] == .damaged }
 

@@ -52,6 +52,8 @@ final class KeyComparison {
     /// Called with every tick.
     func tick() {
         let isDamaged = !member.condition.allows(.copyFile)
+        // Only a dispute during this leadership counts. The rival may have resigned since, because it knows of its own damage.
+        if !member.isLeader { member.observe(.undecided(differing: nil)) }
         guard let interval = member.settings.comparisonInterval else { return }
         let voters = member.membership.voters.map(\.id), others = voters.filter { $0 != member.settings.services.memberID }
         guard let round else {
@@ -82,7 +84,7 @@ final class KeyComparison {
                 guard let hash = round.others[id] else { return false }
                 return (hash.revision, hash.compactRevision) == (own.revision, own.compactRevision) && hash != own
             }
-            member.observe(.undecided(differing: differing))
+            member.observe(.undecided(differing: member.isLeader ? differing : nil))
         case .sound where round.isForOldRows:
             (agreedCompaction, next) = (own.compactRevision, member.now)
         case .sound:

@@ -63,8 +63,10 @@ extension Member {
     func resignIfUnfit() {
         let status = state.raftStatus
         let voters = status.role == .leader && status.leadTransferee == 0 ? state.membership.voters.map(\.id) : []
-        let (candidates, source) = (voters.filter { state.activeSince($0) != nil }, services.damage.repair.waitingSource)
-        guard let target = state.leadership.resignation.successor(state.condition, candidates: candidates, source: source, now: state.now)
+        let (candidates, delays) = (voters.filter { state.activeSince($0) != nil }, services.damage.repair.waitsForSuccessor)
+        guard
+            let target = state.leadership.resignation.successor(
+                state.condition, candidates: candidates, delaysRepair: delays, now: state.now)
         else { return }
         state.record(.resigns(to: target))
         state.replica.consensus.transferLeadership(to: target)
