@@ -51,10 +51,6 @@ def overwrite(path, old=RIGHT, new=WRONG):
             os.pwrite(file.fileno(), new.encode(), offset)
 
 
-def database(member):
-    return member.directory / "member/snap/db"
-
-
 def damage_log(member):
     with max((member.directory / "member/wal").glob("*.wal")).open("r+b") as file:
         file.seek(40)

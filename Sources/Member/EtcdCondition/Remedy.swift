@@ -1,4 +1,4 @@
-// The table of advice about a member's data. A member is given up only if its data are proved wrong and a quorum has the right ones.
+// The table of advice about a member's data. The other voters count as sound if they respond, and no damage of theirs is known.
 
 import EtcdBase
 

@@ -91,12 +91,6 @@ package struct HistoryNote: Sendable, Hashable {
 
     /// A crash leaves the old note or the new one.
     package func write(in directory: DataDirectory, _ fileSystem: any FileSystem) throws(FileError) {
-        let path = directory.historyNote
-        let file = try fileSystem.open(path + ".tmp", .createOrTruncate)
-        defer { file.close() }
-        try file.write(encoded, at: 0)
-        try file.synchronizeData()
-        try fileSystem.rename(path + ".tmp", to: path)
-        try fileSystem.syncDirectory(directory.member)
+        try fileSystem.replaceContents(of: directory.historyNote, with: encoded)
     }
 }

@@ -170,6 +170,16 @@ extension FileSystem {
         try status(path) != nil
     }
 
+    /// Writes a small file durably. A crash leaves the old content or the new one.
+    package func replaceContents(of path: String, with content: Bytes) throws(FileError) {
+        let file = try open(path + ".tmp", .createOrTruncate)
+        defer { file.close() }
+        try file.write(content, at: 0)
+        try file.synchronizeData()
+        try rename(path + ".tmp", to: path)
+        try syncDirectory(parentDirectory(of: path))
+    }
+
     /// The whole content of a file.
     package func contents(of path: String) throws(FileError) -> Bytes {
         let file = try open(path, .read)

@@ -5,15 +5,16 @@ import shutil
 
 import pytest
 
+from boltfile import database
 from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
 from harness import wait_for
-from support.members import RIGHT, WRONG, call, damage_log, database, finish, overwrite, paste, remedies, voters, wait_remedy, wait_served
+from support.members import RIGHT, WRONG, call, damage_log, finish, overwrite, paste, remedies, voters, wait_remedy, wait_served
 
 
 def damage_value(member):
     wait_served(member)
     member.stop()
-    overwrite(database(member))
+    overwrite(database(member.directory))
     member.start(wait=False)
 
 
@@ -84,7 +85,7 @@ def test_the_only_member_needs_no_other(tmp_path, damaged):
             member.stop()
         else:
             member.stop()
-            damage_log(member) if damaged == "log" else database(member).write_bytes(b"x" * 32768)
+            damage_log(member) if damaged == "log" else database(member.directory).write_bytes(b"x" * 32768)
             report = finish(paste(f"etcdutl check data-dir {shlex.quote(str(member.directory))}", member), 1)
             assert "This may lose" in report and (damaged == "database" or "member replace" not in report)
             advice = report.split("This may lose")[1].replace("BACKUP", shlex.quote(f"{folder}/backup"))
@@ -102,7 +103,7 @@ def test_the_only_right_copy_is_kept_and_serves_when_the_others_agree(tmp_path):
             for member in cluster.members:
                 member.stop()
             for member in others:
-                overwrite(database(member), old, new)
+                overwrite(database(member.directory), old, new)
                 (member.directory / "member/key-index").unlink()
             for member in cluster.members:
                 member.start(wait=False)
@@ -127,7 +128,7 @@ def test_a_damaged_leader_blames_nobody_else(tmp_path):
     with Cluster(tmp_path, extra=[*NO_REPAIR, "--corrupt-check-time=1s"]) as cluster:
         leader = cluster.leader()
         leader.put("k", RIGHT)
-        wait_for(lambda: RIGHT.encode() in database(leader).read_bytes())
-        overwrite(database(leader))
+        wait_for(lambda: RIGHT.encode() in database(leader.directory).read_bytes())
+        overwrite(database(leader.directory))
         alarms = wait_for(lambda: call(leader, "maintenance/alarm").get("alarms"), 60)
         assert [int(alarm["memberID"]) for alarm in alarms] == [cluster.id(leader)]

@@ -14,13 +14,13 @@ import Testing
 
 @Suite("check data-dir")
 struct DataDirectoryCheckTests {
-    private let checks = DataDirectoryChecks(path: "d", circumstances: Circumstances(name: "m1", others: .unknown))
+    private let checks = DataDirectoryChecks(path: "d", circumstances: Circumstances(name: "m1", others: .sound))
 
     @Test("a log that lacks what the database has applied fails, also if it has other entries there")
     func order() {
         #expect(checks.order(.covered, applied: 9, hasStart: true).outcome == .passed)
         #expect(checks.order(.ahead, applied: 9, hasStart: true).repair.hasPrefix("start this release"))
-        #expect(checks.order(.contradicted, applied: 9, hasStart: true).repair.contains("etcdctl member replace m1 --peer-urls=URL"))
+        #expect(checks.order(.contradicted, applied: 9, hasStart: true).repair == "etcdctl member replace m1 --peer-urls=URL")
         #expect(checks.order(.covered, applied: 9, hasStart: false).outcome == .failed)
     }
 

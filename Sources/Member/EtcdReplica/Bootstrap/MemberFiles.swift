@@ -101,12 +101,7 @@ package struct MemberFiles: Sendable {
     package func write(_ note: StandingNote) throws(FileError) {
         try files.createDirectory(directory.member, mode: 0o700)
         try files.syncDirectory(directory.path)
-        let file = try files.open(directory.standingNote + ".tmp", .createOrTruncate)
-        defer { file.close() }
-        try file.write(note.encoded, at: 0)
-        try file.synchronizeData()
-        try files.rename(directory.standingNote + ".tmp", to: directory.standingNote)
-        try files.syncDirectory(directory.member)
+        try files.replaceContents(of: directory.standingNote, with: note.encoded)
     }
 
     package func removeNote() throws(FileError) { try directory.removeStandingNote(files) }

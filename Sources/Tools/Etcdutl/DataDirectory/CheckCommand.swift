@@ -75,9 +75,12 @@ enum CheckCommand {
         return [checks.database(problems, sizeBytes: reader.sizeBytes, isOnlyNoted ? .dataDisputed : .databaseDamaged)]
     }
 
-    private static func circumstances(_ directory: DataDirectory, _ reader: ReadTransaction?) -> Circumstances {
+    /// - Parameter log: nil if it has not been read yet.
+    private static func circumstances(_ directory: DataDirectory, _ reader: ReadTransaction?, _ log: StoppedLog? = nil) -> Circumstances {
         let stored = reader.flatMap { try? Membership(clusterID: 0, localID: 0, rows: MembershipRows($0)) }?.members ?? []
-        let local = stored.count == 1 && !stored[0].name.isEmpty ? stored[0] : localMember(directory, among: stored)
+        let local =
+            stored.count == 1 && !stored[0].name.isEmpty
+            ? stored[0] : localMember(in: log ?? (try? StoppedLog(directory, applied: .max)), among: stored)
         var found = Circumstances(
             name: local?.name ?? "NAME", id: local?.id ?? 0, peerURLs: local?.peerURLs ?? [], others: stored.count == 1 ? .absent : .unknown
         )
@@ -89,8 +92,8 @@ enum CheckCommand {
     }
 
     /// The member, from the first place that still has its name: the database's rows, the log's snapshot, or the entry that added it.
-    private static func localMember(_ directory: DataDirectory, among stored: [ClusterMember]) -> ClusterMember? {
-        guard let log = try? StoppedLog(directory, applied: .max), let identity = try? LogMetadata(decoding: log.contents.metadata)
+    private static func localMember(in log: StoppedLog?, among stored: [ClusterMember]) -> ClusterMember? {
+        guard let log, let identity = try? LogMetadata(decoding: log.contents.metadata)
         else { return nil }
         let id = identity.memberID
         let changes = log.contents.entries.filter { $0.type == .confChange }.compactMap { try? ConfChange(decoding: $0.data) }
@@ -102,13 +105,14 @@ enum CheckCommand {
     private static func contents(_ directory: DataDirectory, _ reader: ReadTransaction) throws -> [CheckFinding] {
         let meta = try StoredMeta(reader)
         let rows = try MembershipRows(reader)
-        let checks = DataDirectoryChecks(path: directory.path, circumstances: circumstances(directory, reader))
+        var checks = DataDirectoryChecks(path: directory.path)
         var findings: [CheckFinding] = []
         do {
             let scanned = try WriteAheadLog.scan(disk, directory.wal)
             let identity = try LogMetadata(decoding: scanned.metadata)
             let stored = try Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: rows)
             let log = try StoppedLog(directory, scanned, applied: meta.consistentIndex)
+            checks.circumstances = circumstances(directory, reader, log)
             findings.append(checks.log(nil))
             let position = DatabasePosition(scanned, meta)
             findings.append(checks.order(position, applied: meta.consistentIndex, hasStart: log.start != nil))
@@ -118,6 +122,7 @@ enum CheckCommand {
             }
             findings.append(checks.v2Keys(v2Key(log, rows)))
         } catch {
+            checks.circumstances = circumstances(directory, reader)
             findings.append(checks.log("\(error)"))
         }
         let alarms = try reader.rows(of: .alarm).compactMap { try? AlarmMember(decoding: $0.key) }
