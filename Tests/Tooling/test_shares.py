@@ -50,3 +50,16 @@ def test_each_part_runs_once_without_time_and_after_a_failure(tmp_path, monkeypa
     script["run_parts"](parts, 7, 0, passed)
     assert passed == {"long"} and (tmp_path / "ran").read_text() == "7\n"
     assert "&& exit 7" in capsys.readouterr().out
+
+
+def test_shared_fixtures_end_while_their_folders_exist(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\ntmp_path_retention_policy = failed\n")
+    fixture = """
+@pytest.fixture(scope="module", autouse=True)
+def cluster(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("cluster")
+    yield
+    assert folder.exists()
+"""
+    code, passed = share(tmp_path, 1, 0, SAMPLE + fixture)
+    assert (code, len(passed)) == (0, 1)

@@ -28,15 +28,18 @@ def pytest_runtestloop(session):
         return None
     for item, following in zip(session.items, [*session.items[1:], None], strict=True):
         item.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
-        if time.monotonic() - START > session.config.getoption("share_seconds"):
+        if session.shouldstop:
             break
     return True
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport():
+def pytest_runtest_makereport(item):
     """The long tests run nowhere else, so none may be skipped."""
     report = yield
+    # If pytest knows before a test's teardown that it is the last one, the shared fixtures end with it, while their folders exist.
+    if report.when != "teardown" and time.monotonic() - START > item.config.getoption("share_seconds"):
+        item.session.shouldstop = "the time is up"
     if report.skipped:
         report.outcome, report.longrepr = "failed", f"a long test cannot run here: {report.longrepr[2]}"
     return report
