@@ -10,6 +10,8 @@ package struct Condition: Sendable, Equatable {
         /// Answer with keys. A damaged file allows it: all members may have one, and the checksums keep wrong rows from clients.
         case read
         case apply
+        /// Remove compacted rows, and shrink the file. Both rewrite old pages, and a damaged one would stop all writes.
+        case compact
         /// A leader's snapshots spread its data, and a member that replaces it could not start with them.
         case lead
         /// Copy or hash the whole file. A follower would have its damage without knowing, and the two could outvote a sound member.
@@ -87,7 +89,7 @@ package struct Condition: Sendable, Equatable {
         case .showState: usability != .nothing
         case .read, .saveChecksums: corruption == nil
         case .apply: usability == .writable && !awaitsCopy
-        case .copyFile: damage == nil
+        case .copyFile, .compact: damage == nil
         case .vouch: damage == nil && corruption == nil
         // A follower with this member's snapshot would decide a dispute by copying one side.
         case .lead: isUnsuspected && (hasConfirmedRows || rival == nil)

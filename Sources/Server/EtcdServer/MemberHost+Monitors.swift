@@ -111,10 +111,15 @@ extension MemberHost {
 
     /// Begins to serve clients if a restarted member has found no leader. Clients can then read, take a snapshot and see the
     /// member's state, even if the majority of the cluster is lost for good.
+    /// A member that applies nothing would never see itself published either.
     func serveWithoutLeader() {
-        guard let whenReady, services.hasLostLeader, membership.clusterVersion != nil, condition.allows(.showState) else { return }
+        guard let whenReady, services.hasLostLeader || !condition.allows(.apply) && !condition.awaitsCopy,
+            membership.clusterVersion != nil, condition.allows(.showState)
+        else { return }
         logger.warn(
-            "serving clients without a leader: only serializable reads, status requests and snapshots succeed",
+            services.hasLostLeader
+                ? "serving clients without a leader: only serializable reads, status requests and snapshots succeed"
+                : "serving clients with a damaged database: only serializable reads and status requests succeed",
             [.string("local-member-id", hexadecimal(memberID))])
         self.whenReady = nil
         whenReady()

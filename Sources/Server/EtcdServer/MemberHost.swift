@@ -131,7 +131,7 @@ final class MemberHost {
 
     /// Schedules the next slice of a running compaction. Without a compaction there is no timer that wakes the event loop.
     private func scheduleCompactionSlice() {
-        guard state.replica.apply.isCompacting, !lifecycle.isStopping else { return }
+        guard state.replica.apply.isCompacting, condition.allows(.compact), !lifecycle.isStopping else { return }
         // The event loop handles other events between two slices.
         schedule.add(.compactionSlice, .after(TimeAmount(configuration.storage.compactionSleepInterval))) { self.compactionSlice() }
     }

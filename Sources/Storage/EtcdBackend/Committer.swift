@@ -23,6 +23,8 @@ package struct Committer: ~Copyable {
     package private(set) var lastBatch: BatchNumber = 0
     private var lastIndex: LogIndex = 0
     private var sums: BucketSums
+    /// Whether commits may move pages to make the file smaller.
+    package var mayShrink = true
     /// Whether the file was opened in the state that `init` got the free pages of.
     package let isUnchanged: Bool
     /// Reads the state in which the file was opened, if its free pages must still be searched; see `addFreePages`.
@@ -103,7 +105,7 @@ package struct Committer: ~Copyable {
                 }
                 lastIndex = last.consistentIndex
             }
-            try transaction.commit(movesPages: Self.areSmall(batches), reached: reached)
+            try transaction.commit(movesPages: mayShrink && Self.areSmall(batches), reached: reached)
             lastBatch = last.number
             self.sums = sums
         }

@@ -18,7 +18,7 @@ struct ConditionTests {
 
     @Test("each evidence forbids its acts")
     func acts() {
-        let damaged: Set<Condition.Act> = [.lead, .copyFile, .vouch, .giveCopy]
+        let damaged: Set<Condition.Act> = [.lead, .compact, .copyFile, .vouch, .giveCopy]
         let corrupt: Set<Condition.Act> = [.read, .lead, .vouch, .giveCopy, .saveChecksums]
         #expect(forbidden() == [.takeCopy] && !Condition().allows(.giveCopy))
         #expect(forbidden(.damaged("")) == damaged)

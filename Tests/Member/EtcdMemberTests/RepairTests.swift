@@ -6,6 +6,7 @@ import EtcdBackend
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
+import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
@@ -87,6 +88,18 @@ struct RepairTests {
 
     private func blockade(_ host: HostedMember) -> String {
         if case .blocked(let reason)? = host.services?.repairStatus.state { reason } else { "" }
+    }
+
+    @Test("with known damage a compaction is applied, but rewrites no page, and its client learns that")
+    func compaction() throws {
+        let host = try member()
+        try damage(host)
+        try put("newer", host)
+        #expect(try host.response(to: .compact, CompactionRequest(revision: 3, physical: true).encoded()) == nil)
+        try host.run([.compactionSlice, .tick(connections: [:], roles: [:])])
+        try host.run([.runPeriodicTasks(unixOffset: 0, supportingCheckpoints: [])])
+        #expect(host.state?.view.compactRevision == 3 && host.state?.replica.apply.isCompacting == true)
+        #expect(host.responses.contains { if case .end(_, let error?) = $0 { error.message.contains("its rows stay") } else { false } })
     }
 
     @Test("a copy waits for the member's own log, and the later entries are applied after it")

@@ -34,7 +34,11 @@ extension Member {
         guard state.condition != followedCondition else { return }
         let (before, condition) = (exchange(&followedCondition, with: state.condition), state.condition)
         updateFinding()
-        if before.damage == nil, let problem = condition.damage { services.maintenance.databaseCheck.report(problem) }
+        if before.damage == nil, let problem = condition.damage {
+            services.maintenance.databaseCheck.report(problem)
+            // The request would reach the database that is about to replace the damaged one.
+            if !state.replica.isInstalling, !condition.awaitsCopy { state.replica.outbox.commit.append(.stopShrinking) }
+        }
         guard condition.corruption != before.corruption else { return }
         // Clients continue their watches at another member.
         if !condition.allows(.read) { services.watches.endStreams(.unhealthy) }

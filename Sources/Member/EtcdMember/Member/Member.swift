@@ -215,7 +215,7 @@ package struct Member: ~Copyable {
     }
 
     private mutating func compactionSlice() {
-        guard state.replica.apply.isCompacting else { return }
+        guard state.replica.apply.isCompacting, state.condition.allows(.compact) else { return }
         let begun = state.clock()
         state.replica.apply.compactionSlice()
         effects.measurements.compaction = CompactionSlice(

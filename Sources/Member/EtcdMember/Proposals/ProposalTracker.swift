@@ -247,6 +247,11 @@ final class ProposalTracker {
         }
     }
 
+    /// Removes and returns the compactions that wait for the removal of their rows.
+    func takeCompactions() -> [Pending] {
+        pending.filter { $0.value.deadline.nanoseconds == .max }.keys.sorted().compactMap { pending.removeValue(forKey: $0) }
+    }
+
     /// Removes and returns the proposals that have timed out, with the errors for their recipients.
     /// - Parameter timeoutError: returns the error for a proposal that began at the given time, unless a leader was lost since.
     func expire(now: Instant, timeoutError: (Instant) -> EtcdError) -> [(Pending, EtcdError)] {

@@ -4,6 +4,7 @@
 import EtcdAdmission
 import EtcdAuth
 import EtcdBase
+import EtcdCondition
 import EtcdLease
 import EtcdMVCC
 import EtcdMessages
@@ -279,6 +280,9 @@ final class RequestProposer {
             recorder.metrics.failedProposals += 1
             fail(call, error)
         }
+        guard !member.condition.allows(.compact) else { return }
+        let text = "the compaction is applied, but its rows stay, because the database file is damaged\(member.advice)"
+        for call in proposals.takeCompactions() { fail(call, EtcdError(code: .dataLoss, message: text)) }
     }
 
     func stop() {

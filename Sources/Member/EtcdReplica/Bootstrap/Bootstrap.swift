@@ -353,9 +353,8 @@ package struct Bootstrap {
             confState: snapshot.confState, snapshotIndex: snapshot.index,
             configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks))
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
-        var commit = BackendWriter(
+        let commit = BackendWriter(
             committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, keyIndexFile: keyIndexFile)
-        commit.outlivesDamage = settings.repairsDatabase
         return BootstrappedMember(
             replica: replica, log: WALWriter(log: log, snapshots: snapshots), commit: commit,
             localID: localID, clusterID: clusterID, wasInitialized: wasInitialized, statistics: statistics,

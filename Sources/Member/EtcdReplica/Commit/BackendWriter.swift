@@ -24,6 +24,8 @@ package enum CommitRequest: Sendable {
     case discard(RepairCopy)
     /// Return free space to the file system, if there are no changes to commit.
     case shrink
+    /// Move no pages until the database is replaced, because it is damaged.
+    case stopShrinking
     /// Use the free pages of the opened database, which were searched while the member ran.
     case addFreePages([Range<UInt64>])
 }
@@ -72,8 +74,6 @@ package struct BackendWriter: ~Copyable {
     private let fileSystem: any FileSystem
     private let options: DatabaseOptions
     package let keyIndexFile: KeyIndexFile
-    /// Whether a damaged page is a reply, because the member can repair it, and not an error.
-    var outlivesDamage = false
     /// Whether the database waits for its replacement, and accepts no changes.
     var isUnwritable = false
 
@@ -130,7 +130,7 @@ package struct BackendWriter: ~Copyable {
             case .shrink:
                 // Commits with changes also shrink the file. A commit without changes is therefore only useful if there are no
                 // other requests.
-                guard requests.count == 1, !isUnwritable else { continue }
+                guard requests.count == 1, !isUnwritable, committer.mayShrink else { continue }
                 do throws(BBoltError) {
                     let result = try committer.shrink(reached: reached)
                     keyIndexFile.append([], result)
@@ -138,6 +138,7 @@ package struct BackendWriter: ~Copyable {
                 } catch {
                     replies.append(.shrinkingFailed(error))
                 }
+            case .stopShrinking: committer.mayShrink = false
             case .addFreePages(let pages): replies.append(.committed(committer.addFreePages(pages)))
             }
         }
@@ -155,7 +156,7 @@ package struct BackendWriter: ~Copyable {
             keyIndexFile.append(batches, result)
             replies.append(.committed(result))
         } catch {
-            guard outlivesDamage, error.isDamage else { throw error }
+            guard error.isDamage else { throw error }
             isUnwritable = true
             replies.append(.unwritable(error))
         }
@@ -189,6 +190,7 @@ package struct BackendWriter: ~Copyable {
 
     /// Reads all rows of a copy. This is a separate function, so that no mapping keeps the file locked when it returns.
     private func readKeys(of copy: RepairCopy) throws -> StoredKeys {
+        try ReceivedDatabase.check(repairFiles.received(copy), fileSystem)
         var options = options
         options.locksMemory = false
         let copied = try Committer(

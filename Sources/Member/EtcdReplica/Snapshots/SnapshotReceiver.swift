@@ -1,5 +1,5 @@
 // Receives the database of a leader's snapshot. It is written beside the current one under a temporary name, and renamed to
-// `<index>.snap.db` only when it is complete and durable. Only then may Raft get the snapshot's message. A copy for a
+// `<index>.snap.db` only when it is complete, checked and durable. Only then may Raft get the snapshot's message. A copy for a
 // repair gets a name of its own, see `RepairFiles`.
 //
 // A receiver that is dropped without `finish` or `abandon` leaves a `tmp` file, which the next start removes.
@@ -48,6 +48,7 @@ package struct SnapshotReceiver: ~Copyable {
             if let copyPath {
                 try fileSystem.rename(temporary, to: copyPath)
             } else {
+                try ReceivedDatabase.check(temporary, fileSystem)
                 try files.installDatabase(from: temporary, index: index)
             }
         } catch {

@@ -12,7 +12,7 @@ package struct CheckPosition: Sendable, Equatable {
 }
 
 extension ReadTransaction {
-    /// Checks that keys are in ascending order, and that a lookup finds each of them.
+    /// Checks the pages as a commit does, and that a lookup finds each key.
     /// - Parameters:
     ///   - position: where this part begins; nil for the start of the file.
     ///   - bytesMax: the size of the keys and values after which this part ends.
@@ -24,7 +24,9 @@ extension ReadTransaction {
         from position: CheckPosition?, bytesMax: Int,
         problem: (_ bucket: Bytes, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> String? = { _, _, _ in nil }
     ) throws(BBoltError) -> CheckPosition? {
-        var bytesLeft = bytesMax
+        var bytesLeft = Int.max
+        _ = try rootBucket.checkKeys(from: Bytes(), &bytesLeft) { _, _ in nil }
+        bytesLeft = bytesMax
         let firstName = position?.bucket ?? Bytes()
         for name in try bucketNames() where name >= firstName {
             guard let found = try bucket(name) else { throw source.corruption(source.meta.root, "bucket \(name) is in the wrong place") }
@@ -37,11 +39,36 @@ extension ReadTransaction {
 }
 
 extension ReadBucket {
+    /// Checks the pages on which a lookup of the key depends.
+    /// - Parameter path: those of the last lookup, from the root down, which are not checked again.
+    private func checkPages(to key: UnsafeRawBufferPointer, _ path: inout [PageID]) throws(BBoltError) {
+        let source = transaction.source
+        var (page, bounds) = (try root.view(in: source), KeyBounds())
+        for depth in 0..<PageLayout.depthMax {
+            let child = try source.reading(page) { (page) throws(PageProblem) -> PageID? in
+                if depth == path.count || path[depth] != page.id {
+                    try page.check(bounds, pageSize: source.pageSize)
+                    path[depth...] = [page.id]
+                }
+                if page.isLeaf { return nil }
+                let index = try page.childIndex(for: key)
+                bounds.lowest = Bytes(copying: try page.key(index))
+                if index + 1 < page.count { bounds.end = Bytes(copying: try page.key(index + 1)) }
+                return page.child(index)
+            }
+            guard let child else { return }
+            page = try source.page(child)
+        }
+        throw source.corruption(page.id, "the tree is too deep: it has a cycle")
+    }
+
     /// - Parameter bytesLeft: how many bytes of keys and values this part may still check.
     /// - Returns: the first key that was not checked; nil at the end of the bucket.
     fileprivate func checkKeys(
         from start: Bytes, _ bytesLeft: inout Int, _ problem: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> String?
     ) throws(BBoltError) -> Bytes? {
+        var path: [PageID] = []
+        try start.withUnsafeBytes { (key) throws(BBoltError) in try checkPages(to: key, &path) }
         var cursor = cursor()
         var hasElement = try cursor.seek(start)
         var previous: UnsafeRawBufferPointer?
@@ -50,10 +77,10 @@ extension ReadBucket {
             if bytesLeft <= 0 { return Bytes(copying: key) }
             bytesLeft -= key.count + cursor.value.count
             let isAscending = previous.map { compareBytes($0, key) < 0 } ?? start.withUnsafeBytes { compareBytes($0, key) <= 0 }
-            // A lookup finds no buckets.
-            var isFound = cursor.isBucket
-            if !isFound { isFound = try withValue(of: key) { _ in } }
-            guard isAscending, isFound else { throw transaction.source.corruption(cursor.elementPage, "a key is in the wrong place") }
+            if path.last != cursor.elementPage { try checkPages(to: key, &path) }
+            guard isAscending, path.last == cursor.elementPage else {
+                throw transaction.source.corruption(cursor.elementPage, PageProblem.misplacedKey.reason)
+            }
             // A nested bucket has no value, also if it is a row with a damaged flag.
             let value = cursor.isBucket ? UnsafeRawBufferPointer(start: nil, count: 0) : cursor.value
             if let problem = problem(key, value) { throw transaction.source.corruption(cursor.elementPage, problem) }

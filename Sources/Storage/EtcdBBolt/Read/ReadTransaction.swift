@@ -32,7 +32,7 @@ package final class ReadTransaction: Sendable {
     /// pages are in memory, but the system may have dropped some of these pages since then.
     package func forgetResidentPages() { source.region.forgetResidentPages() }
 
-    private var rootBucket: ReadBucket {
+    var rootBucket: ReadBucket {
         ReadBucket(transaction: self, root: BucketRoot(page: source.meta.root, sequence: source.meta.rootSequence))
     }
 

@@ -24,6 +24,8 @@ final class Node {
     var pageCount: UInt64
     /// The key by which the parent refers to this node.
     var key: Bytes?
+    /// The first key that belongs to a later node; nil if there is none.
+    var end: Bytes?
     var inodes: [Inode]
     /// The number of elements on the page that the node was loaded from. Becomes 0 when one of them changes.
     private var storedCount = 0
@@ -49,9 +51,10 @@ final class Node {
     }
 
     /// Loads a page. Its bytes are copied once, and the keys and values share that copy.
-    convenience init(view: PageView, pageSize: Int, parent: Node?) throws(PageProblem) {
+    convenience init(view: PageView, pageSize: Int, parent: Node?, bounds: KeyBounds = KeyBounds()) throws(PageProblem) {
         // `Bytes` can refer to at most 4 GiB of shared storage. No valid page is nearly as large.
         guard view.bytes.count <= Int(UInt32.max) else { throw PageProblem("\(view.bytes.count) bytes are no page") }
+        try view.check(bounds, pageSize: pageSize)
         let storage = Array(view.bytes)
         guard let base = view.bytes.baseAddress else { throw PageProblem("an empty page") }
         func window(_ slice: UnsafeRawBufferPointer) -> Bytes {
@@ -72,6 +75,7 @@ final class Node {
             isLeaf: view.isLeaf, parent: parent, page: view.id, pageCount: view.id == 0 ? 0 : UInt64(view.bytes.count / pageSize),
             inodes: inodes)
         storedCount = inodes.count
+        end = bounds.end
     }
 
     // MARK: Elements

@@ -51,9 +51,9 @@ package final class WriteBucket {
         return node
     }
 
-    private func load(_ view: PageView, parent: Node?) throws(BBoltError) -> Node {
+    private func load(_ view: PageView, parent: Node?, bounds: KeyBounds = KeyBounds()) throws(BBoltError) -> Node {
         do throws(PageProblem) {
-            return try Node(view: view, pageSize: source.pageSize, parent: parent)
+            return try Node(view: view, pageSize: source.pageSize, parent: parent, bounds: bounds)
         } catch {
             throw source.corruption(view.id, error.reason)
         }
@@ -67,7 +67,8 @@ package final class WriteBucket {
             }
             return node
         }
-        let node = try load(try source.page(page), parent: parent)
+        let end = index + 1 < parent.inodes.count ? parent.inodes[index + 1].key : parent.end
+        let node = try load(try source.page(page), parent: parent, bounds: KeyBounds(lowest: parent.inodes[index].key, end: end))
         // The parent's key identifies the child. It differs from the child's first key if that was deleted.
         node.key = parent.inodes[index].key
         nodes[page] = node
@@ -311,6 +312,7 @@ extension WriteBucket {
             left.children.append(child)
         }
         left.inodes += right.inodes
+        left.end = right.end
         // A small node must not get pages of its own again.
         left.noteChange(at: 0)
         if let key = right.key { parent.remove(key) }

@@ -72,6 +72,14 @@ struct IndexRow {
 }
 
 extension IndexRow {
+    /// Returns nil if the row is malformed.
+    init?(_ mark: RevisionMark, value: UnsafeRawBufferPointer) {
+        // `etcdutl snapshot restore --bump-revision` leaves an empty row. etcd treats its empty key like any other key in
+        // compactions and hashes, and no range contains it. All other puts repeat their revision.
+        guard let pair = StoredPair(value), mark.isTombstone || value.isEmpty || pair.modRevision == mark.main else { return nil }
+        self.init(mark, pair)
+    }
+
     init(_ mark: RevisionMark, _ pair: StoredPair) {
         self.init(key: pair.key, mark: mark)
         if !mark.isTombstone { (createRevision, version, lease) = (pair.createRevision, pair.version, pair.lease) }
@@ -98,12 +106,8 @@ struct RowLoader {
     /// - Parameter revision: only rows with a higher main revision are added; nil for all rows.
     mutating func addRows(of reader: ReadTransaction, after revision: Int64?, to index: inout KeyIndex) throws(MVCCError) {
         try reader.forEachRow(after: revision) { (mark, value) throws(MVCCError) in
-            // `etcdutl snapshot restore --bump-revision` leaves an empty row. etcd treats its empty key like any other key in
-            // compactions and hashes, and no range contains it. All other puts repeat their revision.
-            guard let pair = StoredPair(value), mark.isTombstone || value.isEmpty || pair.modRevision == mark.main else {
-                throw .corruptRow(mark.revision)
-            }
-            add(IndexRow(mark, pair), to: &index)
+            guard let row = IndexRow(mark, value: value) else { throw .corruptRow(mark.revision) }
+            add(row, to: &index)
             return true
         }
     }
@@ -119,6 +123,22 @@ extension ReadTransaction {
     /// The number of rows after which the file's resident pages are dropped. Otherwise a restart would need memory for the
     /// whole file.
     private static let rowsBetweenDrops = 1 << 16
+
+    /// Throws if a page or a row is malformed.
+    package func checkRows() throws(BBoltError) {
+        let name = Bucket.key.name
+        var position: CheckPosition?
+        repeat {
+            position = try checkKeys(from: position, bytesMax: 16 << 20) { bucket, key, value in
+                guard bucket == name else { return nil }
+                guard let row = RevisionKey(key) else { return "a row without a revision" }
+                let mark = RevisionMark(row.revision, isTombstone: row.isTombstone)
+                let isSound = mark.rowKey == row && mark.main >= 0 && IndexRow(mark, value: value) != nil
+                return isSound ? nil : "the row of revision \(mark.main) is damaged"
+            }
+            dropResidentPages()
+        } while position != nil
+    }
 
     /// Calls `body` with rows in order, until it returns false.
     /// - Parameter revision: the rows up to this main revision are left out; nil for none.
