@@ -476,6 +476,7 @@ extension MemberHost {
             )
         }
         let upkeep = DatabaseUpkeep(host, keyIndexFile, unsearched: unsearched)
+        host.upkeep = upkeep
         host.schedule.every(DatabaseUpkeep.interval) { upkeep.run() }
         return host
     }

@@ -88,6 +88,7 @@ extension MemberHost {
             if !condition.allows(.keepChecksums) { threads.keyIndexFile?.discard() }
             peerComponents?.selfCheck.corruptionChanged(corruption)
         case .remedyChanged(let finding): logger.warn("the remedy for this member has changed", [.error(finding.cause)] + finding.fields)
+        case .rowsConfirmed: upkeep?.saveConfirmation()
         case .keysAgreed(let hash):
             logger.info("the keys of this member are those of a majority", [.int("revision", hash.revision), .uint("hash", hash.hash)])
         case .repair(let event): write(event)

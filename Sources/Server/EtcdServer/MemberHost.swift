@@ -47,6 +47,7 @@ final class MemberHost {
     var whenReady: (() -> Void)?
     var callbacks = ServerCallbacks()
     var backup: BackupThread?
+    var upkeep: DatabaseUpkeep?
 
     /// Called on the event loop.
     init(
@@ -299,7 +300,7 @@ final class MemberHost {
     /// Drops the references with which this object and others keep each other in memory. To be called after `finishStop`, if the
     /// process goes on.
     func release() {
-        (clientLoops, peerComponents, backup, whenReady) = (nil, nil, nil, nil)
+        (clientLoops, peerComponents, backup, upkeep, whenReady) = (nil, nil, nil, nil, nil)
         callbacks = ServerCallbacks()
     }
 

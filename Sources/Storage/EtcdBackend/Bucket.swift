@@ -6,6 +6,8 @@ package enum Bucket: Int, Sendable, CaseIterable {
     // The buckets are sorted by name, because the backend's hash includes them in this order.
     case alarm, auth, authRoles, authUsers, cluster, key, lease, members, membersRemoved, meta
 
+    package static let authentication: [Bucket] = [.auth, .authRoles, .authUsers]
+
     package var name: Bytes {
         switch self {
         case .alarm: "alarm"

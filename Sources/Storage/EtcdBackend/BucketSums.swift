@@ -42,19 +42,31 @@ package struct BucketSums: Sendable, Equatable {
     }
 
     /// Makes a change in the file and in the sums.
-    mutating func write(_ change: SmallChange, to bucket: WriteBucket) throws(BBoltError) {
+    /// - Parameter old: the value that was written last; nil to read it from the file.
+    mutating func write(_ change: SmallChange, to bucket: WriteBucket, replacing old: Bytes? = nil) throws(BBoltError) {
         func checksum(_ value: Bytes?) -> UInt32 {
             change.key.withUnsafeBytes { key in value?.withUnsafeBytes { Self.checksum(key, $0) } ?? 0 }
         }
-        values[change.bucket.rawValue] &+= checksum(change.value) &- checksum(try bucket.get(change.key))
+        values[change.bucket.rawValue] &+= checksum(change.value) &- checksum(try old == nil ? bucket.get(change.key) : old)
         if let value = change.value { try bucket.put(change.key, value) } else { try bucket.delete(change.key) }
     }
 
     /// Throws if the file has other rows. Does nothing if `reader` has another state than the sums.
     package func check(_ reader: ReadTransaction) throws(BBoltError) {
         guard reader.stateID == stateID else { return }
-        let found = try BucketSums(reader)
-        guard let bucket = Bucket.allCases.first(where: { found.values[$0.rawValue] != values[$0.rawValue] }) else { return }
-        throw .changed(path: reader.path, reason: "bucket \(bucket.name) does not match its checksum in the key index")
+        if let bucket = try differences(from: reader).first { throw Self.mismatch(bucket, in: reader) }
+    }
+
+    /// The buckets that have other rows in the file, whichever state that has.
+    package func differences(from reader: ReadTransaction) throws(BBoltError) -> [Bucket] { differences(from: try BucketSums(reader)) }
+
+    package func differences(from other: BucketSums) -> [Bucket] {
+        Bucket.allCases.filter { other.values[$0.rawValue] != values[$0.rawValue] }
+    }
+
+    package func isEmpty(_ bucket: Bucket) -> Bool { values[bucket.rawValue] == 1 }
+
+    package static func mismatch(_ bucket: Bucket, in reader: ReadTransaction) -> BBoltError {
+        .changed(path: reader.path, reason: "bucket \(bucket.name) does not match its checksum in the key index")
     }
 }

@@ -23,6 +23,8 @@ package struct Committer: ~Copyable {
     package private(set) var lastBatch: BatchNumber = 0
     private var lastIndex: LogIndex = 0
     private var sums: BucketSums
+    /// The rows that each commit overwrites. Their damage in the file ends with that, and must not stay in the sums.
+    private var position: [Bytes: Bytes] = [:]
     /// Whether commits may move pages to make the file smaller.
     package var mayShrink = true
     /// Whether the file was opened in the state that `init` got the free pages of.
@@ -101,7 +103,8 @@ package struct Committer: ~Copyable {
             if last.consistentIndex > 0 {
                 let meta = try transaction.createBucketIfMissing(Bucket.meta.name)
                 for (key, number) in [(MetaKey.consistentIndex, last.consistentIndex), (MetaKey.term, last.term)] {
-                    try sums.write(SmallChange(bucket: .meta, key: key, value: storedNumber(number)), to: meta)
+                    let value = storedNumber(number), old = position.updateValue(value, forKey: key)
+                    try sums.write(SmallChange(bucket: .meta, key: key, value: value), to: meta, replacing: old)
                 }
                 lastIndex = last.consistentIndex
             }
@@ -137,7 +140,7 @@ package struct Committer: ~Copyable {
         return CommitResult(through: lastBatch, consistentIndex: lastIndex, reader: reader, statistics: database.statistics, sums: sums)
     }
 
-    private func write(_ batches: [SealedBatch], to transaction: WriteTransaction, _ sums: inout BucketSums) throws(BBoltError) {
+    private mutating func write(_ batches: [SealedBatch], to transaction: WriteTransaction, _ sums: inout BucketSums) throws(BBoltError) {
         if batches.contains(where: { !$0.rows.isEmpty || !$0.removed.isEmpty }) {
             let keys = try transaction.createBucketIfMissing(Bucket.key.name)
             // Revisions only increase, so full pages never change again. They can be filled almost completely.
@@ -164,7 +167,10 @@ package struct Committer: ~Copyable {
             }
         }
         for batch in batches {
-            for change in batch.changes { try sums.write(change, to: try transaction.createBucketIfMissing(change.bucket.name)) }
+            for change in batch.changes {
+                let old = change.bucket == .meta ? position.removeValue(forKey: change.key) : nil
+                try sums.write(change, to: try transaction.createBucketIfMissing(change.bucket.name), replacing: old)
+            }
         }
     }
 

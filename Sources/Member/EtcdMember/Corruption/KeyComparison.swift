@@ -88,7 +88,7 @@ final class KeyComparison {
         case .sound where round.isForOldRows:
             (agreedCompaction, next) = (own.compactRevision, member.now)
         case .sound:
-            member.replica.apply.state.store.confirmRows(through: own.revision)
+            if member.replica.apply.state.store.confirmRows(through: own.revision) { member.record(.rowsConfirmed) }
             member.observe(.agreed(revision: own.revision))
             member.record(.keysAgreed(own))
             (hasDiffered, differingMajority, next) = (false, [], member.now + interval)

@@ -152,6 +152,8 @@ package enum MemberNotice: Sendable {
     case remedyChanged(Finding)
     /// This member's keys are those of a majority.
     case keysAgreed(HashKVResult)
+    /// The key index should be saved, so that a crash does not bring the doubt back.
+    case rowsConfirmed
     case repair(RepairEvent)
     case invalidToken(String)
     case loginRefused(user: String, AuthError)

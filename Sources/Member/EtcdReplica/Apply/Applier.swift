@@ -242,7 +242,7 @@ package struct Applier: ~Copyable {
     /// replace the state.
     package var keyIndexCheckpoint: KeyIndexCheckpoint? {
         guard !isReplaced, !hasCompactedRows else { return nil }
-        return KeyIndexCheckpoint(first: FirstBlock(state), encode: state.indexEncoder)
+        return KeyIndexCheckpoint(first: FirstBlock(state), stateID: state.backend.fileReader.stateID, encode: state.indexEncoder)
     }
 
     /// Whether there are changes that `seal` would pass on.

@@ -39,6 +39,11 @@ extension Bootstrap {
         if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
 
         var state = try loadState(committer.beginRead(), identity, &keyIndex, scanned, isUnchanged: committer.isUnchanged)
+        do throws(BBoltError) {
+            try keyIndex?.checkUnchangedBuckets(committer.beginRead(), scanned, in: settings.walDirectory, fileSystem)
+        } catch {
+            throw backendError(error)
+        }
         try complete(&state, snapshot, contents, meta)
         let position = SnapshotMetadata(confState: state.membership.confState, index: snapshot.index, term: snapshot.term)
         var plan = RestartPlan(

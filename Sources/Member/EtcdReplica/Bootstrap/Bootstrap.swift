@@ -182,13 +182,17 @@ package struct Bootstrap {
             record(.openedBackend(path: settings.databasePath))
             return committer
         } catch {
-            if case .changed = error {
-                throw BootstrapError(
-                    "failed to open backend: \(error). The file is damaged: replace the member, or restore a backup. To start with the "
-                        + "data as they are, remove \(settings.keyIndexPath)", damage: .database)
-            }
-            throw BootstrapError("failed to open backend: \(error)", damage: error.isDamage ? .database : nil)
+            throw backendError(error)
         }
+    }
+
+    func backendError(_ error: BBoltError) -> BootstrapError {
+        guard case .changed = error else {
+            return BootstrapError("failed to open backend: \(error)", damage: error.isDamage ? .database : nil)
+        }
+        return BootstrapError(
+            "failed to open backend: \(error). The file is damaged: replace the member, or restore a backup. To start with the "
+                + "data as they are, remove \(settings.keyIndexPath)", damage: .database)
     }
 
     /// Opens the database of a new member. Throws if it has applied entries, because then its log is missing. The database would

@@ -1,7 +1,8 @@
 // The file with which a member starts without reading its whole database, and in which the checksums of the rows outlast the process.
 // It has the key index, a journal of later commits and, if a stopped member has written it, the free pages of the database.
 //
-// The journal is not synced. What a power failure takes of it is read from the database again, and counts as unconfirmed.
+// The journal is synced only when users or roles change. What a power failure takes of it is read from the database again, and counts as
+// unconfirmed.
 
 import EtcdBBolt
 package import EtcdBackend
@@ -14,6 +15,8 @@ import Synchronization
 /// The key index of a running member, and the last entry that it includes.
 package struct KeyIndexCheckpoint: Sendable {
     let first: FirstBlock
+    /// The state of the database that the member was reading.
+    var stateID: UInt64 = 0
     let encode: @Sendable (_ write: (Bytes) -> Bool) -> Void
 }
 
@@ -23,14 +26,16 @@ private struct Journal: Sendable {
     var end: BlockPosition
     /// For each block: the applied index after its commit, and where it begins.
     var blocks: [(applied: LogIndex, start: BlockPosition)] = []
-    /// The state of the database after the last block.
-    var stateID: UInt64?
+    /// Those of the last block.
+    var sums: BucketSums?
 
     mutating func append(_ block: JournalBlock) throws(FileError) {
         let (start, contents) = (end, block.encoded)
         try file.write([end.pass(contents, isJournal: true), contents], at: start.offset)
         blocks.append((block.applied, start))
-        stateID = block.sums.stateID
+        // Nothing else would show that these have changed in the file, and they decide who may read.
+        let changed = exchange(&sums, with: block.sums)?.differences(from: block.sums) ?? Bucket.allCases
+        if changed.contains(where: Bucket.authentication.contains) { try file.synchronizeData() }
     }
 
     /// Appends the blocks of another journal that follow an entry. Its last block is always among them, because of its sums.
@@ -84,7 +89,7 @@ package final class KeyIndexFile: Sendable {
     /// Appends a commit. An error only ends the journal, because the member does not depend on it.
     func append(_ batches: [SealedBatch], _ result: CommitResult) {
         state.withLock { state in
-            guard state.journal != nil, state.journal?.stateID != result.sums.stateID else { return }
+            guard state.journal != nil, state.journal?.sums?.stateID != result.sums.stateID else { return }
             let block = JournalBlock(
                 applied: result.consistentIndex, lastRequest: batches.last?.lastRequest, sums: result.sums, rows: encodeJournal(of: batches)
             )
@@ -105,7 +110,9 @@ package final class KeyIndexFile: Sendable {
             }
         }
         try state.withLock { (state) throws(FileError) in
-            guard checkpoint.first.applied > state.outdatedThrough else { return abandon(written, temporary) }
+            // A received database and the replaced one can have the same last entry.
+            let isCurrent = checkpoint.stateID == state.journal?.sums?.stateID && checkpoint.first.applied == state.outdatedThrough
+            guard isCurrent || checkpoint.first.applied > state.outdatedThrough else { return abandon(written, temporary) }
             let old = state.journal
             try replace(with: written, temporary, &state) { (journal) throws(FileError) in
                 if let old { try journal.append(old, after: checkpoint.first.applied) }
@@ -149,7 +156,7 @@ package final class KeyIndexFile: Sendable {
     /// Goes on with the journal that an earlier process has written up to the current state of the database.
     func resume(_ reader: KeyIndexReader) throws(FileError) {
         let file = try fileSystem.open(path, .readWrite)
-        let journal = Journal(file: file, end: reader.end, blocks: reader.journal, stateID: reader.sums?.stateID)
+        let journal = Journal(file: file, end: reader.end, blocks: reader.journal, sums: reader.sums)
         state.withLock { ($0.journal, $0.hasGap) = (journal, false) }
     }
 

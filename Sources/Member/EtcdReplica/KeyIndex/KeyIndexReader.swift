@@ -63,16 +63,19 @@ final class KeyIndexReader {
         // Other entries can have the same index and term, if the directory was replaced with an older copy that has no such file. If the
         // log no longer has the entry, only the rows can tell.
         let isLogged = log?.entryChecksum.map { $0 == lastRequest?.checksum }
-        guard hasChecksums, first.applied <= applied, isLogged != false else { return nil }
+        guard hasChecksums, isLogged != false else { return nil }
         var position = start
+        let index = { [self] () -> Bytes? in
+            let block = position.read(file, isJournal: false)
+            isDamaged = block == nil
+            return block
+        }
+        if first.applied > applied {
+            return applied == 0 ? nil : try store.restore(reader, isSameHistory: isLogged == true, newerIndex: index)
+        }
         return try store.restore(
             reader, isComplete: isUnchanged, isContinued: journal.last?.applied ?? 0 >= applied,
-            isSameHistory: isUnchanged || isLogged == true,
-            index: {
-                let block = position.read(file, isJournal: false)
-                isDamaged = block == nil
-                return block
-            },
+            isSameHistory: isUnchanged || isLogged == true, index: index,
             journal: {
                 let block = position.read(file, isJournal: true).flatMap(JournalBlock.init(encoded:))
                 return block.flatMap { $0.applied <= applied ? $0.rows : nil }
@@ -94,6 +97,7 @@ package struct StoppedStore {
         try stored.sums?.check(reader)
         var store = Store()
         guard try stored.restore(&store, reader, log: log, isUnchanged: false) != nil else { return nil }
+        if let log { try stored.checkUnchangedBuckets(reader, log, in: walDirectory, file.fileSystem) }
         view = store.currentView(try Backend(reader: reader))
         check = StoreCheck(view, hasCompactedRows: store.isCompacting)
         lastRequest = stored.lastRequest

@@ -27,6 +27,7 @@ final class DatabaseUpkeep {
     private var unsearched: ReadTransaction?
     private var schedule = KeyIndexSchedule(now: MemberHost.now())
     private var isSaving = false
+    private var hasUnsavedConfirmation = false
 
     init(_ member: MemberHost, _ file: KeyIndexFile, unsearched: ReadTransaction?) {
         self.member = member
@@ -34,21 +35,28 @@ final class DatabaseUpkeep {
         self.unsearched = unsearched
     }
 
+    func saveConfirmation() {
+        hasUnsavedConfirmation = true
+        run()
+    }
+
     func run() {
         if let database = unsearched.take() { searchFreePages(database) }
         let (view, now) = (member.view, MemberHost.now())
         guard !isSaving, member.condition.allows(.saveChecksums),
-            schedule.isDue(journalBytes: file.journalBytes, keyCount: view.keyCount, now: now)
+            hasUnsavedConfirmation || schedule.isDue(journalBytes: file.journalBytes, keyCount: view.keyCount, now: now)
         else { return }
         guard hasSpace(keyCount: view.keyCount) else { return schedule.ended(now: now) }
         // There is none while a compaction is under way.
         guard let checkpoint = member.state.replica.apply.keyIndexCheckpoint else { return }
         let pace = BackgroundPace(until: member.threads.isStopping)
+        let isConfirmation = exchange(&hasUnsavedConfirmation, with: false)
         isSaving = true
         member.run(.saveKeyIndex(checkpoint, to: file, pause: { pace.pause() })) { [weak self] problem in
             guard let self else { return }
             isSaving = false
             schedule.ended(now: MemberHost.now())
+            if isConfirmation, problem == nil { member.logger.info("saved the confirmed checksums") }
             guard let problem else { return }
             member.logger.warn("failed to save the key index, so a start after a crash takes longer", [.error(problem)])
         }

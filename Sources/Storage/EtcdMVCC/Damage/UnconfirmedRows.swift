@@ -38,5 +38,11 @@ extension Store {
     package var unconfirmedRevision: Int64? { unconfirmed.last }
 
     /// Records that a hash up to this revision has agreed with a majority. A run of revisions is only confirmed as a whole.
-    package mutating func confirmRows(through revision: Int64) { unconfirmed.confirm(through: revision) }
+    /// - Returns: whether this has confirmed anything.
+    @discardableResult
+    package mutating func confirmRows(through revision: Int64) -> Bool {
+        let before = unconfirmedRevisions
+        unconfirmed.confirm(through: revision)
+        return unconfirmedRevisions != before
+    }
 }

@@ -64,6 +64,30 @@ extension Store {
         return unchanged + attached
     }
 
+    /// The same if the database has an earlier state than the encoded store. All rows are read.
+    package mutating func restore(
+        _ reader: ReadTransaction, isSameHistory: Bool, newerIndex next: () -> Bytes?
+    ) throws(MVCCError) -> [LeaseAttachment]? {
+        let meta = try onBackend { () throws(BBoltError) in try StoredMeta(reader) }
+        let compactRevision = try Self.compactRevision(in: reader, meta)
+        guard let summary = next()?.withUnsafeBytes({ IndexSummary($0) }), var decoded = DecodedIndex(summary, next) else { return nil }
+        let rewound = try RewoundIndex(decoded.index, to: reader, compacted: (summary.compactRevision, compactRevision))
+        let all = 1...rewound.revision
+        let survey = RowSurvey(reader, of: rewound.index, through: rewound.revision, compactRevision, unconfirmed: summary.unconfirmed)
+        guard rewound.revision <= summary.currentRevision, compactRevision <= summary.compactRevision,
+            !survey.showsOtherHistory(isSameLog: isSameHistory)
+        else { return nil }
+        if let problem = rewound.problem { throw problem }
+        decoded.index = rewound.index
+        guard let unchanged = decoded.attachments(reader) else { return nil }
+        index = rewound.index
+        unconfirmed = index.finishLoading(
+            unconfirmed: rewound.hasRowsFromFile ? [all] : summary.unconfirmed.filter { $0.overlaps(all) }.map { $0.clamped(to: all) })
+        restored(currentRevision: rewound.revision, compactRevision: compactRevision)
+        if meta.scheduledCompactRevision > meta.finishedCompactRevision { removal = Removal(revision: meta.scheduledCompactRevision) }
+        return unchanged + rewound.leases
+    }
+
     /// Whether both stores have the same revisions of the same keys, apart from those that unfinished compactions will remove. For
     /// tests and the simulator.
     package func hasSameKeys(as other: borrowing Store) -> Bool {
@@ -201,5 +225,5 @@ private struct DecodedIndex {
 
 extension ReadTransaction {
     /// Nil if there is no such row, or it cannot be read.
-    fileprivate func row(_ mark: RevisionMark) -> Bytes? { try? bucket(Bucket.key.name)?.get(mark.rowKey.bytes) }
+    func row(_ mark: RevisionMark) -> Bytes? { try? bucket(Bucket.key.name)?.get(mark.rowKey.bytes) }
 }

@@ -1,0 +1,52 @@
+// Checks users, roles and leases in a database that has another state than the stored sums, as after a power failure. A sum holds as long
+// as the log shows no entry that changes its bucket. The other small buckets also change without an entry.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBase
+import EtcdFileIO
+import EtcdMessages
+import EtcdRaftMessages
+import EtcdWAL
+
+extension KeyIndexReader {
+    /// To be called when `restore` has found that the file belongs to this database.
+    func checkUnchangedBuckets(
+        _ reader: ReadTransaction, _ log: WALContents, in walDirectory: String, _ fileSystem: any FileSystem
+    ) throws(BBoltError) {
+        guard let sums, sums.stateID != reader.stateID, let summed = journal.last?.applied, let lastRequest,
+            log.entryChecksum == lastRequest.checksum
+        else { return }
+        let changed: [Bucket] = try sums.differences(from: reader).filter((Bucket.authentication + [.lease]).contains)
+        let meta: StoredMeta = try StoredMeta(reader)
+        let (first, last): (LogIndex, LogIndex) = (min(summed, meta.consistentIndex), max(summed, meta.consistentIndex))
+        // The entries before a leader's snapshot may not be those that were applied.
+        guard !changed.isEmpty, let entries = try? WriteAheadLog.inspect(fileSystem, walDirectory, after: first).entries,
+            entries.last?.index ?? first >= last, entries.allSatisfy({ $0.index != meta.consistentIndex || $0.term == meta.term })
+        else { return }
+        var explained: Set<Bucket> = Set(entries.lazy.filter { $0.index <= last }.flatMap(\.changedBuckets))
+        // The first start writes the revision of authentication.
+        if try summed <= meta.consistentIndex ? sums.isEmpty(.auth) : reader.rows(of: .auth).isEmpty { explained.insert(.auth) }
+        if let bucket = changed.first(where: { !explained.contains($0) }) { throw BucketSums.mismatch(bucket, in: reader) }
+    }
+}
+
+extension Entry {
+    /// Those of users, roles and leases that this entry may change.
+    fileprivate var changedBuckets: [Bucket] {
+        guard type == .normal, !data.isEmpty else { return [] }
+        guard let request = try? InternalRaftRequest(decoding: data) else {
+            // Another release may have understood it.
+            return Bucket.authentication + [.lease]
+        }
+        return switch request.body {
+        case .leaseGrant, .leaseRevoke, .leaseCheckpoint: [.lease]
+        case .encoded(let kind, _):
+            [.authenticate, .authStatus, .authUserGet, .authUserList, .authRoleGet, .authRoleList].contains(kind)
+                ? [] : Bucket.authentication
+        case .none, .range, .put, .deleteRange, .txn, .compaction, .alarm, .clusterVersionSet, .clusterMemberAttributesSet,
+            .downgradeInfoSet:
+            []
+        }
+    }
+}
