@@ -1,6 +1,6 @@
 #!/bin/sh
-# Searches all states of Tests/Model/members.pml with spin, and checks that each planted error breaks the promise that it should.
-# After a failure, `spin -t -p DEFINES members.pml` in .build/model prints the steps.
+# Searches all states of the models in Tests/Model with spin, and checks that each planted error breaks the promise that it should.
+# After a failure, `spin -t -p DEFINES MODEL` in .build/model prints the steps.
 # `check-model.sh NUMBER` makes only that search, and `check-model.sh --list` prints the numbers.
 set -eu
 chosen=${1:-}
@@ -8,7 +8,7 @@ count=0
 known=""
 cd "$(dirname "$0")/.."
 mkdir -p .build/model
-cp Tests/Model/members.pml .build/model
+cp Tests/Model/*.pml .build/model
 cd .build/model
 
 # search ERRORS DEFINE…
@@ -21,7 +21,7 @@ search() {
     esac
     expected=$1
     shift
-    spin "$@" -a members.pml >spin.log || { cat spin.log; exit 1; }
+    spin "$@" -a "$model" >spin.log || { cat spin.log; exit 1; }
     # The searches that find an error are short, so compiling takes most of their time.
     gcc "-O$((1 - expected))" -w -DSAFETY -DNOREDUCE -DNOFAIR -DMEMLIM=2048 -o pan pan.c
     ./pan -E -n -m200000 -w24 >pan.log || true
@@ -30,9 +30,10 @@ search() {
     else
         grep -q 'errors: 0$' pan.log && ! grep -q 'Search not completed\|max search depth too small' pan.log
     fi || { cat pan.log; echo "The search with $* should have found $expected errors." >&2; exit 1; }
-    echo "$*: errors: $expected, states: $(awk '/states, stored/ {print $1}' pan.log)"
+    echo "$model $*: errors: $expected, states: $(awk '/states, stored/ {print $1}' pan.log)"
 }
 
+model=members.pml
 search 0 -DN=3
 search 0 -DN=4
 search 1 -DONLY=ONE_CLUSTER -DMAJORITY_FOUNDS
@@ -45,4 +46,11 @@ search 1 -DONLY=WRITES -DTAKES_OLD_ID
 search 1 -DONLY=HEALS -DREMOVES_BY_URL
 search 1 -DONLY=HEALS -DOWN_PLACE_IS_TAKEN
 search 1 -DONLY=HEALS -DEVICTED_STAYS_OUT
+model=doubt.pml
+search 0 -DTERMS=4
+search 0 -DN=5
+search 1 -DNO_FLOOR
+search 1 -DVOTES_AGAIN
+search 1 -DN=5 -DNO_LEADER
+search 1 -DN=5 -DNO_PAUSE
 [ -n "$known" ] || { echo "There is no search $chosen: the numbers are 1 to $count." >&2; exit 2; }

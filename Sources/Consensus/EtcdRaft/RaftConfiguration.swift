@@ -59,6 +59,8 @@ package struct RaftConfiguration: Sendable {
     package var logsStaleAcknowledgements: Bool
     /// Whether a follower responds to an append that only raises its commit index, as in etcd. The response repeats an earlier one.
     package var acknowledgesCommits = true
+    /// For a member that may have lost entries which it has acknowledged: it neither campaigns with nor votes for a log that ends before this.
+    package var logFloor = EntryPosition(term: 0, index: 0)
 
     /// The defaults are those of etcd's server, except for `asyncStorageWrites`.
     package init(

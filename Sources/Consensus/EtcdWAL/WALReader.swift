@@ -224,14 +224,10 @@ func isZero(_ bytes: Bytes) -> Bool {
     bytes.withUnsafeBytes { isZero($0) }
 }
 
-/// Whether all bytes are zero. Compares eight bytes at a time, because opening a log may check a whole segment of zeroes.
+/// Whether all bytes are zero. Compares the bytes with their successors at once, because a start checks a whole segment of zeroes.
 func isZero(_ bytes: UnsafeRawBufferPointer) -> Bool {
-    var position = 0
-    while position + 8 <= bytes.count {
-        if bytes.loadUnaligned(fromByteOffset: position, as: UInt64.self) != 0 { return false }
-        position += 8
-    }
-    return bytes[position...].allSatisfy { $0 == 0 }
+    // SAFETY: Both are parts of `bytes`.
+    bytes.first ?? 0 == 0 && compareBytes(.init(rebasing: bytes.dropFirst()), .init(rebasing: bytes.dropLast())) == 0
 }
 
 /// Up to eight bytes as a little-endian number.

@@ -39,6 +39,21 @@ enum WALRepair {
         if cleared { try file.synchronizeData() }
     }
 
+    /// Whether anything is written behind the first sector that has only zeroes from `offset` on.
+    static func hasHole(_ file: any File, from offset: UInt64) throws(FileError) -> Bool {
+        let sectorSize = UInt64(WALFormat.sectorSize)
+        var (next, isFound) = (offset / sectorSize, false)
+        try forEachNonzeroPiece(of: file, from: offset, try file.size()) { start, piece in
+            var lower = 0
+            while lower < piece.count, !isFound {
+                let sector = (start + UInt64(lower)) / sectorSize, upper = min(piece.count, Int((sector + 1) * sectorSize - start))
+                if !isZero(piece[lower..<upper]) { (isFound, next) = (sector > next, sector + 1) }
+                lower = upper
+            }
+        }
+        return isFound
+    }
+
     private static func forEachNonzeroPiece(
         of file: any File,
         from start: UInt64,

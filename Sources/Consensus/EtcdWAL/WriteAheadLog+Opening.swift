@@ -66,11 +66,13 @@ extension WriteAheadLog {
 
     /// Opens a log for appending, and reads it from `snapshot` on (see `takeContents`). An unfinished write at the end
     /// is cut off, after a copy of the segment was made. Damage is an error and leaves the log unchanged.
+    /// - Parameter keepsCopy: whether to make that copy also if the last record is whole.
     package static func open(
         _ fileSystem: any FileSystem,
         _ directory: String,
         at snapshot: WALSnapshot,
-        options: Options = Options()
+        options: Options = Options(),
+        keepsCopy: Bool = false
     ) throws(WALError) -> WriteAheadLog {
         let listing = try WALDirectory(fileSystem, directory)
         let segments = try listing.open(try listing.segments(from: snapshot.index), in: fileSystem, writing: true)
@@ -78,7 +80,7 @@ extension WriteAheadLog {
         do throws(WALError) {
             var contents = try WALContents(segments, from: snapshot)
             try mapFileError { () throws(FileError) in
-                if contents.tornTail != nil { contents.brokenCopy = try WALRepair.copyBroken(tail, in: fileSystem) }
+                if contents.tornTail != nil || keepsCopy { contents.brokenCopy = try WALRepair.copyBroken(tail, in: fileSystem) }
                 // No copy is made before this, because it would fail if a received database has filled the disk.
                 contents.removeUnfinishedSnapshot(path: tail.path)
                 try WALRepair.clear(tail.file, from: contents.end.offset)
@@ -131,6 +133,20 @@ extension WriteAheadLog {
         let listing = try WALDirectory(fileSystem, directory)
         if listing.segments.isEmpty { throw .noFiles(directory: directory) }
         return try read(fileSystem, listing, listing.segments[...], from: nil, checksummed: checksummed)
+    }
+
+    /// Why the log may have had durable records behind its end; nil if nothing shows that. A power failure can leave the same signs.
+    /// - Parameter scanned: the result of `scan`.
+    package static func signOfLoss(
+        _ fileSystem: any FileSystem, _ directory: String, _ scanned: WALContents, options: Options
+    ) throws(WALError) -> String? {
+        guard let name = try WALDirectory(fileSystem, directory).segments.last else { return nil }
+        return try mapFileError { () throws(FileError) in
+            let file = try fileSystem.open("\(directory)/\(name)", .read), end = scanned.end.offset
+            defer { file.close() }
+            if try WALRepair.hasHole(file, from: end) { return "records follow a hole after offset \(end) of \(name)" }
+            return end >= options.segmentSizeBytes ? "\(name) is full, but no segment follows" : nil
+        }
     }
 
     /// The snapshots from which a restart may begin, oldest first: those that have a record and are committed.

@@ -10,6 +10,8 @@ package struct Finding: Sendable, Equatable {
         /// The database is missing, or does not open.
         case databaseUnusable = "database-unusable"
         case logDamaged = "log-damaged"
+        /// The log may lack entries that the member has acknowledged.
+        case logInDoubt = "log-in-doubt"
         /// A majority has other data, and nothing speaks for this member's.
         case dataDiffer = "data-differ"
         /// A majority has other data, but this member's may be the right ones.

@@ -6,6 +6,8 @@ package struct Remedy: Sendable, Equatable {
     package enum Action: Sendable {
         case wait
         case startMembers
+        /// Only the other voters know what the member has lost.
+        case startVoters
         /// Only a person can tell whose data are right.
         case compare
         case replace
@@ -22,6 +24,7 @@ package struct Remedy: Sendable, Equatable {
             self =
                 switch (code, circumstances.others) {
                 case (.dataDisputed, _), (.corruptAlarm, _): .compare
+                case (.logInDoubt, _): .startVoters
                 case _ where circumstances.repairsItself: .wait
                 case (_, .sound), (_, .unknown): circumstances.isReadReplica ? .addReplicaAgain : .replace
                 case (_, .tooFew), (.memberSilent, _): .startMembers
@@ -74,6 +77,9 @@ extension Remedy.Action {
         switch self {
         case .wait: "No command is needed: this member repairs itself"
         case .startMembers: "Start the members that are down, and remove none until then"
+        case .startVoters:
+            "Start the other voters, and keep this member's data. Only if one of them has lost its data for good, start this member once "
+                + "with --initial-cluster-state=existing"
         case .compare: "Keep this member's data, which may be the only right ones, and compare the members' keys (\(Finding.manual))"
         case .replace: "Replace this member with `etcdctl member replace`"
         case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
@@ -86,6 +92,7 @@ extension Remedy.Action {
 
     fileprivate var loss: String? {
         switch self {
+        case .startVoters: "the writes that only these two members had"
         case .restoreBackup: "the writes after the backup"
         case .restoreDatabase: "the last writes, which only the log had"
         case .wait, .startMembers, .compare, .replace, .addReplicaAgain, .repairKeys, .repairOthers: nil
@@ -106,7 +113,7 @@ extension Circumstances {
             // With the old token, the new cluster could have the old one's ID.
             + " --initial-cluster-token=restored-$(date +%s)"
         return switch action {
-        case .wait: []
+        case .wait, .startVoters: []
         case .startMembers: ["etcdctl endpoint health --cluster"]
         case .repairOthers: ["etcdctl endpoint status --cluster -w table"]
         case .compare: ["etcdctl endpoint hashkv --cluster -w table"]

@@ -523,6 +523,8 @@ extension MemberHost {
                     + "running member; going on from the database, as from a snapshot",
                 [.uint("applied-index", applied), .uint("wal-last-index", logEnd)])
         case .membershipCorrected(let correction): logger.write(correction)
+        case .logInDoubt(let cause):
+            logger.warn("the log may lack entries that this member has acknowledged; starting without them", [.error(cause)])
         case .repairedLog(let reason): logger.info("repaired WAL", [.error(reason)])
         case .restoredKeyIndex(let path, let isComplete):
             let source = isComplete ? "without reading the database" : "and read only newer rows of the database"

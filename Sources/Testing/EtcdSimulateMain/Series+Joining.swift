@@ -32,10 +32,11 @@ extension Series {
     }
 
     private static func lostDisks(_ findings: inout Findings) {
-        let runs = (UInt64(1)...24).map { findings.run(JoiningPlan.random.settings(seed: $0)) }
-        findings.expect("healed clusters", \.healedClusters, in: runs, atLeast: 16)
-        findings.expect("lost disks", \.lostDisks, in: runs, atLeast: 24)
-        findings.expect("removals of former selves", \.removals, in: runs, atLeast: 12)
-        findings.expect("logs that were set aside", \.logsSetAside, in: runs, atLeast: 2)
+        let runs = (UInt64(1)...48).map { findings.run(JoiningPlan.random.settings(seed: $0)) }
+        findings.expect("healed clusters", \.healedClusters, in: runs, atLeast: 32)
+        findings.expect("lost disks", \.lostDisks, in: runs, atLeast: 48)
+        findings.expect("removals of former selves", \.removals, in: runs, atLeast: 24)
+        findings.expect("lost sectors of logs", \.lostLogSectors, in: runs, atLeast: 8)
+        findings.expect("logs that were set aside", \.logsSetAside, in: runs, atLeast: 4)
     }
 }

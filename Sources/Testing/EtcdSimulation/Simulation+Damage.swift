@@ -92,11 +92,11 @@ extension Simulation {
     }
 
     /// Clears bit after bit, because a write would count as one of the member, and could be lost in a crash.
-    private func erase(_ range: Range<Int>, _ member: SimulatedMember) {
-        let file = (try? member.disk.contents(of: Self.databasePath))?.array ?? []
+    func erase(_ range: Range<Int>, of path: String = databasePath, _ member: SimulatedMember) {
+        let file = (try? member.disk.contents(of: path))?.array ?? []
         for offset in range.clamped(to: file.indices) {
             for bit in 0..<8 where file[offset] >> bit & 1 == 1 {
-                _ = member.disk.flipBit(of: Self.databasePath, at: UInt64(offset), bit: bit)
+                _ = member.disk.flipBit(of: path, at: UInt64(offset), bit: bit)
             }
         }
     }

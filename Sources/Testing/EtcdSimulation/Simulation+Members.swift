@@ -108,10 +108,10 @@ extension Simulation {
         }
     }
 
-    func bootstrap(_ member: SimulatedMember) throws {
+    func bootstrap(_ member: SimulatedMember, _ chosen: BootstrapSettings? = nil) throws {
         member.incarnation += 1
         var hasKeyIndex = false, isKeyIndexComplete = false
-        let bootstrapped = try Bootstrap(bootstrapSettings(member), fileSystem: member.disk) { event in
+        let bootstrapped = try Bootstrap(chosen ?? bootstrapSettings(member), fileSystem: member.disk) { event in
             if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
         }.run()
         member.id = bootstrapped.localID
@@ -385,7 +385,8 @@ extension Simulation {
     /// Carries out the effects of a step. Log, database, network and jobs take simulated time; clients get their responses at
     /// once.
     private func carryOut(_ effects: Effects, of member: SimulatedMember) throws(Violation) {
-        for notice in effects.notices { try handle(notice, of: member) }
+        for notice in effects.notices where member.isRunning { try handle(notice, of: member) }
+        guard member.isRunning else { return }
         if !effects.log.isEmpty { write(effects.log, of: member) }
         if !effects.commit.isEmpty { write(effects.commit, of: member) }
         for message in effects.messages { send(message, from: member) }
@@ -441,6 +442,7 @@ extension Simulation {
             // committed. In 30 % of all cases it stops at once.
             scheduler.schedule(.retire(slot: member.slot), after: .milliseconds(network.roll(0.3) ? 0 : 1000))
         case .failed(.state(let error)): throw Violation(checker: "state machine", text: "\(member.name) cannot apply: \(error)")
+        case .failed(.log(let error)) where member.marks.hasLostRecords: giveUpLog(of: member, "\(error)")
         case .failed(.log(let error)): throw Violation(checker: "log matching", text: "\(member.name): \(error)")
         case .failed(.snapshot(let error)):
             throw Violation(checker: "durability", text: "\(member.name) cannot load a received snapshot: \(error)")

@@ -64,6 +64,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case takeSilenceForNoData
     /// Data that was set aside does not forbid founding.
     case overlookCopies
+    /// A log with a hole counts as one with a torn end.
+    case ignoreDoubt
     /// A member that has lost its disk starts under its former ID.
     case takeFormerID
     /// Voters do not remove the former self of a member that has lost its disk.
@@ -281,6 +283,9 @@ package struct SimulationCounts: Sendable, Hashable {
     package var joiningSteps = 0
     package var lostDisks = 0
     package var logsSetAside = 0
+    package var lostLogSectors = 0
+    package var settledDoubts = 0
+    package var startsWithoutWaiting = 0
     /// Learners that have lost their places because they were silent, and those that have left a lost cluster for a new one.
     package var evictedLearners = 0
     package var supersededLearners = 0

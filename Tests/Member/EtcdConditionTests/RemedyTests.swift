@@ -20,7 +20,7 @@ struct RemedyTests {
                 if script.contains("snapshot restore") {
                     #expect(others == .absent && remedy.line.contains("may lose"), "\(circumstances)")
                 }
-                #expect(!script.isEmpty || circumstances.repairsItself)
+                #expect(!script.isEmpty || circumstances.repairsItself || remedy.text.contains(" with --"))
             }
         }
     }

@@ -42,6 +42,13 @@ struct JoiningTests {
         #expect(result.counts.healedClusters == 1 && result.counts.refusedRecoveries == 1 && result.counts.recoveries == 0)
     }
 
+    @Test("a member that has lost a sector of its log waits for the voters, and keeps its ID")
+    func lostSector() {
+        let result = run(.script(.lostSector))
+        #expect(result.violation == nil)
+        #expect(result.counts.healedClusters == 1 && result.counts.settledDoubts > 0 && result.counts.removals == 0)
+    }
+
     @Test("a random run keeps every promise, and its seed determines it")
     func random() {
         let (first, second) = (run(.random, seed: 2), run(.random, seed: 2))
@@ -54,6 +61,7 @@ struct JoiningTests {
         arguments: [
             (PlantedBug.takeSilenceForNoData, JoiningPlan.Script.founderCutOff, "one cluster"),
             (.overlookCopies, .onlyCopyLeft, "one cluster"),
+            (.ignoreDoubt, .lostSector, "leader completeness"),
             (.takeFormerID, .founderCutOff, "own log"),
             (.keepFormerSelf, .founderCutOff, "healing"),
             (.recoverByForce, .survivorOfTwo, "state machine safety"),

@@ -3,12 +3,20 @@
 //
 // Invariants: applied ≤ applying ≤ committed ≤ lastIndex. Committed entries are never replaced.
 
-import EtcdBase
+package import EtcdBase
 import EtcdRaftMessages
 
-struct EntryPosition: Sendable, Hashable {
-    var term: Term
-    var index: LogIndex
+package struct EntryPosition: Sendable, Hashable, Comparable {
+    package var term: Term
+    package var index: LogIndex
+
+    package init(term: Term, index: LogIndex) {
+        self.term = term
+        self.index = index
+    }
+
+    /// Whether a log with the left end is the older one in an election.
+    package static func < (left: EntryPosition, right: EntryPosition) -> Bool { (left.term, left.index) < (right.term, right.index) }
 }
 
 struct ReplicatedLog: Sendable {
@@ -53,10 +61,7 @@ struct ReplicatedLog: Sendable {
     func matches(_ position: EntryPosition) -> Bool { term(at: position.index) == position.term }
 
     /// Whether a log that ends with `other` is at least as up to date as this one (Raft paper, section 5.4.1).
-    func isUpToDate(_ other: EntryPosition) -> Bool {
-        let own = last
-        return other.term > own.term || (other.term == own.term && other.index >= own.index)
-    }
+    func isUpToDate(_ other: EntryPosition) -> Bool { other >= last }
 
     // MARK: Entries
 

@@ -59,10 +59,14 @@ extension RaftNode {
 
     // MARK: Campaigns
 
-    /// Whether this member may become leader: it must be a voter, and must not have an unsaved snapshot.
+    /// The last entry, saved or not.
+    package var logEnd: EntryPosition { log.last }
+    package var isBelowFloor: Bool { log.last < configuration.logFloor }
+
+    /// Whether this member may become leader: it must be a voter, and must neither have an unsaved snapshot nor have lost entries.
     var isPromotable: Bool {
         guard let position = tracker.progress.position(of: id) else { return false }
-        return !tracker.progress[position: position].isLearner && log.unstable.snapshot == nil
+        return !tracker.progress[position: position].isLearner && log.unstable.snapshot == nil && !isBelowFloor
     }
 
     mutating func campaignIfAllowed(_ kind: CampaignKind) {

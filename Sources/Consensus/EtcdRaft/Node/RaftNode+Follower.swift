@@ -98,7 +98,9 @@ extension RaftNode {
         switch message.type {
         case .append: try handleAppend(message)
         case .heartbeat:
-            try log.commit(to: message.commit)
+            // If the records that replaced some entries are lost, the log has the old ones again, and the leader does not know that.
+            let mayDiffer = isBelowFloor && message.commit <= log.lastIndex && log.term(at: message.commit) != term
+            if !mayDiffer { try log.commit(to: message.commit) }
             send(Message(type: .heartbeatResponse, to: message.from, context: message.context))
         default: try handleSnapshot(message)
         }

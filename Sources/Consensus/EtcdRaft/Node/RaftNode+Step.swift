@@ -130,7 +130,8 @@ extension RaftNode {
     private mutating func respondToVote(_ message: Message) {
         let canVote =
             vote == message.from || (vote == 0 && lead == 0) || (message.type == .preVote && message.term > term)
-        let isUpToDate = log.isUpToDate(EntryPosition(term: message.logTerm, index: message.index))
+        let end = EntryPosition(term: message.logTerm, index: message.index)
+        let isUpToDate = log.isUpToDate(end) && end >= configuration.logFloor
         let response: MessageType = message.type == .vote ? .voteResponse : .preVoteResponse
         guard canVote && isUpToDate else {
             record(.info, "\(ownPosition) rejected \(message.type) from \(theirPosition(message)) at term \(term)")

@@ -2,6 +2,7 @@
 
 package import EtcdBase
 package import EtcdMembership
+package import EtcdReplica
 
 /// A member of `--initial-cluster`.
 package struct ListedMember: Sendable, Hashable {
@@ -77,6 +78,8 @@ package struct Standing: Sendable, Equatable {
     package var obstacle: String?
     /// The size of the member's database; nil if it does not tell.
     package var databaseBytes: UInt64?
+    /// Nil without a log, and for Go etcd and earlier releases.
+    package var log: LogStanding?
     /// The traits that this member has last heard from others, so that they outlive a restart of the one who needs them.
     package var heard: [MemberID: MemberTraits] = [:]
 

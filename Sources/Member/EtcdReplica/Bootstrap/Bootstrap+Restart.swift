@@ -32,8 +32,9 @@ extension Bootstrap {
         let isAhead = try isDatabaseAhead(scanned, snapshot, meta, identity, committer.beginRead(), forcing: forcing)
         try refuseV2Keys(snapshot, committer.beginRead())
 
-        var log = try mapLogError("failed to read WAL, cannot be repaired") { () throws(WALError) in
-            try WriteAheadLog.open(fileSystem, settings.walDirectory, at: snapshot, options: logOptions)
+        let ahead = isAhead ? EntryPosition(term: max(meta.term, 1), index: meta.consistentIndex) : nil
+        var log = try openLog(scanned, at: snapshot, ahead: ahead) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
+            (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
         }
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
         if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
@@ -49,6 +50,7 @@ extension Bootstrap {
         var plan = RestartPlan(
             hardState: contents.hardState, entries: contents.entries, start: position, applied: meta.consistentIndex)
         if isAhead { plan.beginAtDatabase(term: meta.term) }
+        if let voteFloor { plan.abstain(through: voteFloor.term, identity.memberID) }
         if forcing { plan.forceNewCluster(identity.memberID) }
         if case let lost = settings.lostVoters, !lost.isEmpty {
             let isRecovered = try plan.recover(identity.memberID, without: lost)
@@ -206,14 +208,20 @@ extension Bootstrap {
         let contents = try mapLogError("failed to read WAL") { () throws(WALError) in
             try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot)
         }
+        return try members(snapshot, contents, meta, identity, reader).voters.map(\.id) == [identity.memberID]
+    }
+
+    private func members(
+        _ snapshot: WALSnapshot, _ contents: WALContents, _ meta: StoredMeta, _ identity: LogMetadata, _ reader: ReadTransaction
+    ) throws(BootstrapError) -> Membership {
         let stored: Membership
         do {
             stored = try Membership(
                 clusterID: identity.clusterID, localID: identity.memberID, rows: try MembershipRows(reader))
         } catch {
-            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)")
+            throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", damage: .database)
         }
-        return history(snapshot, contents, meta).corrected(stored, knowsAttributes: true).voters.map(\.id) == [identity.memberID]
+        return history(snapshot, contents, meta).corrected(stored, knowsAttributes: true)
     }
 
     // MARK: Keys of the v2 API
@@ -252,7 +260,7 @@ extension Bootstrap {
         return storage
     }
 
-    private func write(
+    func write(
         _ plan: RestartPlan, to log: inout WriteAheadLog, _ membership: Membership
     ) throws(BootstrapError) {
         guard plan.isWritten else { return }

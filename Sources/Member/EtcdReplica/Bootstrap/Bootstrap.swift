@@ -34,6 +34,8 @@ package enum BootstrapEvent: Sendable {
     /// `BootstrapSettings.lostVoters` has no other voter, or this member is none.
     case notRecovered(without: Set<MemberID>)
     case repairedLog(String)
+    /// The member starts without asking the voters what it may have lost.
+    case logInDoubt(String)
     /// The key index was read from its own file.
     /// - Parameter isComplete: false if newer rows of the database had to be added.
     case restoredKeyIndex(path: String, isComplete: Bool)
@@ -336,6 +338,7 @@ package struct Bootstrap {
             id: localID, electionTicks: settings.electionTicks, preVote: settings.preVote, seed: settings.seed, applied: applied,
             logsStaleAcknowledgements: false)
         configuration.acknowledgesCommits = false
+        if let voteFloor { configuration.logFloor = voteFloor.logEnd }
         do throws(RaftError) {
             return try RaftNode(configuration, storage: storage)
         } catch {

@@ -47,6 +47,7 @@ package struct BootstrapSettings: Sendable {
     package var repairsDatabase = false
     /// The other one of two voters, which is lost; see `RestartPlan.recover`. A restart removes it without a quorum, and keeps the whole log.
     package var lostVoters: Set<MemberID> = []
+    package var doubtPolicy = DoubtPolicy.ignore
 
     package init(
         name: String, directory: DataDirectory,
@@ -103,9 +104,12 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package var description: String
     /// Nil if the contents of the files are not the reason.
     package let damage: StartDamage?
+    /// Set if the start has to be repeated when the voters have answered.
+    let doubt: DoubtfulLog?
 
-    package init(_ description: String, damage: StartDamage? = nil) {
+    package init(_ description: String, damage: StartDamage? = nil, doubt: DoubtfulLog? = nil) {
         self.description = description
         self.damage = damage
+        self.doubt = doubt
     }
 }

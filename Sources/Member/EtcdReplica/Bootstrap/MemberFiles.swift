@@ -13,6 +13,8 @@ package enum StartOutcome<Host> {
     /// - Parameter damage: why the files must be set aside before the member joins; nil if there are none.
     case searching(damage: String?)
     case stayingOut
+    /// The start has to be repeated with the policy that `LogDoubt` finds.
+    case inDoubt(DoubtfulLog)
 }
 
 /// All functions block.
@@ -29,9 +31,9 @@ package struct MemberFiles: Sendable {
 
     /// - Parameters:
     ///   - didSetAside: gets the path of the copy of a learner that was removed.
-    ///   - bootstrap: runs `Bootstrap` with these settings.
+    ///   - bootstrap: runs `Bootstrap`.
     package func start<Host>(
-        _ settings: BootstrapSettings, didSetAside: (String) -> Void, bootstrap: () throws -> Host
+        _ settings: BootstrapSettings, didSetAside: (String) -> Void, bootstrap: (BootstrapSettings) throws -> Host
     ) throws -> StartOutcome<Host> {
         if settings.forcesNewCluster, try note() != .superseded { try removeNote() }
         var situation: StartSituation = settings.situation(hasLog: try hasLog)
@@ -43,7 +45,15 @@ package struct MemberFiles: Sendable {
             let reason = "\(directory.database) has data, but \(directory.wal) has no WAL. If it is elsewhere, set --wal-dir"
             failure = BootstrapError(reason, damage: .log)
         } else if [.run, .forceNewCluster].contains(StartDecision(situation)) {
-            do { return .running(try bootstrap()) } catch let error as BootstrapError where error.damage != nil { failure = error }
+            var settings: BootstrapSettings = settings
+            if settings.doubtPolicy == .ask, situation.note == .learner { settings.doubtPolicy = .askAsVoter }
+            do {
+                return .running(try bootstrap(settings))
+            } catch let error as BootstrapError {
+                if let doubt = error.doubt { return .inDoubt(doubt) }
+                if error.damage == nil { throw error }
+                failure = error
+            }
         }
         situation.damage = failure?.damage
         switch StartDecision(situation) {

@@ -16,7 +16,7 @@ struct RestartPlan {
     private(set) var newSnapshot: SnapshotMetadata?
     /// Configuration changes that this start commits without a quorum.
     private(set) var forced: [Entry] = []
-    private var raisesCommitIndex: Bool
+    private var changesHardState: Bool
 
     init(hardState: HardState, entries: [Entry], start: SnapshotMetadata, applied: LogIndex) {
         self.hardState = hardState
@@ -26,12 +26,12 @@ struct RestartPlan {
         // The commit index in the log may be too low, because it is not synced when nothing else changes. All entries that the
         // database has applied were committed.
         self.hardState.commit = max(hardState.commit, start.index, applied)
-        raisesCommitIndex = self.hardState.commit > hardState.commit
+        changesHardState = self.hardState.commit > hardState.commit
     }
 
     /// Whether the log needs new records. The commit index must be in it before the member saves its next snapshot, because a start
     /// ignores snapshots behind the commit index.
-    var isWritten: Bool { newSnapshot != nil || !forced.isEmpty || raisesCommitIndex }
+    var isWritten: Bool { newSnapshot != nil || !forced.isEmpty || changesHardState }
 
     /// Replaces the log up to the database's index with the database, as a leader's snapshot does. If the log has other entries
     /// there, they were never applied, so no client was told that they succeeded.
@@ -41,6 +41,12 @@ struct RestartPlan {
         entries.removeAll { $0.index <= applied || $0.term < start.term }
         // A vote is valid only for its own term.
         if hardState.term < start.term { hardState = HardState(term: start.term, commit: hardState.commit) }
+    }
+
+    /// Uses up the votes that the member may have cast and forgotten. A vote for itself elects nobody, because it does not campaign.
+    mutating func abstain(through term: Term, _ localID: MemberID) {
+        guard term > hardState.term || term == hardState.term && hardState.vote == 0 else { return }
+        (hardState.term, hardState.vote, changesHardState) = (term, localID, true)
     }
 
     /// Drops uncommitted entries, and removes every member except `localID`.
@@ -83,7 +89,7 @@ struct RestartPlan {
         }
         // A learner may have other entries of the old term at the next indexes.
         hardState = HardState(term: hardState.term + 1, vote: localID, commit: max(hardState.commit, entries.last?.index ?? 0))
-        raisesCommitIndex = true
+        changesHardState = true
         for id in newest.sorted() where id != localID { force(ConfChange(type: .removeNode, nodeID: id)) }
         return true
     }

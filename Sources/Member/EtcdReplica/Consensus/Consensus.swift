@@ -162,6 +162,9 @@ package struct Consensus: ~Copyable {
     package var fullStatus: RaftStatus { raft.status }
     /// The indexes of the first and the last entry in memory.
     package var window: (first: LogIndex, last: LogIndex) { (raft.storage.firstIndex, raft.storage.lastIndex) }
+    var logEnd: EntryPosition { raft.logEnd }
+    /// Whether entries may still be missing that this member has acknowledged before its start.
+    package var isLogInDoubt: Bool { raft.isBelowFloor }
     /// The last entry that is committed and durable on this member.
     var lastAppliable: LogIndex { raft.lastAppliable }
 

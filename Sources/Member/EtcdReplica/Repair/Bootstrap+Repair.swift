@@ -32,8 +32,10 @@ extension Bootstrap {
                 "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
             throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
         }
-        var log = try mapLogError("failed to read WAL, cannot be repaired") { () throws(WALError) in
-            try WriteAheadLog.open(fileSystem, settings.walDirectory, at: snapshot, options: logOptions)
+        var log = try openLog(scanned, at: snapshot, ahead: nil) { contents in
+            var committed = members
+            _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, learnersMax: settings.learnersMax)
+            return (committed, contents.hardState.commit)
         }
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
         if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
@@ -52,9 +54,11 @@ extension Bootstrap {
         state.membership = members
         state.backend.setConsistentIndex(last.index, term: last.term)
         let position = SnapshotMetadata(confState: members.confState, index: snapshot.index, term: snapshot.term)
-        let plan = RestartPlan(hardState: contents.hardState, entries: contents.entries, start: position, applied: last.index)
+        var plan = RestartPlan(hardState: contents.hardState, entries: contents.entries, start: position, applied: last.index)
+        if let voteFloor { plan.abstain(through: voteFloor.term, identity.memberID) }
         record(.restartingLocalMember(identity.memberID, identity.clusterID, commit: plan.hardState.commit))
         let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
+        try write(plan, to: &log, members)
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
         member.replica.apply.beginReplacement()

@@ -35,13 +35,19 @@ final class AutomaticStart {
 
     /// - Parameters:
     ///   - settings: gets the cluster that a new log belongs to.
+    ///   - policy: what the voters' answers mean for a log in doubt; nil before they are asked.
     ///   - bootstrap: reads or creates the data.
-    func enter<Host>(_ settings: inout BootstrapSettings, bootstrap: (BootstrapSettings) throws -> Host) throws -> Host {
+    func enter<Host>(_ settings: inout BootstrapSettings, policy: DoubtPolicy? = nil, bootstrap: (BootstrapSettings) throws -> Host) throws
+        -> Host
+    {
         defer { waiting.returnPeerPorts() }
         func didSetAside(_ path: String) {
             logger.warn("this member was removed before its promotion; set its data aside, to join again", [.string("path", path)])
         }
-        switch try files.start(settings, didSetAside: didSetAside, bootstrap: { try bootstrap(settings) }) {
+        var restart = settings
+        restart.doubtPolicy = policy ?? (configuration.cluster.isReadReplica ? .askAsVoter : .ask)
+        switch try files.start(restart, didSetAside: didSetAside, bootstrap: bootstrap) {
+        case .inDoubt(let log): return try enter(&settings, policy: try askVoters(about: log), bootstrap: bootstrap)
         case .running(let host): return host
         case .searching(let damage): try search(&settings, damage: damage)
         case .stayingOut:
@@ -49,6 +55,36 @@ final class AutomaticStart {
             try search(&settings, damage: nil)
         }
         return try bootstrap(settings)
+    }
+
+    private func askVoters(about log: DoubtfulLog) throws -> DoubtPolicy {
+        var doubt = LogDoubt(
+            log, name: configuration.name, traits: MemberTraits(configuration.cluster),
+            electionTimeout: .milliseconds(configuration.raft.electionMilliseconds), now: MemberHost.now())
+        let (message, finding) = ("the log may lack entries that this member has acknowledged", LogDoubt.finding(log.cause))
+        waiting.answer(with: doubt.standing)
+        defer { waiting.answer(with: nil) }
+        waiting.takePeerPorts()
+        waiting.takeClientPorts()
+        let client = try server.peerClient(tls)
+        defer { _ = try? server.loop.submit { client.value.stop() }.wait() }
+        while true {
+            let targets = doubt.targets
+            let round: StandingRound = try call(client) { $0.standings(of: targets, $1) }
+            switch doubt.decide(round.answers, now: MemberHost.now()) {
+            case .start(let policy):
+                if policy != .ignore { logger.warn("\(message); it votes for no log that is older than the voters'", [.error(log.cause)]) }
+                waiting.explain("waiting for a leader")
+                return policy
+            case .wait(let text):
+                let failures = round.failures(of: targets), reason = failures.isEmpty ? text : "\(text) (\(failures))"
+                waiting.explain("\(message): \(log.cause); \(reason); \(finding.remedy.line)")
+                if repeats.admits(reason, now: MemberHost.now()) {
+                    logger.warn(message, [.error(log.cause), .string("reason", reason)] + finding.fields)
+                }
+            }
+            sleepThread(Self.pauses.first)
+        }
     }
 
     /// Returns when the operator has deleted the data.
@@ -135,7 +171,7 @@ final class AutomaticStart {
             return step
         }
         guard let step else { preconditionFailure("the search has ended") }
-        return (step, targets.compactMap { member in round.failures[member].map { "\(member.name): \($0)" } }.joined(separator: "; "))
+        return (step, round.failures(of: targets))
     }
 
     /// Runs `body` on the event loop, and waits for the value that it passes on.

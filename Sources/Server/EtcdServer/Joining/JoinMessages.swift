@@ -7,6 +7,7 @@ import EtcdBase
 import EtcdMember
 import EtcdMembership
 import EtcdPeerTransport
+import EtcdReplica
 import EtcdServerConfiguration
 import NIOCore
 import NIOHTTP1
@@ -31,6 +32,22 @@ private func members(in json: JSONValue?) -> [ClusterMember]? {
     return members.count == elements.count ? members : nil
 }
 
+extension LogStanding {
+    fileprivate var json: JSONValue {
+        .object([
+            "position": position.json, "inDoubt": .bool(isInDoubt), "voters": .array(voters.map(\.json)),
+            "removed": .array(removed.sorted().map { .unsigned($0) }),
+        ])
+    }
+
+    fileprivate init?(json: JSONValue?) {
+        guard let position = VoteFloor(json: json?["position"]), let isInDoubt = json?["inDoubt"]?.bool,
+            let voters = members(in: json?["voters"]), let removed = json?["removed"]?.array?.compactMap(\.unsigned)
+        else { return nil }
+        self.init(position: position, isInDoubt: isInDoubt, voters: voters, removed: Set(removed))
+    }
+}
+
 extension Standing {
     static let path = "/members/standing"
 
@@ -53,7 +70,7 @@ extension Standing {
             JSONValue.object([
                 "name": .string(name), "number": .unsigned(number), "holds": .string(holds), "cluster": view ?? .null,
                 "traits": traits?.json ?? .null, "wouldFound": .bool(wouldFound), "obstacle": obstacle.map { .string($0) } ?? .null,
-                "heard": .object(others), "databaseBytes": databaseBytes.map { .unsigned($0) } ?? .null,
+                "heard": .object(others), "databaseBytes": databaseBytes.map { .unsigned($0) } ?? .null, "log": log?.json ?? .null,
             ]).encoded)
     }
 
@@ -76,6 +93,7 @@ extension Standing {
         self.wouldFound = wouldFound
         obstacle = json["obstacle"]?.string
         databaseBytes = json["databaseBytes"]?.unsigned
+        log = LogStanding(json: json["log"])
         for entry in json["heard"]?.members ?? [] {
             if let id = UInt64(entry.key) { heard[id] = MemberTraits(json: entry.value) }
         }
@@ -155,6 +173,10 @@ struct StandingRound: Sendable {
     var answers: [ListedMember: Standing] = [:]
     /// Why the others gave none.
     var failures: [ListedMember: String] = [:]
+
+    func failures(of members: [ListedMember]) -> String {
+        members.compactMap { member in failures[member].map { "\(member.name): \($0)" } }.joined(separator: "; ")
+    }
 }
 
 /// Sends these requests. Confined to the client's event loop.

@@ -111,6 +111,7 @@ final class MembershipKeeper {
             traits: MemberTraits(member.configuration.cluster))
         standing.obstacle = newestCopy.map(Standing.obstacle(ofCopy:))
         standing.databaseBytes = member.statistics.sizeBytes
+        standing.log = member.state.replica.logStanding
         standing.heard = joins.doorkeeper.traits
         return .json(200, standing.encoded)
     }
@@ -183,6 +184,10 @@ final class MembershipKeeper {
             return done()
         }
         warnOfLostVoter(round, member)
+        if progress.roundsWithoutLeader > 2, member.state.replica.consensus.isLogInDoubt {
+            let finding = LogDoubt.finding("this member votes only for one with the entries that it may have lost, and none is elected")
+            warn(finding.cause, finding.fields, once: finding.cause)
+        }
         warnOfOtherCluster(round, member)
         warnOfClosedDoor(member)
         let local = member.membership.local

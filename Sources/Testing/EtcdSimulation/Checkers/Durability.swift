@@ -35,6 +35,10 @@ struct Durability {
         promises[message.from] = promise
     }
 
+    /// To be called when the simulator itself destroys the records of these promises. The checkers of elections and of committed entries
+    /// then judge whether the member makes up for that.
+    mutating func recordsDestroyed(of id: MemberID) { promises[id] = nil }
+
     /// Checks a restarted member, before it receives any message.
     func restarted(_ id: MemberID, term: Term, vote: MemberID, lastIndex: LogIndex, problems: [String]) throws(Violation) {
         func broken(_ text: String) -> Violation { Violation(checker: "durability", text: "\(hexadecimal(id)) \(text)") }

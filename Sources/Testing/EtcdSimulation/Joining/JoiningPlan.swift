@@ -36,6 +36,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case onlyCopyLeft
         /// A member sets its damaged log aside, and joins again.
         case damagedLog
+        /// Two of three have a write. One of them loses it with a sector of its log, while the other one is down.
+        case lostSector
         /// While a member is replaced, the leader of the other two acknowledges a write and loses its disk.
         case survivorOfTwo
         /// One of two voters goes down before it hears that the promotion of a third is committed. The others serve, and the leader loses
@@ -83,6 +85,10 @@ struct JoiningMarks {
     var wasVoter = false
     /// Whether the simulator has damaged the member's files so that it cannot keep its ID. The member has to find that out.
     var isSpoilt = false
+    /// Whether the simulator has taken durable records from the log, and the member has not caught up since.
+    var hasLostRecords = false
+    /// Whether the operator makes the next start as the finding `log-in-doubt` describes it.
+    var skipsWaiting = false
 }
 
 struct SimulatedJoining {

@@ -1,12 +1,15 @@
 // A run of a `JoiningPlan`: its faults, and the judgement whether the cluster heals.
 
+import EtcdBackend
 import EtcdBase
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
+import EtcdReplica
 import EtcdSimulatedDisk
+import EtcdStateMachine
 
 extension Simulation {
     /// Each new voter takes up to seven seconds, and a recovery may leave four to add.
@@ -100,6 +103,11 @@ extension Simulation {
         case 40..<50: if victims[0].isVoter, maySpoil(victims[0]) { damageLog(of: victims[0]) }
         // The usual faults spare the members that search.
         case 50..<60: crash(victims[0], "power")
+        case 60..<72:
+            // The promise holds from three voters on.
+            let stored = victims[0].state.flatMap { try? MembershipRows($0.replica.apply.state.backend.fileReader) }
+            let voters = stored.flatMap { try? Membership(clusterID: 0, localID: 0, rows: $0) }?.voters ?? []
+            if victims[0].isVoter, voters.count >= 3, maySpoil(victims[0]) { loseLogSector(of: victims[0]) }
         default:
             network.heal()
             record("network heals")
@@ -150,6 +158,7 @@ extension Simulation {
         case .twoOfFive, .twoOfThree: for member in members.prefix(2) { loseDisk(of: member) }
         case .allDisks: for member in members { loseDisk(of: member) }
         case .damagedLog: damageLog(of: members[1])
+        case .lostSector: try loseAcknowledgedWrite()
         case .onlyCopyLeft:
             damageLog(of: members[0])
             try wait("the log is set aside") { members[0].marks.hasCopy }
@@ -170,6 +179,20 @@ extension Simulation {
             loseDisk(of: members[4])
             try wait("the other one is a voter") { members[4].isVoter }
         }
+    }
+
+    private func loseAcknowledgedWrite() throws(Violation) {
+        try run(until: now + .milliseconds(500))
+        let followers = members.filter { !$0.isLeader }
+        guard let leader = members.first(where: \.isLeader) else { return try require("a member leads", false) }
+        crash(followers[0], "power")
+        try write(at: leader)
+        // Keeps it down.
+        leader.isRestartScheduled = true
+        crash(leader, "power")
+        loseLogSector(of: followers[1])
+        try run(until: now + .milliseconds(10_000))
+        try restart(leader.slot)
     }
 
     private func recoverLaggingVoter() throws(Violation) {
@@ -213,7 +236,10 @@ extension Simulation {
     private func keepsMajority(without victim: SimulatedMember? = nil) -> Bool {
         let newest = survivors.compactMap(\.state).max { $0.appliedIndex < $1.appliedIndex }
         let voters = newest?.membership.voters ?? []
-        return 2 * voters.count { keepsLog($0.id) && $0.id != victim?.id } > voters.count
+        // Lost records come back from the others, unless one of them is lost, too.
+        let isAnyLost = victim != nil || !voters.allSatisfy { keepsLog($0.id) }
+        let harmed = members.filter { $0 === victim || isAnyLost && $0.marks.hasLostRecords }.map(\.id)
+        return 2 * voters.count { keepsLog($0.id) && !harmed.contains($0.id) } > voters.count
     }
 
     /// - Returns: false if the cluster has lost too much to heal. The checkers of safety have then watched it try.
@@ -230,7 +256,9 @@ extension Simulation {
             }
             // A learner that asked for its promotion just after its founder was lost keeps its data, and the others wait.
             let clusters = Set(members.compactMap { standing(of: $0)?.cluster?.id })
-            stuckSeconds = keepsMajority() && clusters.count == 1 ? 0 : stuckSeconds + 1
+            let waitsForLostVoter =
+                members.contains { $0.isLogInDoubt && !$0.marks.hasLostRecords } && members.contains { $0.search != nil }
+            stuckSeconds = keepsMajority() && clusters.count == 1 && !waitsForLostVoter ? 0 : stuckSeconds + 1
             guard stuckSeconds == Self.patienceSeconds else { continue }
             stuckSeconds = 0
             if !callOperator() { return false }
@@ -242,6 +270,7 @@ extension Simulation {
     /// Does what the waiting members advise.
     /// - Returns: false if only a restore would help.
     private func callOperator() -> Bool {
+        if startWithoutWaiting() { return true }
         if members.allSatisfy({ standing(of: $0).map { $0.holding == .nothing && $0.obstacle == nil } == true }) {
             counts.founderRestarts += 1
             crash(members[0], "restarted, so that it forgets the cluster that it has heard")

@@ -15,21 +15,24 @@ import EtcdWAL
 extension Simulation {
     static let joiningToken = "simulated"
     static let joiningTraits = MemberTraits(learnersMax: 1, wantsVote: true)
-    private static let roundPause = VirtualTime.milliseconds(500)
+    static let roundPause = VirtualTime.milliseconds(500)
 
     var listedMembers: [ListedMember] { members.map(\.listed) }
 
     private func randomNumber() -> UInt64 { UInt64.random(in: 1...UInt64.max, using: &rng) }
 
     /// Starts the process, which runs the member if it has a sound log, and searches otherwise.
-    func launch(_ member: SimulatedMember) throws(Violation) {
+    func launch(_ member: SimulatedMember, policy: DoubtPolicy = .ask) throws(Violation) {
         guard !member.isUp else { return }
         if member.disk.powerIsOff { member.disk = member.disk.crash(seed: rng.next()) }
         try starting(member) {
             let note = try member.files.note()
             (member.marks.gate, member.marks.hasNeverAsked) = (nil, note == .learner)
             if case .founder(let voters) = note { member.marks.gate = FounderGate(listedVoters: voters) }
-            let outcome = try member.files.start(bootstrapSettings(member), didSetAside: { _ in }, bootstrap: { try bootstrap(member) })
+            var chosen = bootstrapSettings(member)
+            chosen.doubtPolicy = exchange(&member.marks.skipsWaiting, with: false) || settings.bug == .ignoreDoubt ? .ignore : policy
+            let outcome = try member.files.start(chosen, didSetAside: { _ in }, bootstrap: { try bootstrap(member, $0) })
+            if case .searching(_?) = outcome, member.marks.hasLostRecords { member.marks.isSpoilt = true }
             member.marks.hasCopy = try member.files.newestCopy() != nil
             switch outcome {
             case .running:
@@ -37,6 +40,7 @@ extension Simulation {
             case .searching(let damage?) where !member.marks.isSpoilt:
                 throw Violation(checker: "healing", text: "\(member.name) gives up sound files: \(damage)")
             case .searching(let damage): beginSearch(member, hasDamagedLog: damage != nil)
+            case .inDoubt(let log): askVoters(about: log, of: member)
             case .stayingOut: throw Violation(checker: "healing", text: "\(member.name) stays out, but no operator has removed it")
             }
         }
@@ -56,12 +60,13 @@ extension Simulation {
     }
 
     func standing(of member: SimulatedMember) -> Standing? {
-        guard let state = member.state else { return member.search?.standing }
+        guard let state = member.state else { return member.search?.standing ?? member.doubt?.standing }
         let view = ClusterView(
             id: state.membership.clusterID, members: state.membership.members, leader: state.raftStatus.lead, admits: member.isVoter)
         let isEmpty = member.marks.hasNeverAsked && !member.isVoter && !state.holdsClientWrite
         var standing = Standing(
             name: member.name, number: member.id, holding: isEmpty ? .nothing : .cluster(view), traits: Self.joiningTraits)
+        standing.log = state.replica.logStanding
         standing.heard = member.doorkeeper?.traits ?? [:]
         if member.marks.hasCopy, settings.bug != .overlookCopies { standing.obstacle = "has set data aside" }
         return standing
@@ -141,7 +146,7 @@ extension Simulation {
     }
 
     /// - Returns: false if the disk has failed, and the process has ended.
-    private func change(_ member: SimulatedMember, _ body: (MemberFiles) throws -> Void) -> Bool {
+    func change(_ member: SimulatedMember, _ body: (MemberFiles) throws -> Void) -> Bool {
         do {
             try body(member.files)
             return true
@@ -187,6 +192,7 @@ extension Simulation {
         guard let state = member.state else { return }
         member.doorkeeper?.observe(state.joinSituation)
         if member.isVoter { member.marks.wasVoter = true }
+        if member.marks.hasLostRecords { noteCatchingUp(member) }
         if member.marks.gate?.opens(with: state.membership) == true {
             guard change(member, { try $0.removeNote() }) else { return }
             member.marks.gate = nil
@@ -232,6 +238,6 @@ extension SimulatedMember {
     var files: MemberFiles { MemberFiles(DataDirectory("d"), disk) }
     var listed: ListedMember { ListedMember(name: name, peerURLs: [peerURL]) }
     /// Whether its process runs, be it only to search.
-    var isUp: Bool { isRunning || search != nil }
+    var isUp: Bool { isRunning || search != nil || doubt != nil }
     var isVoter: Bool { state?.membership.local?.isLearner == false }
 }

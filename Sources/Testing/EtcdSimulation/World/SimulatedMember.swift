@@ -67,6 +67,8 @@ final class SimulatedMember {
     var marks = JoiningMarks()
     /// The search of a process that has no log to run.
     var search: ClusterSearch?
+    /// The questions of a process whose log is in doubt.
+    var doubt: LogDoubt?
     var doorkeeper: Doorkeeper?
     /// Whether it has proposed a change for a request to join, and waits for it.
     var isChangingMembers = false
@@ -137,6 +139,6 @@ final class SimulatedMember {
         isCommitBusy = false
         pausedUntil = 0
         replacedAt = 0
-        (search, doorkeeper, isChangingMembers) = (nil, nil, false)
+        (search, doubt, doorkeeper, isChangingMembers) = (nil, nil, nil, false)
     }
 }

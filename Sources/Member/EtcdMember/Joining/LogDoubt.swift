@@ -1,0 +1,79 @@
+// What a member whose log is in doubt does with the answers of the voters. `Tests/Model/doubt.pml` checks these rules.
+//
+// Whoever has got a vote or an acknowledgement of this member has at least that term or that entry. So the answers of all voters cover
+// everything that it has promised. A majority does not: a silent leader or candidate may still count on this member. It suffices only
+// with the leader of its newest term, and when the campaigns from before this start have timed out.
+
+package import EtcdBase
+package import EtcdCondition
+import EtcdMembership
+import EtcdRaft
+package import EtcdReplica
+
+package struct LogDoubt: Sendable {
+    package enum Step: Sendable, Equatable {
+        case start(DoubtPolicy)
+        /// The text says for whom.
+        case wait(String)
+    }
+
+    /// This member's answer to the others.
+    package let standing: Standing
+    private let own: LogStanding
+    /// Those that any answer has named. The lost entries may have changed them.
+    private var voters: [MemberID: ListedMember] = [:]
+    private var removed: Set<MemberID> = []
+    private let campaignsEnd: Instant
+    private var roundBegun: Instant
+
+    package init(_ log: DoubtfulLog, name: String, traits: MemberTraits, electionTimeout: Duration, now: Instant) {
+        let view: ClusterView = ClusterView(id: log.membership.clusterID, members: log.membership.members)
+        var standing: Standing = Standing(name: name, number: log.membership.localID, holding: .cluster(view), traits: traits)
+        standing.log = log.standing
+        self.standing = standing
+        own = log.standing
+        // Raft draws each timeout below twice the setting.
+        (roundBegun, campaignsEnd) = (now, now + electionTimeout * 2)
+        learn(from: own)
+    }
+
+    package static func finding(_ cause: String) -> Finding { Finding(.logInDoubt, cause: cause, Circumstances(name: "", others: .tooFew)) }
+
+    private var others: [(key: MemberID, value: ListedMember)] {
+        voters.filter { $0.key != standing.number && !removed.contains($0.key) }.sorted { $0.key < $1.key }
+    }
+
+    /// The members to ask in the next round.
+    package var targets: [ListedMember] { others.map(\.value) }
+
+    private mutating func learn(from log: LogStanding) {
+        removed.formUnion(log.removed)
+        for voter in log.voters {
+            let known: [String] = voters[voter.id]?.peerURLs ?? []
+            let name: String = voter.name.isEmpty ? voters[voter.id]?.name ?? "" : voter.name
+            voters[voter.id] = ListedMember(name: name, peerURLs: known + voter.peerURLs.filter { !known.contains($0) })
+        }
+    }
+
+    /// - Parameter answers: those of one round of questions to `targets`, which began after the last round had ended.
+    package mutating func decide(_ answers: [ListedMember: Standing], now: Instant) -> Step {
+        let haveCampaignsEnded: Bool = exchange(&roundBegun, with: now) >= campaignsEnd
+        let members: [Standing] = targets.compactMap { answers[$0] }.filter { $0.cluster?.id == standing.cluster?.id }
+        // Go etcd and earlier releases would never tell.
+        if members.contains(where: { $0.log == nil }) { return .start(.ignore) }
+        for log in members.compactMap(\.log) { learn(from: log) }
+        let heard: [Standing] = others.compactMap { voter in members.first { $0.number == voter.key } }
+        let floor: VoteFloor = heard.compactMap(\.log?.position).reduce(own.position) {
+            VoteFloor(term: max($0.term, $1.term), logEnd: max($0.logEnd, $1.logEnd))
+        }
+        let sound: [Standing] = heard.filter { $0.log?.isInDoubt == false }
+        let hasLeader: Bool = sound.contains { $0.cluster?.leader == $0.number && $0.log?.position.term == floor.term }
+        let hasMajority: Bool = 2 * sound.count > others.count + 1 && hasLeader && haveCampaignsEnded
+        // A removed member has to run to learn of that, and its vote no longer counts.
+        if heard.count == others.count || hasMajority || removed.contains(standing.number) { return .start(.settled(floor)) }
+        let missing: [String] = others.filter { voter in !heard.contains { $0.number == voter.key } }.map {
+            $0.value.label + (answers[$0.value] == nil ? "" : ", which runs without its log")
+        }
+        return .wait("waiting for " + missing.joined(separator: " and "))
+    }
+}

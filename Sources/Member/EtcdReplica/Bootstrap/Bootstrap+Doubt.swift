@@ -1,0 +1,92 @@
+// Opens the log of a restart. Opening cuts off what follows its end, and with it the signs that the member may have lost what it has
+// acknowledged. So a log in doubt stays as it is, until a `VoteFloor` is saved.
+
+import EtcdBase
+import EtcdFileIO
+package import EtcdMembership
+import EtcdRaft
+import EtcdRaftMessages
+import EtcdWAL
+
+/// What a start does with a log in doubt.
+package enum DoubtPolicy: Sendable, Equatable {
+    /// Start with a warning.
+    case ignore
+    /// Change nothing, so that the caller can ask the voters, if there are three or more.
+    case ask
+    /// The same, except for a learner, because this one has never asked for a vote.
+    case askAsVoter
+    case settled(VoteFloor)
+}
+
+/// A member that has not started, because its log is in doubt.
+package struct DoubtfulLog: Sendable {
+    /// Names no path, because everybody may read it.
+    package let cause: String
+    package let membership: Membership
+    package let standing: LogStanding
+}
+
+extension Bootstrap {
+    /// - Parameters:
+    ///   - ahead: the database's last entry, if the log lacks it.
+    ///   - applied: returns the members, and the last entry that they include.
+    func openLog(
+        _ scanned: WALContents, at snapshot: WALSnapshot, ahead: EntryPosition?,
+        applied: (WALContents) throws(BootstrapError) -> (members: Membership, index: LogIndex)
+    ) throws(BootstrapError) -> WriteAheadLog {
+        let failure: String = "failed to read WAL, cannot be repaired"
+        let sign: String? = try mapLogError(failure) { () throws(WALError) in
+            try WriteAheadLog.signOfLoss(fileSystem, settings.walDirectory, scanned, options: logOptions)
+        }
+        let hasFloor: Bool = try onFloor { (path) throws(FileError) in try fileSystem.exists(path) }
+        let found: String? = sign ?? ahead.map { "the database has applied entry \($0.index), which the log lacks" }
+        if case .settled(let floor) = settings.doubtPolicy {
+            try onFloor { (path) throws(FileError) in try fileSystem.replaceContents(of: path, with: Bytes(floor.json.encoded)) }
+        } else if found != nil || hasFloor {
+            let contents: WALContents = try mapLogError(failure) { () throws(WALError) in
+                try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot)
+            }
+            let last: Entry? = contents.entries.last
+            let end: EntryPosition = ahead ?? EntryPosition(term: last?.term ?? snapshot.term, index: last?.index ?? snapshot.index)
+            if let cause = found ?? (hasReachedFloor(contents.hardState, end) ? nil : "the log has not caught up since it was cut") {
+                let (members, index): (Membership, LogIndex) = try applied(contents)
+                let standing: LogStanding = LogStanding(
+                    VoteFloor(term: max(contents.hardState.term, end.term), logEnd: end), isInDoubt: true, members,
+                    unapplied: contents.entries.drop { $0.index <= index })
+                let doubt: DoubtfulLog = DoubtfulLog(cause: cause, membership: members, standing: standing)
+                if waits(doubt) { throw BootstrapError(cause, doubt: doubt) }
+                record(.logInDoubt(cause))
+            }
+        }
+        let log: WriteAheadLog = try mapLogError(failure) { () throws(WALError) in
+            try WriteAheadLog.open(fileSystem, settings.walDirectory, at: snapshot, options: logOptions, keepsCopy: sign != nil)
+        }
+        // Opening has made the log durable that replaces the floor.
+        if hasFloor, voteFloor == nil { try onFloor(fileSystem.remove) }
+        return log
+    }
+
+    var voteFloor: VoteFloor? { if case .settled(let floor) = settings.doubtPolicy { floor } else { nil } }
+
+    private func waits(_ doubt: DoubtfulLog) -> Bool {
+        let (local, voters): (MemberID, [MemberID]) = (doubt.membership.localID, doubt.standing.voters.map(\.id))
+        // An operator who gives up the other voters wants these data as they are.
+        if settings.forcesNewCluster || !settings.lostVoters.isDisjoint(with: voters) { return false }
+        // A learner may have lost its promotion.
+        let mayVote: Bool = settings.doubtPolicy == .ask || settings.doubtPolicy == .askAsVoter && voters.contains(local)
+        return mayVote && voters.count { $0 != local } >= 2
+    }
+
+    /// False if the file is damaged.
+    private func hasReachedFloor(_ state: HardState, _ end: EntryPosition) -> Bool {
+        guard let floor = VoteFloor(json: try? JSONValue(parsing: fileSystem.contents(of: settings.directory.voteFloor))) else {
+            return false
+        }
+        return end >= floor.logEnd && (state.term > floor.term || state.term == floor.term && state.vote != 0)
+    }
+
+    private func onFloor<Value>(_ body: (_ path: String) throws(FileError) -> Value) throws(BootstrapError) -> Value {
+        do throws(FileError) { return try body(settings.directory.voteFloor) } catch { throw BootstrapError("\(error)") }
+    }
+}
