@@ -166,6 +166,15 @@ package struct WriteAheadLog: ~Copyable {
         segments.removeFirst(released)
     }
 
+    /// Throws if a segment in use was deleted, emptied or replaced. Nothing more is written then.
+    package mutating func checkFiles() throws(WALError) {
+        guard let lost = segments.last(where: { fileSystem.hasLost($0.file, at: $0.path, sizeMin: $0.name == tail.name ? offset : 0) })
+        else { return }
+        let error = FileError(operation: "check", path: lost.path, number: 0, reason: "the file was deleted, emptied or replaced")
+        failure = error
+        throw .file(error)
+    }
+
     /// Makes the last writes durable and closes the files.
     package consuming func close() throws(WALError) {
         defer {

@@ -114,6 +114,10 @@ final class MemberHost {
         schedule.every(.seconds(10)) { [self] in
             if !state.replica.apply.hasUnsealedChanges, !state.replica.apply.isCompacting { shrinkDatabase() }
         }
+        schedule.every(.seconds(2)) { [self] in
+            postToLog([.checkFiles])
+            threads.post([CommitRequest.checkFile])
+        }
         schedule.every(.milliseconds(500)) { self.runPeriodicTasks() }
         schedule.every(VersionMonitor.interval) { self.peerComponents?.versions.updateClusterVersion() }
         let downgradeCheck = TimeAmount(configuration.cluster.downgradeCheckTime)

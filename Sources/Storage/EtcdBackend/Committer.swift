@@ -74,6 +74,9 @@ package struct Committer: ~Copyable {
     package func beginRead() -> ReadTransaction { database.beginRead() }
     package var statistics: DatabaseStatistics { database.statistics }
 
+    /// See `Database.isLost`.
+    package var isLost: Bool { database.isLost(in: fileSystem) }
+
     /// Makes all commits durable, also those that were made without a sync.
     package func synchronize() throws(BBoltError) { try database.synchronize() }
 

@@ -32,6 +32,8 @@ package struct DataDirectory: Sendable, Equatable {
     package var standingNote: String { member + "/standing" }
     /// Exists from a start with a log in doubt until one with a log that has caught up.
     package var voteFloor: String { member + "/vote-floor" }
+    /// Left by a process that could not read a mapped file.
+    package var readFailureMark: String { member + "/read-failed" }
     /// Exists while the member's data differ from those of a majority.
     package var corruptionNote: String { member + "/corrupt" }
 
@@ -49,7 +51,7 @@ package struct DataDirectory: Sendable, Equatable {
         // The files of a repair lie beside the database if that has a volume of its own.
         let file: String = "\(member)/\(name)"
         if file == repairedDatabase || file.hasPrefix(keptDatabasePrefix) { return true }
-        if directory == member { return [keyIndex, historyNote, corruptionNote, voteFloor].contains(file) }
+        if directory == member { return [keyIndex, historyNote, corruptionNote, voteFloor, readFailureMark].contains(file) }
         return name == "db" || name.hasPrefix("db.tmp") || [".snap", ".snap.db", ".snap.broken"].contains(where: name.hasSuffix)
     }
 }

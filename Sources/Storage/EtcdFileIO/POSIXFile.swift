@@ -223,6 +223,8 @@ final class POSIXFile: File {
 }
 
 extension FileError {
+    /// Whether the disk has lost a part of the file. Unlike a missing permission, nobody can mend that.
+    package var isUnreadable: Bool { operation == "read" && [EIO, EBADMSG, EUCLEAN, ENODATA].contains(number) }
     /// Whether the system rejected the arguments, such as the alignment of a direct write.
     var isInvalidArgument: Bool { number == EINVAL }
 }

@@ -1,5 +1,6 @@
 // The program `etcd`: reads its settings and runs a member until a signal ends it, or runs a proxy or `etcd dev`.
 
+import CEtcdSystem
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdGRPCProxy
@@ -60,6 +61,7 @@ package enum EtcdProgram {
     }
 
     private static func runMember(_ configuration: ServerConfiguration, _ logger: ServerLogger) -> Never {
+        crash_install(configuration.layout.readFailureMark, ProcessInfo.processInfo.environment["SWIFT_BACKTRACE"] == nil ? 0 : 1)
         // Blocks the signals in this thread and in all threads that it creates. A separate thread waits for the signals.
         var signals = sigset_t()
         sigemptyset(&signals)

@@ -295,7 +295,8 @@ extension WALError {
     fileprivate var isDamage: Bool {
         switch self {
         case .noFiles, .noFile, .sequenceGap, .snapshotNotFound, .snapshotMismatch, .damaged: true
-        case .file, .exists, .locked, .unusable: false
+        case .file(let error): error.isUnreadable
+        case .exists, .locked, .unusable: false
         }
     }
 }

@@ -167,7 +167,9 @@ package struct Bootstrap {
     /// The index that the current database has applied. If the database is missing or unreadable, the index is 0, so that the
     /// received database replaces it.
     private func storedIndex() throws(FileError) -> LogIndex {
-        guard try fileSystem.exists(settings.databasePath) else { return 0 }
+        guard try fileSystem.exists(settings.databasePath), (try? settings.directory.checkMarkedDatabase(fileSystem)) != nil else {
+            return 0
+        }
         guard let committer = try? Committer(path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions)
         else { return 0 }
         let index = (try? StoredMeta(committer.beginRead()))?.consistentIndex ?? 0
@@ -177,6 +179,7 @@ package struct Bootstrap {
 
     /// - Parameter keyIndex: has the free pages, and the checksums of the small buckets.
     func openBackend(_ keyIndex: KeyIndexReader? = nil) throws(BootstrapError) -> Committer {
+        do throws(FileError) { try settings.directory.checkMarkedDatabase(fileSystem) } catch { throw backendError(.file(error)) }
         do throws(BBoltError) {
             let committer = try Committer(
                 path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, freePages: keyIndex?.freePages,

@@ -85,7 +85,9 @@ package struct MemberFiles: Sendable {
     package var storedConsistentIndex: UInt64? {
         var options = DatabaseOptions()
         options.readOnly = true
-        guard let database = try? Database.open(directory.database, fileSystem: files, options: options) else { return nil }
+        guard (try? directory.checkMarkedDatabase(files)) != nil,
+            let database = try? Database.open(directory.database, fileSystem: files, options: options)
+        else { return nil }
         defer { database.close() }
         return (try? StoredMeta(database.beginRead()))?.consistentIndex
     }
@@ -101,10 +103,13 @@ package struct MemberFiles: Sendable {
 
     package func note() throws -> StandingNote? {
         guard try files.exists(directory.standingNote) else { return nil }
-        guard let note = StandingNote(decoding: try files.contents(of: directory.standingNote)) else {
-            throw BootstrapError("\(directory.standingNote) is damaged or of a newer release; delete it to start with the data as they are")
-        }
-        return note
+        var contents: Bytes = Bytes()
+        do throws(FileError) { contents = try files.contents(of: directory.standingNote) } catch { if !error.isUnreadable { throw error } }
+        if let note = StandingNote(decoding: contents) { return note }
+        let problem: String = "\(directory.standingNote) is damaged or of a newer release; delete it to start with the data as they are"
+        if (try? JSONValue(parsing: contents))?["version"] != nil { throw BootstrapError(problem) }
+        // It may have said that the log is damaged. If it told of a removal, the voters do not let the member join again.
+        return .damaged(reason: problem)
     }
 
     /// A crash leaves the old note or the new one.

@@ -26,6 +26,8 @@ package enum CommitRequest: Sendable {
     case shrink
     /// Move no pages until the database is replaced, because it is damaged.
     case stopShrinking
+    /// Accept no more changes if a restart would not find the database.
+    case checkFile
     /// Use the free pages of the opened database, which were searched while the member ran.
     case addFreePages([Range<UInt64>])
 }
@@ -130,7 +132,8 @@ package struct BackendWriter: ~Copyable {
             case .shrink:
                 // Commits with changes also shrink the file. A commit without changes is therefore only useful if there are no
                 // other requests.
-                guard requests.count == 1, !isUnwritable, committer.mayShrink else { continue }
+                guard requests.count(where: { if case .checkFile = $0 { false } else { true } }) == 1, !isUnwritable, committer.mayShrink
+                else { continue }
                 do throws(BBoltError) {
                     let result = try committer.shrink(reached: reached)
                     keyIndexFile.append([], result)
@@ -138,6 +141,13 @@ package struct BackendWriter: ~Copyable {
                 } catch {
                     replies.append(.shrinkingFailed(error))
                 }
+            case .checkFile:
+                guard !isUnwritable, committer.isLost else { continue }
+                let error = BBoltError.changed(path: path, reason: "the file was deleted, emptied or replaced")
+                // No copy could be received.
+                if (try? fileSystem.exists(parentDirectory(of: path))) == false { throw error }
+                isUnwritable = true
+                replies.append(.unwritable(error))
             case .stopShrinking: committer.mayShrink = false
             case .addFreePages(let pages): replies.append(.committed(committer.addFreePages(pages)))
             }

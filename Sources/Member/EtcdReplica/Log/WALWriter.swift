@@ -12,6 +12,8 @@ package enum LogRequest: Sendable {
     case append(LogAppend)
     /// Write `<term>-<index>.snap` and the WAL's snapshot record, and release older segments.
     case saveSnapshot(Snapshot)
+    /// Fail if a restart would not find the log.
+    case checkFiles
 
     /// Whether the request contains more than a new commit index. Nobody waits for the commit index alone.
     package var isUrgent: Bool {
@@ -69,6 +71,7 @@ package struct WALWriter: ~Copyable {
                 } else if !append.responses.isEmpty {
                     replies.append(.appended(append.responses))
                 }
+            case .checkFiles: try log.checkFiles()
             case .saveSnapshot(let snapshot):
                 try commit()
                 try save(snapshot)

@@ -32,7 +32,7 @@ extension Bootstrap {
                 "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
             throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
         }
-        var log = try openLog(scanned, at: snapshot, ahead: nil) { contents in
+        var log = try openLog(scanned, at: snapshot, ahead: nil) { [members] contents in
             var committed = members
             _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, learnersMax: settings.learnersMax)
             return (committed, contents.hardState.commit)
@@ -102,6 +102,7 @@ extension BBoltError {
     var isDamage: Bool {
         switch self {
         case .noValidMeta, .corrupt, .changed, .bucketNotFound, .incompatibleValue: true
+        case .file(let error): error.isUnreadable
         default: false
         }
     }
