@@ -18,6 +18,8 @@ package struct DatabaseOptions: Sendable {
     package var reservedMapBytes = 10 << 30
     /// The page size of a new file, in bytes. An existing file keeps its page size.
     package var pageSize = 4096
+    /// The commits of a new file get higher numbers than this.
+    package var lastTransaction: UInt64 = 0
     /// Commits without syncing the file, so that a power failure can destroy it. This suits files that are discarded if
     /// their creation is interrupted.
     package var noSync = false
@@ -236,9 +238,11 @@ package final class Database: Sendable {
     private static func initialize(_ file: any File, _ options: DatabaseOptions) throws(BBoltError) {
         let size = options.pageSize
         var metas: [UInt8] = []
-        for transaction in 0...1 {
+        // An even number belongs on the first page.
+        let first = options.lastTransaction & ~1
+        for transaction in first...first + 1 {
             metas += Meta(
-                pageSize: UInt32(size), root: 3, freelist: 2, highWater: initialPages, transaction: UInt64(transaction)
+                pageSize: UInt32(size), root: 3, freelist: 2, highWater: initialPages, transaction: transaction
             ).page(size: size)
         }
         let pages = FreelistPage.encode([], page: 2, pages: 1, pageSize: size) + Node.encode([], isLeaf: true, page: 3, pageSize: size)

@@ -239,6 +239,8 @@ package struct Committer: ~Copyable {
     /// file could not be opened again.
     private func writeCopy(to temporary: String) throws(BBoltError) {
         var copyOptions = options
+        // Otherwise two copies could have the same `stateID`, and the sums of one would make the other seem damaged.
+        copyOptions.lastTransaction = database.beginRead().transactionID
         copyOptions.noSync = true
         copyOptions.locksMemory = false
         copyOptions.shrinking.freePercent = 0

@@ -32,6 +32,21 @@ struct BackendWriterTests {
         committer.close()
     }
 
+    @Test("no state of the file passes for an earlier one, whose sums would make it seem damaged after a power failure")
+    func states() throws {
+        var options = DatabaseOptions()
+        options.growStepBytes = 1 << 15
+        var committer = try Committer(path: "db", fileSystem: SimulatedDisk(seed: 1), options: options)
+        var backend = try Backend(reader: committer.beginRead())
+        var states: Set<UInt64> = []
+        for index in 1...3 as ClosedRange<LogIndex> {
+            backend.put(.lease, key: "lease", value: Bytes("\(index)"))
+            states.insert(try committer.commit([backend.seal()].compactMap { $0 }).sums.stateID)
+            states.insert(try committer.defragment().sums.stateID)
+        }
+        #expect(states.count == 6)
+    }
+
     @Test("the writer reads the keys of a received database, so that the member need not wait for them")
     func install() throws {
         let disk = SimulatedDisk(seed: 1)

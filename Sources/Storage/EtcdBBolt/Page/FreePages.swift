@@ -6,7 +6,7 @@ package import EtcdBase
 /// The free pages of one state of a file.
 ///
 /// They must never be used for another state, because commits would then overwrite pages of the tree. The meta page alone does not
-/// identify a state: after a defragmentation, the transactions of the new file are counted from the start again. So two files with
+/// identify a state: after a defragmentation, the transactions of the new file may be counted from the start again. So two files with
 /// different contents can have the same meta page, and the time of the last change is compared, too.
 package struct FreePages: Sendable, Equatable {
     /// The fields of the current meta page with their checksum, without the page's header.

@@ -20,7 +20,7 @@ package final class ReadTransaction: Sendable {
     /// The size of all pages up to the highest one ever used, in bytes.
     package var sizeBytes: UInt64 { source.meta.highWater * UInt64(source.meta.pageSize) }
     package var path: String { source.path }
-    /// Tells this state from the other states of the file, also from those after a defragmentation, which numbers the commits anew.
+    /// Tells this state from the other states of the file. Go etcd and the tools number the commits anew when they defragment it.
     package var stateID: UInt64 { source.meta.encoded.withUnsafeBytes { fnv1a64($0) } }
 
     /// A copy of this transaction whose reads throw `notInMemory` instead of waiting for the disk.
