@@ -27,10 +27,11 @@ struct MemberHistories {
 
     mutating func lostDisk(of slot: Int) { kept = kept.filter { slots[$0] != slot } }
 
-    mutating func deletedLog(of id: MemberID) throws(Violation) {
+    func decidesToDeleteLog(of id: MemberID) throws(Violation) {
         if voters.contains(id) { throw Violation(checker: "own log", text: "the voter \(hexadecimal(id)) deletes its log") }
-        kept.remove(id)
     }
+
+    mutating func deletedLog(of id: MemberID) { kept.remove(id) }
 
     func founds(_ name: String) throws(Violation) {
         guard let voter = kept.intersection(voters).min() else { return }

@@ -209,9 +209,10 @@ extension Simulation {
             guard standing(of: member)?.holding == .nothing, Standing.supersede(state.membership.clusterID, Array(answers.values)) else {
                 return askForPromotion(member, among: listedMembers.filter { answers[$0]?.cluster?.admits == true }, then: again)
             }
-            try checkers.histories.deletedLog(of: member.id)
-            counts.supersededLearners += 1
+            try checkers.histories.decidesToDeleteLog(of: member.id)
             guard change(member, { try $0.write(.superseded) }) else { return }
+            checkers.histories.deletedLog(of: member.id)
+            counts.supersededLearners += 1
             startOver(member)
             reached("starts afresh", by: member)
         }
