@@ -17,7 +17,7 @@ package struct Resignation: Sendable {
 
     /// The member that shall lead from now on; nil if no transfer begins now.
     /// - Parameters:
-    ///   - candidates: the other voters that are connected; empty unless this member leads and no transfer runs.
+    ///   - candidates: the other voters that are connected and need no snapshot; empty unless this member leads and no transfer runs.
     ///   - delaysRepair: whether a repair waits for the transfer.
     package mutating func successor(_ condition: Condition, candidates: [MemberID], delaysRepair: Bool, now: Instant) -> MemberID? {
         if condition.allows(.lead) {
@@ -31,7 +31,7 @@ package struct Resignation: Sendable {
         guard !candidates.isEmpty, last.map({ now >= $0.time + (isUrgent ? pauseMin : $0.pause) }) ?? true else { return nil }
         last = (now, pause.failed())
         attempts += 1
-        // Each gets its turn. One that needs a snapshot can never take over, because a damaged leader sends none.
+        // Each gets its turn.
         return candidates[attempts % candidates.count]
     }
 }

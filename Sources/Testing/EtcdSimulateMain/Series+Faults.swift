@@ -16,6 +16,10 @@ extension Series {
             Series("a single member renews leases while its disk hangs, because no other member can have taken over", hangingDiskOfOne),
             Series("clusters with authentication keep every promise under faults", authentication),
             Series("a member with a damaged database gives no wrong answer, and repairs itself", damage),
+            Series("a damaged leader passes over a follower that needs a snapshot") { findings in
+                for seed: UInt64 in [94, 305] { findings.run(.damaged(.lostFile, seed: seed)) }
+            },
+            Series("frequent compactions do not put a confirmation off") { $0.run(.damaged(.flippedBits, seed: 195)) },
             Series("some runs of the long search keep every promise", search),
             Series("an entry that is committed as a run ends reaches all members") { $0.run(.varied(seed: 600_340_871)) },
         ]

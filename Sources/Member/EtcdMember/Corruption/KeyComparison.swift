@@ -86,7 +86,8 @@ final class KeyComparison {
             }
             member.observe(.undecided(differing: member.isLeader ? differing : nil))
         case .sound where round.isForOldRows:
-            (agreedCompaction, next) = (own.compactRevision, member.now)
+            agreedCompaction = own.compactRevision
+            hurry()
         case .sound:
             if member.replica.apply.state.store.confirmRows(through: own.revision) { member.record(.rowsConfirmed) }
             member.observe(.agreed(revision: own.revision))

@@ -63,11 +63,18 @@ extension Member {
         if let before = exchange(&state.finding, with: finding), before.remedy != finding.remedy { state.record(.remedyChanged(finding)) }
     }
 
+    /// One that needs a snapshot can never take over, because a damaged leader sends none.
+    private func canCatchUp(_ id: MemberID) -> Bool {
+        let match = state.replica.consensus.fullStatus.progress[id]?.match ?? 0
+        return match > 0 && match + 1 >= state.replica.consensus.window.first
+    }
+
     /// Raft may elect this member at any time, for example if it has the longest log.
     func resignIfUnfit() {
         let status = state.raftStatus
         let voters = status.role == .leader && status.leadTransferee == 0 ? state.membership.voters.map(\.id) : []
-        let (candidates, delays) = (voters.filter { state.activeSince($0) != nil }, services.damage.repair.waitsForSuccessor)
+        let delays = services.damage.repair.waitsForSuccessor
+        let candidates = state.condition.allows(.lead) ? [] : voters.filter { state.activeSince($0) != nil && canCatchUp($0) }
         guard
             let target = state.leadership.resignation.successor(
                 state.condition, candidates: candidates, delaysRepair: delays, now: state.now)
