@@ -53,12 +53,13 @@ package struct Remedy: Sendable, Equatable {
         commands = circumstances.commands(for: action, code)
         loss = action.loss
         let script: String = commands.joined(separator: " && ")
-        if circumstances.others == .unknown, action == .replace {
+        if circumstances.others == .unknown, action == .replace || action == .addReplicaAgain {
             var alone: Circumstances = circumstances
             alone.others = .absent
             let start: String = code == .logDamaged ? "" : "start the member, so that it repairs itself. Otherwise, "
+            let steps: String = action == .replace ? script : "\(text.prefix(1).lowercased())\(text.dropFirst()): \(script)"
             line =
-                start + "if the other members are sound and have a quorum: \(script) ; without a sound member: \(Remedy(code, alone).line)"
+                start + "if the other members are sound and have a quorum: \(steps) ; without a sound member: \(Remedy(code, alone).line)"
         } else if action == .replace, code != .memberSilent {
             // The command says the rest.
             line = script

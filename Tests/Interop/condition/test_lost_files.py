@@ -9,7 +9,7 @@ import pytest
 
 from boltfile import database
 from harness import Member, wait_for
-from support.members import RIGHT, automatic, value, voters, wait_remedy, wait_served
+from support.members import RIGHT, automatic, finish, paste, value, voters, wait_remedy, wait_served
 
 
 def segment(member):
@@ -31,6 +31,9 @@ def test_a_hole_in_the_log_loses_writes_only_as_the_remedy_says(tmp_path, is_los
         damaged.kill()
         with segment(damaged).open("r+b") as file:
             os.pwrite(file.fileno(), bytes(4096), (file.read(1 << 20).index(b"x" * 9000) // 4096 + 1) * 4096)
+        check = f"etcdutl check data-dir {damaged.directory}"
+        assert "records follow a hole" in finish(paste(check, damaged))
+        assert "Only if the log is lost" in finish(paste(f"{check} --wal-dir={tmp_path}/elsewhere", damaged), 1)
         behind.start(wait=False)
         damaged.start(wait=False)
         remedy = wait_remedy(damaged, "This may lose")

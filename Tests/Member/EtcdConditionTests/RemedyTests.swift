@@ -15,6 +15,7 @@ struct RemedyTests {
                 let script = remedy.commands.joined()
                 if script.contains("member re") {
                     #expect([.sound, .unknown].contains(others) && ![.dataDisputed, .corruptAlarm].contains(code), "\(circumstances)")
+                    #expect(others == .sound || remedy.line.contains("if the other members are sound"), "\(circumstances)")
                     #expect(!circumstances.repairsItself && script.contains("member replace") != circumstances.isReadReplica)
                 }
                 if script.contains("snapshot restore") {

@@ -113,7 +113,8 @@ enum CheckCommand {
             let stored = try Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: rows)
             let log = try StoppedLog(directory, scanned, applied: meta.consistentIndex)
             checks.circumstances = circumstances(directory, reader, log)
-            findings.append(checks.log(nil))
+            let sign = try WriteAheadLog.signOfLoss(disk, directory.wal, scanned, options: WriteAheadLog.Options())
+            findings.append(sign.map(checks.log(inDoubt:)) ?? checks.log(nil))
             let position = DatabasePosition(scanned, meta)
             findings.append(checks.order(position, applied: meta.consistentIndex, hasStart: log.start != nil))
             if let history = log.history(upTo: meta) {
@@ -123,7 +124,7 @@ enum CheckCommand {
             findings.append(checks.v2Keys(v2Key(log, rows)))
         } catch {
             checks.circumstances = circumstances(directory, reader)
-            findings.append(checks.log("\(error)"))
+            findings.append(checks.log(failingWith: error))
         }
         let alarms = try reader.rows(of: .alarm).compactMap { try? AlarmMember(decoding: $0.key) }
         findings += [checks.version(meta), checks.alarms(alarms)]

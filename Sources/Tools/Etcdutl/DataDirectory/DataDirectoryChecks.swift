@@ -12,6 +12,7 @@ import EtcdMessages
 import EtcdRaftMessages
 import EtcdReplica
 import EtcdStateMachine
+import EtcdWAL
 
 struct DataDirectoryChecks {
     /// The path of the data directory, for the suggested repair commands.
@@ -27,6 +28,23 @@ struct DataDirectoryChecks {
     func log(_ failure: String?) -> CheckFinding {
         guard let failure else { return .passed("log", "readable to its end") }
         return .failed("log", naming(failure), repair: remedy(.logDamaged))
+    }
+
+    /// A log that was not found or could not be opened may be sound.
+    func log(failingWith error: any Error) -> CheckFinding {
+        switch error as? WALError {
+        case .noFiles?, .file?, .locked?:
+            let repair = "check --wal-dir, its mount and its permissions. Only if the log is lost for good: \(remedy(.logDamaged))"
+            return .failed("log", naming("\(error)"), repair: repair)
+        default: return log("\(error)")
+        }
+    }
+
+    /// A power failure leaves the same signs, so this is only a warning.
+    func log(inDoubt sign: String) -> CheckFinding {
+        .warned(
+            "log", naming("\(sign), so acknowledged writes may be missing"),
+            repair: circumstances.others == .absent ? "check the last writes after the start" : "start this member after the other voters")
     }
 
     func database(_ problems: [String], sizeBytes: UInt64, _ code: Finding.Code = .databaseUnusable) -> CheckFinding {
