@@ -29,6 +29,12 @@ extension DataDirectory {
         return (outer.map { ($0, outerCopy($0)) } + inner.map { ($0, innerCopy($0, in: member)) }).sorted { $0.0 < $1.0 }
     }
 
+    /// A file that only a member with a log writes; nil if there is none. An interrupted first start leaves no such file.
+    package func remnantOfLog(_ files: any FileSystem) throws(FileError) -> String? {
+        if let name = try ownNames(in: wal, files).first(where: { $0 != "0.tmp" }) { return "\(wal)/\(name)" }
+        return try ownNames(in: snapshots, files).first { $0.hasSuffix(".snap") }.map { "\(snapshots)/\($0)" }
+    }
+
     /// The path of the newest copy; nil if there is none.
     package func newestCopy(_ files: any FileSystem) throws(FileError) -> String? { try copies(files).last?.path }
 

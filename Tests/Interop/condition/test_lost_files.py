@@ -68,11 +68,34 @@ def test_a_member_without_its_log_ends(tmp_path, harm):
         assert member.process.wait(30) == 1 and ".wal: the file was deleted" in member.log()
 
 
-def test_a_deleted_database_and_an_emptied_note_need_no_operator(tmp_path):
+def test_the_only_member_writes_its_deleted_database_back(tmp_path):
+    with Member(tmp_path / "m", extra=["--snapshot-count=5"]) as member:
+        for _ in range(7):
+            member.put("k", RIGHT)
+        member.stop()
+        member.start()
+        database(member.directory).unlink()
+        wait_for(lambda: "wrote it back" in member.log(), 20)
+        member.put("later", "v")
+        member.kill()
+        wait_served(member.start())
+
+
+def test_a_member_heals_beside_the_remnants_of_its_log(tmp_path):
+    with automatic(tmp_path) as cluster:
+        member = cluster.members[2]
+        member.put("k", RIGHT)
+        member.stop()
+        database(member.directory).unlink()
+        segment(member).rename(f"{segment(member)}.broken")
+        wait_served(member.start())
+
+
+def test_a_replaced_database_and_an_emptied_note_need_no_operator(tmp_path):
     with automatic(tmp_path) as cluster:
         member = cluster.leader()
         member.put("k", RIGHT)
-        database(member.directory).unlink()
+        replace(database(member.directory))
         wait_for(lambda: "repaired the database" in member.log())
         wait_served(member)
         member.stop()

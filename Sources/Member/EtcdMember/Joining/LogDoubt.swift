@@ -72,7 +72,7 @@ package struct LogDoubt: Sendable {
         // A removed member has to run to learn of that, and its vote no longer counts.
         if heard.count == others.count || hasMajority || removed.contains(standing.number) { return .start(.settled(floor)) }
         let missing: [String] = others.filter { voter in !heard.contains { $0.number == voter.key } }.map {
-            $0.value.label + (answers[$0.value] == nil ? "" : ", which runs without its log")
+            $0.value.label + (answers[$0.value] == nil ? "" : ", which has lost its log")
         }
         return .wait("waiting for " + missing.joined(separator: " and "))
     }

@@ -166,7 +166,7 @@ package struct Member: ~Copyable {
 
     private mutating func committed(_ reply: CommitReply) {
         switch reply {
-        case .committed(let result):
+        case .committed(let result), .writtenBack(let result):
             state.statistics = result.statistics
             state.replica.committed(result)
         case .pinned(let token, let result): state.replica.pinned(token, result)

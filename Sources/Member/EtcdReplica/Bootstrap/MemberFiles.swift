@@ -41,8 +41,8 @@ package struct MemberFiles: Sendable {
         var failure: BootstrapError?
         if case .damaged(let reason) = situation.note {
             failure = BootstrapError(reason, damage: .log)
-        } else if !situation.hasLog, try hasUsedDatabase {
-            let reason = "\(directory.database) has data, but \(directory.wal) has no WAL. If it is elsewhere, set --wal-dir"
+        } else if !situation.hasLog, let used = try hasUsedDatabase ? directory.database : directory.remnantOfLog(files) {
+            let reason = "\(used) has data, but \(directory.wal) has no WAL. If it is elsewhere, set --wal-dir"
             failure = BootstrapError(reason, damage: .log)
         } else if [.run, .forceNewCluster].contains(StartDecision(situation)) {
             var settings: BootstrapSettings = settings

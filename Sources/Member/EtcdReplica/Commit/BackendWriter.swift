@@ -26,7 +26,7 @@ package enum CommitRequest: Sendable {
     case shrink
     /// Move no pages until the database is replaced, because it is damaged.
     case stopShrinking
-    /// Accept no more changes if a restart would not find the database.
+    /// Check that a restart would find the database.
     case checkFile
     /// Use the free pages of the opened database, which were searched while the member ran.
     case addFreePages([Range<UInt64>])
@@ -56,6 +56,8 @@ extension CommitRequest {
 package enum CommitReply: Sendable {
     case committed(CommitResult)
     case defragmented(UInt64, CommitResult)
+    /// The file had been deleted, and exists again.
+    case writtenBack(CommitResult)
     case defragmentationFailed(UInt64, BBoltError)
     case pinned(UInt64, CommitResult)
     /// The reply to `install`, with the keys in the new database or the reason why they cannot be read.
@@ -141,13 +143,7 @@ package struct BackendWriter: ~Copyable {
                 } catch {
                     replies.append(.shrinkingFailed(error))
                 }
-            case .checkFile:
-                guard !isUnwritable, committer.isLost else { continue }
-                let error = BBoltError.changed(path: path, reason: "the file was deleted, emptied or replaced")
-                // No copy could be received.
-                if (try? fileSystem.exists(parentDirectory(of: path))) == false { throw error }
-                isUnwritable = true
-                replies.append(.unwritable(error))
+            case .checkFile: if !isUnwritable, committer.isLost { replies.append(try fileWasLost()) }
             case .stopShrinking: committer.mayShrink = false
             case .addFreePages(let pages): replies.append(.committed(committer.addFreePages(pages)))
             }
@@ -170,6 +166,26 @@ package struct BackendWriter: ~Copyable {
             isUnwritable = true
             replies.append(.unwritable(error))
         }
+    }
+
+    /// A deleted file is written back, because the open one may be the last copy of the data.
+    private mutating func fileWasLost() throws(BBoltError) -> CommitReply {
+        let directory = parentDirectory(of: path), member = parentDirectory(of: directory)
+        var reason = "the file was deleted, emptied or replaced"
+        if (try? fileSystem.exists(member)) == false { throw .changed(path: path, reason: reason) }
+        do {
+            if try !fileSystem.exists(path) {
+                try fileSystem.createDirectory(directory, mode: 0o700)
+                try fileSystem.syncDirectory(member)
+                let result = try committer.defragment()
+                keyIndexFile.append([], result)
+                return .writtenBack(result)
+            }
+        } catch {
+            reason += ", and cannot be written back (\(error))"
+        }
+        isUnwritable = true
+        return .unwritable(.changed(path: path, reason: reason + ". Before this process stops, save its copy from /proc/PID/fd"))
     }
 
     private var repairFiles: RepairFiles { RepairFiles(fileSystem, snapshotDirectory: parentDirectory(of: path)) }
