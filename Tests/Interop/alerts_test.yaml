@@ -31,6 +31,20 @@ tests:
             exp_annotations: {summary: "The cluster etcd has 2 members, but Prometheus finds fewer."}
       - {eval_time: 125m, alertname: EtcdMemberVanished}
 
+  - name: a difference between members lasts, and damage has another alert
+    interval: 1m
+    input_series:
+      - {series: 'etcd_server_finding{job="etcd", instance="a", code="leases-differ"}', values: 1x20 0x10}
+      - {series: 'etcd_server_finding{job="etcd", instance="b", code="data-differ"}', values: 1x30}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: EtcdMembersDiffer}
+      - eval_time: 18m
+        alertname: EtcdMembersDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a, code: leases-differ}
+            exp_annotations: {summary: "a differs from other members (leases-differ). Its log names the remedy."}
+      - {eval_time: 25m, alertname: EtcdMembersDiffer}
+
   - name: the reserve refuses writes for a while
     interval: 1m
     input_series:

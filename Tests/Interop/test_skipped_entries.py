@@ -5,7 +5,7 @@ import struct
 import pytest
 
 import harness
-from cluster import Cluster, retry
+from cluster import NO_REPAIR, Cluster, retry
 from test_cluster_care import corrupt
 from test_grpc import field
 from test_peer_input import GOOD, ask
@@ -14,6 +14,8 @@ from test_peer_input import GOOD, ask
 def lower_auth_revision(member):
     # With its checksums, the member would not start.
     (member.directory / "member" / "key-index").unlink()
+    member.extra += NO_REPAIR
+    member.health = "/health?serializable=true"
     path = member.directory / "member" / "snap" / "db"
     content, row = path.read_bytes(), b"authRevision" + struct.pack(">Q", 2)
     assert row in content
@@ -46,5 +48,6 @@ def test_only_the_member_that_differs_is_corrupt(tmp_path, damage, words):
         harness.wait_for(lambda: words in victim.log())
         assert victim.post("/v3/kv/range", {"key": harness.b64("key")})[1]["message"] == "etcdserver: unhealthy cluster"
         for member in others:
-            harness.wait_for(lambda member=member: '"hashes":2,"auth-revisions":2' in member.log())
+            harness.wait_for(lambda member=member: "could not be read" in member.log())
+            harness.wait_for(lambda member=member: "are those of a majority" in member.log().split("could not be read")[1])
             assert has_metric(member, "etcd_server_is_corrupt 0") and member.all_keys()

@@ -50,6 +50,11 @@ groups:
         expr: etcd_server_is_corrupt{job="etcd"} == 1
         labels: {severity: critical}
         annotations: {summary: "The data of {{ $labels.instance }} are corrupt. Its log names the remedy."}
+      - alert: EtcdMembersDiffer
+        expr: etcd_server_finding{job="etcd",code=~"data-undecided|members-differ|passwords-differ|leases-differ"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} differs from other members ({{ $labels.code }}). Its log names the remedy."}
       - alert: EtcdAlarm
         expr: max by (job, alarm_type, server_id) (etcd_debugging_server_alarms{job="etcd"}) > 0
         labels: {severity: critical}

@@ -56,6 +56,7 @@ package struct AuthStore: Sendable, Equatable {
     private var roles: [Bytes: Role] = [:]
     /// The permissions of each user from all roles together; kept up to date with `users` and `roles`.
     private var grants: [Bytes: RangeGrants] = [:]
+    private var sums = AuthSums()
 
     package init() {}
 
@@ -63,8 +64,8 @@ package struct AuthStore: Sendable, Equatable {
     package init(isEnabled: Bool, revision: UInt64, users: [User], roles: [Role]) {
         self.isEnabled = isEnabled
         self.revision = revision
-        for user in users { self.users[user.name] = user }
-        for role in roles { self.roles[role.name] = role }
+        for user in users { sums.replace(self.users.updateValue(user, forKey: user.name), with: user) }
+        for role in roles { sums.replace(self.roles.updateValue(role, forKey: role.name), with: role) }
         for user in users { refreshGrants(of: user) }
     }
 
@@ -82,6 +83,10 @@ package struct AuthStore: Sendable, Equatable {
     package func role(_ name: Bytes) -> Role? { roles[name] }
     package var userNames: [Bytes] { users.keys.sorted() }
     package var roleNames: [Bytes] { roles.keys.sorted() }
+
+    /// Members compare this checksum. It covers everything but the passwords.
+    package var sum: UInt64 { sums.rights.value &+ (revision << 1 | (isEnabled ? 1 : 0)) }
+    package var passwordSum: UInt64 { sums.passwords.value }
 
     package func isRoot(_ user: User) -> Bool { user.roles.contains(Self.root) }
 
@@ -130,6 +135,7 @@ package struct AuthStore: Sendable, Equatable {
         if isEnabled && name == Self.root { throw .invalidManagement }
         guard let user = users.removeValue(forKey: name) else { throw .userNotFound }
         grants[user.name] = nil
+        sums.replace(user, with: nil)
         return [AuthRow(table: .users, key: user.name, value: nil), raiseRevision()]
     }
 
@@ -163,7 +169,7 @@ package struct AuthStore: Sendable, Equatable {
     }
 
     private mutating func put(_ user: User) -> [AuthRow] {
-        users[user.name] = user
+        sums.replace(users.updateValue(user, forKey: user.name), with: user)
         refreshGrants(of: user)
         return [AuthRow(table: .users, key: user.name, value: user.encoded), raiseRevision()]
     }
@@ -180,11 +186,12 @@ package struct AuthStore: Sendable, Equatable {
     package mutating func deleteRole(_ name: Bytes) throws(AuthError) -> [AuthRow] {
         if isEnabled && name == Self.root { throw .invalidManagement }
         guard let role = roles.removeValue(forKey: name) else { throw .roleNotFound }
+        sums.replace(role, with: nil)
         var rows = [AuthRow(table: .roles, key: role.name, value: nil)]
         for key in userNames {
             guard var user = users[key], user.hasRole(name) else { continue }
             user.roles.removeAll { $0 == name }
-            users[key] = user
+            sums.replace(users.updateValue(user, forKey: key), with: user)
             refreshGrants(of: user)
             rows.append(AuthRow(table: .users, key: key, value: user.encoded))
         }
@@ -215,7 +222,7 @@ package struct AuthStore: Sendable, Equatable {
     }
 
     private mutating func put(_ role: Role) -> [AuthRow] {
-        roles[role.name] = role
+        sums.replace(roles.updateValue(role, forKey: role.name), with: role)
         refreshGrants(ofAllWith: role.name)
         return [AuthRow(table: .roles, key: role.name, value: role.encoded), raiseRevision()]
     }

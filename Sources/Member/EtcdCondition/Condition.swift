@@ -9,6 +9,8 @@ package struct Condition: Sendable, Equatable {
         case showState
         /// Answer with keys. A damaged file allows it: all members may have one, and the checksums keep wrong rows from clients.
         case read
+        /// Decide who may do what. With other users, it would admit strangers, and acknowledge writes that the others refuse.
+        case authorize
         case apply
         /// Remove compacted rows, and shrink the file. Both rewrite old pages, and a damaged one would stop all writes.
         case compact
@@ -38,13 +40,17 @@ package struct Condition: Sendable, Equatable {
     /// The first entry that the damage keeps from being applied, if one is known.
     package private(set) var unappliableIndex: LogIndex?
     package private(set) var corruption: MemberCorruption?
-    /// A voter with other keys, while no majority says who is right.
+    /// A voter with other data, while no majority says who is right.
     package private(set) var rival: MemberID?
+    /// A difference from other members that forbids nothing.
+    package private(set) var mismatch: Finding.Code?
     /// Missing evidence never counts as good evidence.
     package private(set) var hasConfirmedRows: Bool = false
+    package private(set) var hasConfirmedUsers: Bool = false
     package private(set) var awaitsCopy: Bool = false
     private var usability: Usability = .writable
     private var hasMissedEntry: Bool = false
+    private var areUsersIncomparable: Bool = false
     private var isOnlyVoter: Bool = false
     private var hasAlarm: Bool = false
 
@@ -59,13 +65,16 @@ package struct Condition: Sendable, Equatable {
             found(problem, .readable)
             unappliableIndex = unappliableIndex ?? index
         case .rows(let areConfirmed): hasConfirmedRows = areConfirmed
+        case .users(let areConfirmed): hasConfirmedUsers = areConfirmed
+        case .usersIncomparable: areUsersIncomparable = true
         case .outvoted(let found): differs(found)
         case .missedEntry(let found):
             differs(found)
             hasMissedEntry = true
         // Equal keys say nothing about later revisions, or about users and roles.
         case .agreed(let revision): if revision >= corruption?.revision ?? 0 { forgetComparisons() }
-        case .undecided(let differing): rival = differing
+        case .rival(let id): rival = id
+        case .mismatch(let code): mismatch = corruption == nil ? code : nil
         case .voters(let isAlone):
             if isAlone, !isOnlyVoter { forgetComparisons() }
             isOnlyVoter = isAlone
@@ -78,28 +87,40 @@ package struct Condition: Sendable, Equatable {
     private mutating func found(_ problem: String, _ left: Usability) { (damage, usability) = (damage ?? problem, max(usability, left)) }
 
     private mutating func differs(_ found: MemberCorruption) {
-        if corruption == nil || found == .authRevision { corruption = found }
-        rival = nil
+        corruption = MemberCorruption(
+            revision: found.isOfUsers ? found.revision : corruption?.revision ?? found.revision,
+            hasOtherRevision: found.hasOtherRevision || corruption?.hasOtherRevision == true)
+        (rival, mismatch) = (nil, nil)
     }
 
-    private mutating func forgetComparisons() { (corruption, rival, hasMissedEntry) = (nil, nil, false) }
+    private mutating func forgetComparisons() { (corruption, rival, mismatch, hasMissedEntry) = (nil, nil, nil, false) }
 
     package func allows(_ act: Act) -> Bool {
         switch act {
         case .showState: usability != .nothing
         case .read, .saveChecksums: corruption == nil
+        case .authorize: corruption?.isOfUsers != true
         case .apply: usability == .writable && !awaitsCopy
         case .copyFile, .compact: damage == nil
         case .vouch: damage == nil && corruption == nil
         // A follower with this member's snapshot would decide a dispute by copying one side.
-        case .lead: isUnsuspected && (hasConfirmedRows || rival == nil)
-        case .giveCopy: isUnsuspected && (hasConfirmedRows || isOnlyVoter)
-        // Two members with the same damage outvote a sound one, so a majority never overrules confirmed checksums.
-        case .takeCopy: damage != nil || (corruption != nil && corruption != .authRevision && !hasConfirmedRows)
+        case .lead: isUnsuspected && (isConfirmed || rival == nil)
+        case .giveCopy: isUnsuspected && isConfirmed
+        case .takeCopy: damage != nil || yieldsToMajority
         // Checksums that have found the cause are right. Without confirmed ones, a start would give way to a majority that may be wrong.
-        case .keepChecksums: corruption == nil || damage != nil || hasConfirmedRows
+        case .keepChecksums: damage != nil || !yieldsToMajority
         }
     }
+
+    /// Two members with the same damage outvote a sound one, so a majority never overrules confirmed checksums. And another revision may
+    /// belong to another history, which no copy must replace.
+    private var yieldsToMajority: Bool {
+        guard let corruption, !corruption.hasOtherRevision else { return false }
+        return corruption.isOfUsers ? !hasConfirmedUsers : !hasConfirmedRows
+    }
+
+    /// Whether a checksum or a majority speaks for all data that the voters can compare.
+    package var isConfirmed: Bool { hasConfirmedRows && (hasConfirmedUsers || areUsersIncomparable && mismatch != .dataUndecided) }
 
     /// Whether nothing speaks against the data. They may still lack a confirmation.
     package var isUnsuspected: Bool { allows(.vouch) && allows(.apply) && !hasAlarm }
@@ -110,7 +131,7 @@ package struct Condition: Sendable, Equatable {
     /// The kind of `cause`.
     package var code: Finding.Code? {
         if damage != nil { return usability == .nothing ? .databaseUnusable : .databaseDamaged }
-        guard let corruption else { return nil }
-        return hasConfirmedRows && !hasMissedEntry && corruption != .authRevision ? .dataDisputed : .dataDiffer
+        guard corruption != nil else { return nil }
+        return yieldsToMajority || hasMissedEntry ? .dataDiffer : .dataDisputed
     }
 }

@@ -6,14 +6,21 @@ package import EtcdBase
 package struct MemberCorruption: Sendable, Equatable {
     /// The majority had other keys at this revision.
     package let revision: Int64
+    /// Whether the majority had another revision after the same entry. So do members that were restored from different files.
+    package let hasOtherRevision: Bool
 
-    package init(revision: Int64) { self.revision = revision }
+    package init(revision: Int64, hasOtherRevision: Bool = false) {
+        self.revision = revision
+        self.hasOtherRevision = hasOtherRevision
+    }
 
-    /// The majority had a higher auth revision. No hash of keys can disprove that, so its revision is one that no store reaches.
-    package static let authRevision: MemberCorruption = MemberCorruption(revision: .max)
+    /// The majority had other users or roles. No hash of keys can disprove that, so its revision is one that no store reaches.
+    package static let users: MemberCorruption = MemberCorruption(revision: .max)
+
+    package var isOfUsers: Bool { revision == Self.users.revision }
 
     package var cause: String {
-        "its " + (self == .authRevision ? "users and roles" : "keys at revision \(revision)") + " differ from those of a majority"
+        "its " + (isOfUsers ? "users and roles" : "keys at revision \(revision)") + " differ from those of a majority"
     }
 }
 
@@ -29,14 +36,20 @@ package enum Evidence: Sendable, Equatable {
     case unappliable(LogIndex, String)
     /// Whether no row has a checksum that was made from the file and that no majority has confirmed since.
     case rows(areConfirmed: Bool)
+    /// The same for authentication, users and roles.
+    case users(areConfirmed: Bool)
+    /// A majority has the same keys, but runs releases that cannot compare users and roles.
+    case usersIncomparable
 
     case outvoted(MemberCorruption)
     /// The same, after this member has skipped an entry. Checksums say nothing about what was never written.
     case missedEntry(MemberCorruption)
-    /// A majority has the same keys at this revision.
+    /// A majority has the same keys at this revision. `Int64.max` stands for the newest keys together with the users and roles.
     case agreed(revision: Int64)
-    /// A comparison has found no majority. It names a voter with other keys, if there is one.
-    case undecided(differing: MemberID?)
+    /// A voter with other data than this leader, while no majority says who is right.
+    case rival(MemberID?)
+    /// The last comparison has found a difference that does not make this member corrupt.
+    case mismatch(Finding.Code?)
     /// Whether this member is the only voter, and so the majority.
     case voters(isAlone: Bool)
     /// Whether the alarm CORRUPT names this member.

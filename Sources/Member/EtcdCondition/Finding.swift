@@ -16,9 +16,20 @@ package struct Finding: Sendable, Equatable {
         case dataDiffer = "data-differ"
         /// A majority has other data, but this member's may be the right ones.
         case dataDisputed = "data-disputed"
+        /// Members have different keys or users, and no majority says who is right.
+        case dataUndecided = "data-undecided"
+        case membersDiffer = "members-differ"
+        case passwordsDiffer = "passwords-differ"
+        case leasesDiffer = "leases-differ"
         /// The alarm can rest on the word of one leader.
         case corruptAlarm = "corrupt-alarm"
         case memberSilent = "member-silent"
+
+        /// Those that a member with a client port reports about itself.
+        package static let ofRunningMember: [Code] = [
+            .dataDiffer, .dataDisputed, .dataUndecided, .databaseDamaged, .databaseUnusable, .leasesDiffer, .membersDiffer,
+            .passwordsDiffer,
+        ]
 
         /// The field of a `Status` response that has a member's code. Its number is far from etcd's.
         package static let statusField: Int = 1003
@@ -35,6 +46,19 @@ package struct Finding: Sendable, Equatable {
         self.code = code
         self.cause = cause
         remedy = Remedy(code, circumstances)
+    }
+
+    /// The finding for `Condition.mismatch`.
+    package init(mismatch code: Code, _ circumstances: Circumstances) {
+        let part: String =
+            switch code {
+            case .membersDiffer: "voters and learners"
+            case .passwordsDiffer: "hashes of passwords"
+            case .leasesDiffer: "leases"
+            default: "keys or users"
+            }
+        let doubt: String = code == .dataUndecided ? ", and no majority shows which are right" : ""
+        self.init(code, cause: "its \(part) differ from those of other members\(doubt)", circumstances)
     }
 }
 

@@ -10,6 +10,9 @@ package struct Remedy: Sendable, Equatable {
         case startVoters
         /// Only a person can tell whose data are right.
         case compare
+        case compareMembers
+        case setPasswords
+        case compareLeases
         case replace
         /// `member replace` would give a read replica a vote.
         case addReplicaAgain
@@ -23,7 +26,11 @@ package struct Remedy: Sendable, Equatable {
         package init(_ code: Finding.Code, _ circumstances: Circumstances) {
             self =
                 switch (code, circumstances.others) {
-                case (.dataDisputed, _), (.corruptAlarm, _): .compare
+                case (.dataUndecided, .tooFew): .startMembers
+                case (.dataDisputed, _), (.dataUndecided, _), (.corruptAlarm, _): .compare
+                case (.membersDiffer, _): .compareMembers
+                case (.passwordsDiffer, _): .setPasswords
+                case (.leasesDiffer, _): .compareLeases
                 case (.logInDoubt, _): .startVoters
                 case _ where circumstances.repairsItself: .wait
                 case (_, .sound), (_, .unknown): circumstances.isReadReplica ? .addReplicaAgain : .replace
@@ -82,6 +89,10 @@ extension Remedy.Action {
             "Start the other voters, and keep this member's data. Only if one of them has lost its data for good, start this member once "
                 + "with --initial-cluster-state=existing"
         case .compare: "Keep this member's data, which may be the only right ones, and compare the members' keys (\(Finding.manual))"
+        case .compareMembers: "Add and remove no member, and compare the list of members at each endpoint (\(Finding.manual))"
+        case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
+        case .compareLeases:
+            "Give all members the same --election-timeout, which sets the shortest lease. The difference ends with the leases that differ"
         case .replace: "Replace this member with `etcdctl member replace`"
         case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
         case .repairKeys: "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`"
@@ -96,7 +107,9 @@ extension Remedy.Action {
         case .startVoters: "the writes that only these two members had"
         case .restoreBackup: "the writes after the backup"
         case .restoreDatabase: "the last writes, which only the log had"
-        case .wait, .startMembers, .compare, .replace, .addReplicaAgain, .repairKeys, .repairOthers: nil
+        case .wait, .startMembers, .compare, .compareMembers, .setPasswords, .compareLeases, .replace, .addReplicaAgain, .repairKeys,
+            .repairOthers:
+            nil
         }
     }
 }
@@ -118,6 +131,9 @@ extension Circumstances {
         case .startMembers: ["etcdctl endpoint health --cluster"]
         case .repairOthers: ["etcdctl endpoint status --cluster -w table"]
         case .compare: ["etcdctl endpoint hashkv --cluster -w table"]
+        case .compareMembers: ["etcdctl member list --consistency=s -w table"]
+        case .setPasswords: ["etcdctl user list"]
+        case .compareLeases: ["etcdctl lease list"]
         case .replace: ["etcdctl member replace" + argument(name, peers)]
         case .addReplicaAgain: ["etcdctl member remove \(hexadecimal(id))", "etcdctl member add" + argument(name, " --learner" + peers)]
         case .repairKeys: ["etcdutl repair-keys" + flag("data-dir", paths.data) + flag("wal-dir", paths.wal) + backup]

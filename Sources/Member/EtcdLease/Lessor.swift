@@ -33,6 +33,8 @@ package struct Lessor: Sendable {
     /// How often a primary proposes a checkpoint of a lease's remaining time; nil for never.
     package private(set) var checkpointInterval: Duration?
     package private(set) var leases = SegmentedDictionary<LeaseID, Lease>()
+    /// Members compare this checksum of the leases' IDs and granted times.
+    package private(set) var sum = SetSum()
     private var attachments = SegmentedDictionary<Bytes, LeaseID>()
     private var deadlines = DeadlineQueue()
     /// The times at which checkpoints of leases are due. A time that differs from its lease's `checkpointDue` is outdated.
@@ -68,6 +70,7 @@ package struct Lessor: Sendable {
             scheduleCheckpoint(&lease, now: now)
         }
         leases[id] = lease
+        sum.insert(UInt64(bitPattern: id), UInt64(bitPattern: lease.grantedTTL))
         return lease
     }
 
@@ -75,6 +78,7 @@ package struct Lessor: Sendable {
     package mutating func revoke(_ id: LeaseID) throws(LeaseError) -> Lease {
         guard let lease = leases.removeValue(forKey: id) else { throw .notFound }
         for key in lease.keys { attachments[key] = nil }
+        sum.remove(UInt64(bitPattern: id), UInt64(bitPattern: lease.grantedTTL))
         return lease
     }
 
@@ -309,6 +313,7 @@ package struct Lessor: Sendable {
         var lease = lease
         lease.grantedTTL = max(lease.grantedTTL, minimumTTL)
         leases[lease.id] = lease
+        sum.insert(UInt64(bitPattern: lease.id), UInt64(bitPattern: lease.grantedTTL))
     }
 
     /// All leases and their deadlines, unordered.

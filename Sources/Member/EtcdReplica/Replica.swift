@@ -299,7 +299,7 @@ package struct Replica: ~Copyable {
 
     /// Whether a leader's database had entries that Raft has not delivered yet. Raft's configuration may then be older than the
     /// state, so that the two cannot form a snapshot.
-    var isConfigurationBehind: Bool { apply.appliedIndex >= nextEntryIndex }
+    package var isConfigurationBehind: Bool { apply.appliedIndex >= nextEntryIndex }
 
     /// The first entry that Raft has delivered or will deliver, and that is not finished.
     var nextEntryIndex: LogIndex { waiting.first?.entries.first?.index ?? consensus.applied + 1 }

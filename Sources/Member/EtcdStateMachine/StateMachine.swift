@@ -35,14 +35,13 @@ package struct StateMachine: ~Copyable {
     /// The last applied entry with data. It identifies the history of this state: other entries can have the same index and term, for
     /// example after the data directory was replaced with an older copy. Nil after a leader's snapshot.
     package var lastRequest: Entry?
-    /// The last entry that could not be applied; nil if there was none since the start, or since a leader's snapshot.
-    package private(set) var lastSkippedIndex: LogIndex?
     /// The database's size after the last commit, for the quota.
     package var databaseSizeBytes: UInt64 = 0
     /// The operations of the applied requests since the process started.
     package internal(set) var operations = OperationCounts()
     var events: [StateEvent] = []
     var progress = EntryProgress()
+    var marks = StateMarks()
     /// For each lease, the last successful check of a permission for all its keys.
     var leaseChecks = SegmentedDictionary<LeaseID, LeaseCheck>()
 
@@ -101,6 +100,7 @@ package struct StateMachine: ~Copyable {
         if !isStored {
             backend.setConsistentIndex(entry.index, term: entry.term)
             if !entry.data.isEmpty { lastRequest = entry }
+            recordMark(hasChangedMembers: entry.type != .normal)
         }
         swap(&applied.events, &events)
         swap(&applied.changes, &progress.changes)
@@ -179,7 +179,6 @@ package struct StateMachine: ~Copyable {
 
     /// Reports that the current entry cannot be applied.
     mutating func skip(_ reason: String) {
-        lastSkippedIndex = progress.index
         events.append(.malformedEntry(index: progress.index, reason: reason))
     }
 

@@ -79,7 +79,6 @@ extension MemberHost {
         case .malformedEntry(let index, let reason):
             metrics.skippedEntries += 1
             logger.error("an entry of the log could not be read", [.uint("index", index), .error(reason)])
-            peerComponents?.selfCheck.compareAfterSkip()
         case .v2KeyIgnored(let key):
             logger.warn(
                 "the cluster has keys of the v2 API, which this member does not keep: store them elsewhere and delete them before "

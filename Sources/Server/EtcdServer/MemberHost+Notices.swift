@@ -84,13 +84,18 @@ extension MemberHost {
         case .compactionHashed(let hash): write(hash)
         case .compacted(let report): write(report)
         case .membershipChangeRefused(let change): logger.write(change, localID: memberID)
-        case .corruptionChanged(let corruption):
-            if !condition.allows(.keepChecksums) { threads.keyIndexFile?.discard() }
-            peerComponents?.selfCheck.corruptionChanged(corruption)
+        case .corruptionChanged(let corruption): corruptionChanged(corruption)
         case .remedyChanged(let finding): logger.warn("the remedy for this member has changed", [.error(finding.cause)] + finding.fields)
         case .rowsConfirmed: upkeep?.saveConfirmation()
-        case .keysAgreed(let hash):
-            logger.info("the keys of this member are those of a majority", [.int("revision", hash.revision), .uint("hash", hash.hash)])
+        case .keysAgreed(let revision, let hash):
+            logger.info("the keys of this member are those of a majority", [.int("revision", revision), .uint("hash", hash)])
+        case .mismatchChanged(let finding?): logger.warn("this member differs from others", [.error(finding.cause)] + finding.fields)
+        case .mismatchChanged(nil): logger.info("this member no longer differs from others")
+        case .comparedAfterSkip(let voters, let answers): write(comparisonAfterSkip: answers, voters: voters)
+        case .staleAlarmEnds(let alarm):
+            logger.warn(
+                "disarming an alarm, because its cause is gone",
+                [.string("alarm", alarm.alarm.name), .string("member-id", hexadecimal(alarm.memberID))])
         case .repair(let event): write(event)
         case .invalidToken(let token): logger.writeInvalidToken(token)
         case .loginRefused(let user, let error): logger.writeRefusedLogin(user, error)

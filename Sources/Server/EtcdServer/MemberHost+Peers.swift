@@ -3,6 +3,8 @@
 import Dispatch
 import EtcdBBolt
 import EtcdBase
+import EtcdCondition
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMember
 import EtcdMembership
@@ -26,7 +28,7 @@ struct PeerComponents {
     let forwarder: LeaderConnection
     let versions: VersionMonitor
     let corruption: CorruptionMonitor
-    let selfCheck: SelfCheck
+    let corruptionNote: CorruptionNote
     var heartbeats = HeartbeatMonitor()
     let pool: NIOThreadPool
     var keeper: MembershipKeeper?
@@ -59,10 +61,18 @@ extension MemberHost {
         settings.role = state.settings.role.text
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)
         let corruption = CorruptionMonitor(self)
+        let note = CorruptionNote(path: configuration.layout.corruptionNote, pool)
+        if let revision = note.revision, membership.voters.map(\.id) != [memberID] {
+            // The event loop has not begun its first iteration yet, so this needs no other call.
+            iterations.add(.evidence(.outvoted(MemberCorruption(revision: revision))))
+        } else {
+            // This member may have become the only voter.
+            note.remove()
+        }
         peerComponents = PeerComponents(
             history: HistoryKeeper(self, pool),
             transport: transport, inbox: inbox, routes: PeerRoutes(self), forwarder: LeaderConnection(self),
-            versions: VersionMonitor(self), corruption: corruption, selfCheck: SelfCheck(self, corruption, pool), pool: pool)
+            versions: VersionMonitor(self), corruption: corruption, corruptionNote: note, pool: pool)
         // Members of a cluster that this one joins send messages at once, long before the log or a snapshot names them.
         for member in remotes where member.id != memberID { transport.addPeer(member.id, urls: member.peerURLs) }
         addMembersAsPeers()

@@ -36,6 +36,10 @@ extension MemberHost {
         request(.sendCopy(wanted)) { if case .copy(let answer) = $0 { finish(answer) } }
     }
 
+    func digest(at index: LogIndex, _ finish: @escaping (DigestAnswer) -> Void) {
+        request(.digest(index: index)) { if case .digest(let answer) = $0 { finish(answer) } }
+    }
+
     /// - Parameter finish: gets nil if the token is invalid, or if the member has failed.
     func findUser(ofToken token: String, _ finish: @escaping (String?) -> Void) {
         if lifecycle.ignoresEvents { return finish(nil) }

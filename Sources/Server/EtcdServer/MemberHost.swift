@@ -127,7 +127,6 @@ final class MemberHost {
         if configuration.featureGates.isEnabled(.compactHashCheck), compactCheck > .zero {
             schedule.every(compactCheck) { self.peerComponents?.corruption.checkCompactions() }
         }
-        schedule.every(SelfCheck.interval) { self.peerComponents?.selfCheck.run() }
         if downgradeCheck > .zero { schedule.every(downgradeCheck) { self.peerComponents?.versions.endDowngrade() } }
         let housekeeper = Housekeeper(configuration, logger)
         schedule.every(Housekeeper.interval) { housekeeper.step(requests: self.metrics.clientEvents, applied: self.appliedIndex) }
@@ -342,6 +341,8 @@ extension MemberHost {
     var condition: Condition { state.condition }
     /// Tells the reader of a log line about damaged data what to do.
     var advice: [LogField] { state.finding?.fields ?? [] }
+    /// The findings that do not count as damage.
+    var warnings: [Finding] { [state.mismatch].compactMap(\.self) }
 }
 
 extension Finding {

@@ -6,6 +6,7 @@ import EtcdBBolt
 import EtcdBackupThread
 import EtcdBase
 import EtcdClientListener
+import EtcdCondition
 import EtcdLease
 import EtcdMVCC
 import EtcdMember
@@ -56,6 +57,9 @@ extension MemberMetrics {
         page.gauge("etcd_server_is_leader", raft.role == .leader ? 1 : 0)
         page.gauge("etcd_server_is_learner", member.membership.isLocalLearner ? 1 : 0)
         page.gauge("etcd_server_is_corrupt", member.isCorrupt ? 1 : 0)
+        page.family(
+            "etcd_server_finding", "gauge",
+            Finding.Code.ofRunningMember.map { (MetricPage.label("code", $0.rawValue), member.findings.contains($0) ? 1 : 0) })
         page.gauge("etcd_server_unconfirmed_rows", member.unconfirmedRows)
         page.gauge("etcd_server_is_repairing", member.repair.isRunning ? 1 : 0)
         page.counter("etcd_server_repairs_total", member.repair.repairs)

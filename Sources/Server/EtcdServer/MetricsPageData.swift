@@ -28,6 +28,7 @@ struct MetricsPageData: Sendable {
     let membership: Membership
     let alarms: AlarmSet
     let isCorrupt: Bool
+    let findings: [Finding.Code]
     let unconfirmedRows: Int
     let repair: RepairStatus
     let authRevision: UInt64
@@ -66,6 +67,7 @@ struct MetricsPageData: Sendable {
         membership = member.membership
         alarms = member.alarms
         isCorrupt = !member.condition.allows(.vouch)
+        findings = ([member.state.finding].compactMap(\.self) + member.warnings).map(\.code)
         unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount
         repair = member.services.repairStatus
         authRevision = member.state.authRevision

@@ -38,7 +38,7 @@ extension StatusPageData {
     var findings: [StatusFinding] {
         let all: [[StatusFinding]] = [
             leaderFindings, diskFindings, alarmFindings, members.flatMap(reportedFindings), repairFindings, quotaFindings, contactFindings,
-            members.compactMap(backupFinding), progressFindings,
+            members.flatMap(warningFindings), members.compactMap(backupFinding), progressFindings,
         ]
         return StatusFinding.Severity.allCases.flatMap { severity in all.joined().filter { $0.severity == severity } }
     }
@@ -149,6 +149,12 @@ extension StatusPageData {
         return found + [
             StatusFinding(severity: .warning, title: title, text: sentences.map { "\($0)." }.joined(separator: " "), commands: commands)
         ]
+    }
+
+    private func warningFindings(_ member: Member) -> [StatusFinding] {
+        (member.report?.warnings ?? []).map {
+            StatusFinding(severity: .warning, title: "\(member.name) reports a problem: \($0.code)", text: $0.text, commands: $0.commands)
+        }
     }
 
     private func backupFinding(_ member: Member) -> StatusFinding? {

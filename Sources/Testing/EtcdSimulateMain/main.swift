@@ -88,7 +88,7 @@ for seed in first..<first + seeds {
             + "acknowledged \(counts.acknowledged) reads \(counts.reads) unknown \(counts.unknown) elections \(counts.elections) "
             + "crashes \(counts.crashes) stops \(counts.stops) with key index \(counts.startsWithKeyIndex)+\(counts.startsWithOlderKeyIndex) disk \(counts.diskErrors) snapshots \(counts.snapshotsSent)/\(counts.snapshotsInstalled) "
             + "members +\(counts.membershipChanges) -\(counts.removals) learners \(counts.learners) promoted \(counts.promotions) expired \(counts.leasesExpired) checkpoints \(counts.leaseCheckpoints) defragmented \(counts.defragmentations) shrunk \(counts.shrunkFiles) watched \(counts.watchEvents) progress \(counts.watchProgress) walks \(counts.catchUpScans) locks \(counts.locks) kept alive \(counts.keepAlives) by followers \(counts.followerKeepAlives) "
-            + "logins \(counts.logins) access changes \(counts.accessChanges) refused \(counts.refusals) repaired \(counts.repairs)/\(counts.damages)"
+            + "logins \(counts.logins) access changes \(counts.accessChanges) refused \(counts.refusals) repaired \(counts.repairs)/\(counts.damages) agreed \(counts.agreements) disputed \(counts.settledDisputes)"
     )
     if joining != nil {
         print(

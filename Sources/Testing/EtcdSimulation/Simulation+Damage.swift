@@ -1,7 +1,7 @@
 // Damages the database of one member, and carries the questions with which members compare their keys and ask for copies.
 //
 // The checkers stay as strict as ever for all that clients get. Only the promise's exception is made: while the damaged member has
-// unconfirmed rows, clients avoid it, and its snapshots for Raft get lost. Nothing can tell it that these rows are wrong.
+// unconfirmed rows or users, clients avoid it, and its snapshots for Raft get lost. Nothing can tell it that these are wrong.
 
 import EtcdBase
 import EtcdCondition
@@ -23,8 +23,10 @@ package enum DatabaseDamage: String, Sendable, CaseIterable {
     case lostPages
     /// The member stops, and its file is removed or overwritten.
     case lostFile
-    /// The member stops, values change, and their checksums are lost. Only hashes show this.
+    /// The member stops, values change, and their checksums are lost. Only a comparison shows this.
     case lostChecksums
+    /// The same for authentication, users and roles.
+    case flippedUsers
 }
 
 /// A query on its way to another member, and later its answer on the way back.
@@ -60,7 +62,7 @@ extension Simulation {
         counts.damages += 1
         if victim.isLeader { counts.damagedLeaders += 1 }
         if counts.damages == 1 { scheduler.schedule(.damageDatabase, after: .milliseconds(.random(in: 300...4000, using: &rng))) }
-        if damage == .lostFile || damage == .lostChecksums {
+        if [.lostFile, .lostChecksums, .flippedUsers].contains(damage) {
             shutDown(victim)
             // After a long time, it would get the leader's snapshot instead of a copy.
             if settings.seed % 4 != 0 { scheduler.schedule(.restart(slot: victim.slot), after: .milliseconds(1)) }
@@ -78,12 +80,33 @@ extension Simulation {
         case .lostChecksums:
             try? victim.disk.remove("d/member/key-index")
             for offset in offsets { flip(offset, victim) }
+        case .flippedUsers:
+            try? victim.disk.remove("d/member/key-index")
+            // The last byte of a setting, or a letter in the name of a user or a role.
+            let marks: [(text: String, offset: Int)] = [("authEnabled", 11), ("authRevision", 19), ("\u{1a}\u{4}root", 3)]
+            guard let mark = marks.filter({ !self.offsets(of: $0.text, victim).isEmpty }).randomElement(using: &rng) else { return }
+            for offset in self.offsets(of: mark.text, victim) {
+                _ = victim.disk.flipBit(of: Self.databasePath, at: UInt64(offset + mark.offset), bit: 0)
+            }
         }
     }
 
+    /// Follows the manual for disputed data. A member that has applied entries to wrong data can have another revision than the majority,
+    /// and then does not repair itself. Any other dispute is a fault.
+    func settleDispute(of member: SimulatedMember) {
+        guard member.isVictim, member.state?.finding?.code == .dataDisputed, member.state?.condition.corruption?.hasOtherRevision == true
+        else { return }
+        counts.settledDisputes += 1
+        crash(member, "an operator moves its database away")
+        try? member.disk.remove(Self.databasePath)
+        try? member.disk.syncDirectory(parentDirectory(of: Self.databasePath))
+    }
+
     /// Where the values of clients begin in the file, in used and in free pages.
-    private func valueOffsets(_ member: SimulatedMember) -> [Int] {
-        let (file, mark) = ((try? member.disk.contents(of: Self.databasePath))?.array ?? [], Array("value-".utf8))
+    private func valueOffsets(_ member: SimulatedMember) -> [Int] { offsets(of: "value-", member) }
+
+    private func offsets(of text: String, _ member: SimulatedMember) -> [Int] {
+        let (file, mark) = ((try? member.disk.contents(of: Self.databasePath))?.array ?? [], Array(text.utf8))
         return file.indices.filter { file[$0] == mark[0] && file[$0...].starts(with: mark) }
     }
 
@@ -119,13 +142,13 @@ extension Simulation {
         }
     }
 
-    /// No member is left with damage, known or not.
+    /// No member is left with damage, known or not, and each has had its data confirmed.
     func checkRepaired(_ member: SimulatedMember) throws(Violation) {
         guard settings.damage != nil, let state = member.state else { return }
-        let problem = state.condition.cause
-        guard problem == nil, !state.replica.hasStoppedApplying, state.condition.hasConfirmedRows else {
+        let problem = state.condition.cause ?? state.mismatch?.cause
+        guard problem == nil, !state.replica.hasStoppedApplying, state.condition.isConfirmed else {
             let status = member.running?.services.repairStatus.state ?? .none
-            throw Violation(checker: "repair", text: "at the end \(member.name) has \(problem ?? "unconfirmed rows"): \(status)")
+            throw Violation(checker: "repair", text: "at the end \(member.name) has \(problem ?? "unconfirmed data"): \(status)")
         }
     }
 
@@ -144,12 +167,23 @@ extension Simulation {
             !network.isCut(target.slot, transit.source)
         else { return }
         switch transit.query.query {
-        case .hash(let revision):
-            let hash = state.condition.allows(.showState) ? try? state.view.hashKV(revision) : nil
-            answer(number, hash.map(PeerAnswer.hash) ?? .none)
-        case .copy(let request):
-            target.post(.request(number, .sendCopy(request)))
-            scheduleIteration(target)
+        case .digest where !settings.knowsDigests(slot: target.slot): answer(number, .digest(.refused(.unsupported)))
+        case .digest(let index): target.post(.request(number, .digest(index: index)))
+        case .hash where !state.condition.allows(.showState): answer(number, .none)
+        case .hash(let revision, _): target.post(.request(number, .hash(state.view, revision: revision)))
+        case .copy(let request): target.post(.request(number, .sendCopy(request)))
+        }
+        scheduleIteration(target)
+    }
+
+    /// Does nothing unless the response is for a query.
+    func answer(_ number: UInt64, _ response: HostResponse, of member: SimulatedMember) {
+        switch response {
+        case .copy(let copy): answer(number, .copy(copy))
+        case .digest(let digest): answer(number, .digest(digest))
+        case .hash(let outcome):
+            answer(number, .hash(DataSummary(revision: member.state?.view.latestRevision ?? 0, hash: try? outcome.get())))
+        default: break
         }
     }
 

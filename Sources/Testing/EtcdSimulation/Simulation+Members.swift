@@ -72,7 +72,7 @@ extension Simulation {
             tokenKind: settings.tokenKind, tokenLifetime: Self.tokenLifetime)
         result.automaticCheckpointInterval = Self.checkpointInterval
         result.role = role(of: member) ?? MemberRole()
-        if settings.damage != nil { (result.repairsDatabase, result.comparisonInterval) = (true, .seconds(10)) }
+        (result.repairsDatabase, result.comparisonInterval) = (settings.damage != nil, .seconds(10))
         return result
     }
 
@@ -285,6 +285,7 @@ extension Simulation {
         // This stands for the daily check, which finds the damage that no client reads.
         if member.isVictim, now >= member.nextDatabaseCheck { checkDatabase(member) }
         scheduleIteration(member)
+        settleDispute(of: member)
     }
 
     private func recordConnections(of member: SimulatedMember) {
@@ -395,7 +396,7 @@ extension Simulation {
         for (token, request) in effects.forwardedRequests { forward(request, token, from: member) }
         for (number, response) in effects.forwardedResponses { respond(number, response) }
         for query in effects.queries { send(query, from: member) }
-        for case (let token, .copy(let copyAnswer)) in effects.hostResponses { answer(token, .copy(copyAnswer)) }
+        for (token, response) in effects.hostResponses { answer(token, response, of: member) }
         for case (let token, .finished(let problem)) in effects.hostResponses {
             finished(DatabaseTask(rawValue: token), problem, of: member)
         }
@@ -417,13 +418,16 @@ extension Simulation {
             counts.stallTransfers += 1
             record("\(member.name) transfers to \(hexadecimal(target)) because its disk hangs")
         case .leadershipSettled where settings.damage != nil:
-            // Members compare their keys only in a cluster with a version.
+            // After a compaction, members compare their hashes only in a cluster with a version.
             member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))
         case .repair(let event): try handle(event, of: member)
         case .corruptionChanged(let corruption?):
             guard member.isVictim else {
                 throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
             }
+        case .mismatchChanged(let finding?) where !members.contains(where: \.isVictim):
+            throw Violation(checker: "repair", text: "all members are sound, but \(member.name) says: \(finding.cause)")
+        case .keysAgreed: counts.agreements += 1
         case .quotaExceeded: counts.alarmsRaised += 1
         case .quota(.alarmEnds): counts.alarmsEnded += 1
         case .event(.memberRemoved(let id, _)):

@@ -124,7 +124,7 @@ package struct SimulationSettings: Sendable {
     package var checksReconfiguration = false
     /// The kind of token that clients get when they log in. `.none`: authentication is never enabled.
     package var tokenKind = TokenKind.none
-    /// What happens to the database of one member, up to twice. Members then compare their keys and repair themselves.
+    /// What happens to the database of one member, up to twice. Members then repair themselves.
     package var damage: DatabaseDamage?
     /// If set, the members start with `--initial-cluster-state=auto`, and no operator changes them.
     package var joining: JoiningPlan?
@@ -135,6 +135,9 @@ package struct SimulationSettings: Sendable {
     package init(seed: UInt64) {
         self.seed = seed
     }
+
+    /// In some runs with damaged keys, members answer like an earlier release, so that hashes have to decide.
+    func knowsDigests(slot: Int) -> Bool { damage == nil || damage == .flippedUsers || seed % 3 != 0 || slot == 0 }
 
     /// The settings of a short run with frequent faults, which tests then adjust.
     package static func short(seed: UInt64, seconds: Int = 4, members: Int = 3) -> SimulationSettings {
@@ -149,6 +152,7 @@ package struct SimulationSettings: Sendable {
     package static func damaged(_ damage: DatabaseDamage, seed: UInt64) -> SimulationSettings {
         var settings = short(seed: seed, seconds: 7)
         (settings.damage, settings.catchUpSeconds) = (damage, 40)
+        if damage == .flippedUsers { settings.tokenKind = seed % 4 < 2 ? .simple : .signed }
         return settings
     }
 
@@ -270,6 +274,10 @@ package struct SimulationCounts: Sendable, Hashable {
     /// Databases that a copy has replaced, and those among them that were kept.
     package var repairs = 0
     package var keptDatabases = 0
+    /// Comparisons in which a majority had the member's data.
+    package var agreements = 0
+    /// Outvoted members with another revision, for which an operator has decided.
+    package var settledDisputes = 0
     package var diskErrors = 0
     package var partitions = 0
     package var transfers = 0

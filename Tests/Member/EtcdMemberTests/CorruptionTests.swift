@@ -13,36 +13,6 @@ import Testing
 
 @Suite("Corruption")
 struct CorruptionTests {
-    private static func hash(_ hash: UInt32, after compactRevision: Int64 = 3, at revision: Int64 = 7) -> HashKVResult {
-        HashKVResult(hash: hash, compactRevision: compactRevision, revision: revision)
-    }
-
-    @Test("only a majority of the voters decides whether a member is corrupt")
-    func verdicts() {
-        func verdict(_ others: [HashKVResult], of voters: Int, isVoter: Bool = true) -> CorruptionVerdict {
-            CorruptionVerdict(own: Self.hash(1), isVoter: isVoter, others: others, voters: voters)
-        }
-        let (same, other, third) = (Self.hash(1), Self.hash(2), Self.hash(3))
-        #expect(verdict([], of: 1) == .sound)
-        #expect(verdict([same, same], of: 3) == .sound)
-        #expect(verdict([same], of: 3) == .sound)
-        #expect(verdict([same, other], of: 3) == .sound)
-        #expect(verdict([other, other], of: 3) == .corrupt)
-        #expect(verdict([other, third], of: 3) == .unknown)
-        #expect(verdict([other], of: 3) == .unknown)
-        #expect(verdict([other], of: 2) == .unknown)
-        #expect(verdict([other, other], of: 5) == .unknown)
-        #expect(verdict([other, other, other, same], of: 5) == .corrupt)
-        // Hashes after another compaction or at another revision cannot be compared.
-        for different in [Self.hash(2, after: 4), Self.hash(2, at: 8)] {
-            #expect(verdict([different, different], of: 3) == .unknown)
-        }
-        // A learner has no vote, but its keys are compared, too.
-        #expect(verdict([other, other], of: 3, isVoter: false) == .corrupt)
-        #expect(verdict([same], of: 3, isVoter: false) == .unknown)
-        #expect(verdict([same, same], of: 3, isVoter: false) == .sound)
-    }
-
     @Test("of the compactions that wait for their hash, only the newest keeps its state of the database")
     func waitingHashes() throws {
         let host = try HostedMember()
@@ -55,56 +25,6 @@ struct CorruptionTests {
         host.areJobsPaused = false
         try host.run([])
         #expect(host.services?.compactionHashes.hashes.map(\.revision) == [2, 5])
-    }
-
-    @Test("voters are asked until they have responded, and less and less often")
-    func attempts() {
-        var comparison = CompactionComparison(localID: 1)
-        func asked(_ seconds: Double, _ newest: HashKVResult? = Self.hash(1), _ version: SemanticVersion = .server) -> [MemberID] {
-            comparison.votersToAsk(newest: newest, voters: [1, 2, 3], clusterVersion: version, now: .seconds(seconds))
-        }
-        #expect(asked(0, nil) == [])
-        // Go etcd 3.5 computes other hashes.
-        #expect(asked(0, Self.hash(1), SemanticVersion(3, 5)) == [])
-        #expect(asked(0) == [2, 3])
-        comparison.received(Self.hash(2), from: 2)
-        #expect([1, 5, 10, 15, 30, 40].map { asked($0) } == [[], [3], [], [3], [], [3]])
-        #expect((41...2000).count { asked(Double($0)) != [] } == 3)
-        #expect(comparison.verdict(voters: [1, 2, 3]) == .unknown)
-        // A new compaction begins a new comparison. When a majority is known, no further voter is asked.
-        #expect(asked(2001, Self.hash(1, at: 9)) == [2, 3])
-        comparison.received(Self.hash(1), from: 2)
-        #expect(comparison.verdict(voters: [1, 2, 3]) == .unknown)
-        comparison.received(Self.hash(1, at: 9), from: 2)
-        #expect(comparison.verdict(voters: [1, 2, 3]) == .sound)
-        #expect(asked(2100, Self.hash(1, at: 9)) == [])
-    }
-
-    @Test("a member is corrupt until a later comparison finds that its keys are those of a majority")
-    func end() {
-        var comparison = CompactionComparison(localID: 1)
-        var condition = Condition()
-        func compare(_ others: UInt32, at revision: Int64) -> MemberCorruption? {
-            _ = comparison.votersToAsk(newest: Self.hash(1, at: revision), voters: [1, 2, 3], clusterVersion: .server, now: .seconds(1))
-            for id in [2, 3] as [MemberID] { comparison.received(Self.hash(others, at: revision), from: id) }
-            if let evidence = comparison.takeEvidence(voters: [1, 2, 3]) { condition.record(evidence) }
-            return condition.corruption
-        }
-        let found = MemberCorruption(revision: 7)
-        #expect(compare(2, at: 7) == found)
-        #expect(compare(2, at: 8) == found)
-        #expect(compare(1, at: 9) == nil)
-        #expect(comparison.takeEvidence(voters: [1, 2, 3]) == nil, "an old verdict would overrule a newer one")
-    }
-
-    @Test("a comparison ends when a leader's snapshot has replaced the member's keys")
-    func replacedDuringComparison() {
-        var comparison = CompactionComparison(localID: 1)
-        comparison.update(newest: Self.hash(1))
-        comparison.received(Self.hash(2), from: 2)
-        comparison.update(newest: nil)
-        comparison.received(Self.hash(2), from: 3)
-        #expect(comparison.takeEvidence(voters: [1, 2, 3]) == nil)
     }
 
     @Test("a hash of keys that a leader's snapshot has replaced only reaches the callers that wait for it", arguments: [false, true])
@@ -151,6 +71,17 @@ struct CorruptionTests {
         host.responses = []
         try host.run([.evidence(.agreed(revision: 7))])
         #expect(try host.response(to: .range, RangeRequest(key: "k").encoded()) != nil)
+    }
+
+    @Test("a member with other users than the majority accepts no write and no login")
+    func otherUsers() throws {
+        let host = try HostedMember()
+        try host.run([.evidence(.outvoted(.users))])
+        let refused: [(RPC, Bytes)] = [
+            (.put, PutRequest(key: "k").encoded()), (.authenticate, Bytes()), (.authUserList, Bytes()), (.memberRemove, Bytes()),
+        ]
+        for (rpc, request) in refused { #expect(try error(host, rpc, request) == .unhealthy) }
+        #expect(try host.response(to: .status, Bytes())?.description.contains("its users and roles differ") == true)
     }
 
     /// Returns the problems that the checks find.

@@ -5,6 +5,7 @@ import EtcdMember
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
+import EtcdRaftMessages
 import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdWireFormat
@@ -42,6 +43,8 @@ final class HostedMember {
     private(set) var snapshots: [OutgoingSnapshot] = []
     /// The questions to other members, in order.
     var queries: [AddressedQuery] = []
+    /// The messages for other members, in order.
+    var messages: [Message] = []
     /// The number of watchers in each scan of the history on another thread, in order.
     private(set) var scanSizes: [Int] = []
     /// Whether the key index came from its file.
@@ -58,7 +61,8 @@ final class HostedMember {
     ///   - readMemoryBudget: the memory for unread responses and running large reads, in bytes.
     init(
         _ disk: SimulatedDisk = SimulatedDisk(seed: 1), quotaBytes: UInt64 = 0, requestBytesMax: Int = 1 << 20,
-        startMilliseconds: UInt64 = 1, readMemoryBudget: Int = 256 << 20, tokenKind: TokenKind = .simple, repairs: Bool = false
+        startMilliseconds: UInt64 = 1, readMemoryBudget: Int = 256 << 20, tokenKind: TokenKind = .simple, repairs: Bool = false,
+        comparisonInterval: Duration? = nil
     ) throws {
         self.disk = disk
         try disk.createDirectory("d", mode: 0o700)
@@ -82,7 +86,7 @@ final class HostedMember {
         services.readMemoryBudget = readMemoryBudget
         var settings = MemberSettings(
             services, name: "a", clientURLs: ["http://127.0.0.1:2379"], walDirectory: "d/member/wal", tokenKind: tokenKind)
-        settings.repairsDatabase = repairs
+        (settings.repairsDatabase, settings.comparisonInterval) = (repairs, comparisonInterval)
         let statistics = bootstrapped.statistics
         keyIndexFile = bootstrapped.keyIndexFile
         bootstrapped.split { replica, log, commit in
@@ -118,6 +122,7 @@ final class HostedMember {
             hostResponses += effects.hostResponses.map(\.1)
             snapshots += effects.snapshots
             queries += effects.queries
+            messages += effects.messages
             jobKinds += effects.jobs.map(\.1.kind)
             for case .history(_, let requests, _) in effects.jobs.map(\.1) { scanSizes.append(requests.count) }
             pausedJobs += effects.jobs

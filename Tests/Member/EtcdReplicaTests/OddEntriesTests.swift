@@ -60,8 +60,8 @@ struct OddEntriesTests {
             let member = try SimulatedMember(SimulatedDisk(seed: 1))
             _ = member.propose(kind, request)
             try member.settle()
-            let (skipped, applied) = (member.replica?.apply.state.lastSkippedIndex, member.replica?.apply.appliedIndex)
-            #expect(skipped != nil && skipped == applied)
+            let applied = member.replica?.apply.appliedIndex
+            #expect(member.events.contains { if case .malformedEntry(let index, _) = $0 { index == applied } else { false } })
         }
     }
 }

@@ -27,6 +27,7 @@ final class SimulatedMember {
     var unfinished: UnfinishedResponse?
     var compactionsBegun = 0
     var changes: [StoreRevision] = []
+    private(set) var events: [StateEvent] = []
     var flushed: [ReadTransaction] = []
     /// The snapshots for followers.
     var snapshots: [OutgoingSnapshot] = []
@@ -71,6 +72,7 @@ final class SimulatedMember {
         }
         compactionsBegun += out.compactionsBegun.count
         changes += out.changes
+        events += out.events
         flushed += out.flushed.map(\.1)
         snapshots += out.snapshots
         if !out.log.isEmpty, let responses = try log?.receive(out.log) { replica?.logReplied(responses) }

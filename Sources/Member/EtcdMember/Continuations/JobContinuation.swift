@@ -23,6 +23,7 @@ indirect enum JobContinuation {
     case password(PasswordWork)
     case signedToken(any ResponseWriter)
     case hashKV(HashContinuation)
+    case rowSum
     case compactionHash(KeyHasher.Compaction)
     case backendHash(revision: Int64, any ResponseWriter)
     case snapshotPiece(begun: Instant, any ResponseWriter)
@@ -83,6 +84,7 @@ extension MemberServices {
             }
         case .signedToken(let writer): if case .token(let outcome) = result { return auth.respond(withToken: outcome, writer) }
         case .hashKV(let next): if case .hashKV(let outcome) = result { return resume(next, outcome) }
+        case .rowSum: if case .rowSum(let sum) = result { return rowsSummed(sum) }
         case .compactionHash(let compaction): if case .hashKV(let outcome) = result { return hasher.hashed(compaction, outcome) }
         case .backendHash(let revision, let writer):
             if case .backendHash(let outcome) = result { return maintenance.respond(withBackendHash: outcome, revision: revision, writer) }

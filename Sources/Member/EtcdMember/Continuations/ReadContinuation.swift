@@ -20,6 +20,7 @@ indirect enum ReadContinuation {
     case alarms(AlarmType, any ResponseWriter)
     case downgrade(DowngradeCall)
     case keyQueue(KeyQueueOperation, RangeRequest, KeyQueueOperation.AfterRead)
+    case comparison(number: UInt64)
     case host(token: UInt64)
 }
 
@@ -40,6 +41,7 @@ extension MemberServices {
         case .alarms(let type, let writer): maintenance.listAlarms(type, writer)
         case .downgrade(let call): maintenance.begin(call)
         case .keyQueue(let operation, let request, let next): operation.readCurrent(request, then: next)
+        case .comparison(let number): damage.comparison.caughtUp(true, number: number)
         case .host(let token): member.respond(toHost: token, .current(.success(())))
         }
     }
@@ -58,6 +60,7 @@ extension MemberServices {
         case .expiredLeases: break
         case .downgrade(let call): call.writer.finish(error)
         case .keyQueue(let operation, _, _): operation.fail(error)
+        case .comparison(let number): damage.comparison.caughtUp(false, number: number)
         case .host(let token): member.respond(toHost: token, .current(.failure(error)))
         }
     }

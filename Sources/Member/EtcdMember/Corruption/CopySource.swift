@@ -1,5 +1,5 @@
 // Decides whether this member gives a copy of its database to a damaged one. Only a copy that is proved sound leaves: a majority has
-// confirmed all rows, and `DatabaseCheck` compares the pinned file with their checksums, as for a snapshot.
+// confirmed all rows and users, and `DatabaseCheck` compares the pinned file with their checksums, as for a snapshot.
 
 import EtcdBase
 import EtcdCondition

@@ -9,19 +9,21 @@ import EtcdStateMachine
 
 /// Confined to the member's thread.
 struct DamageControl {
-    let comparison: KeyComparison
+    let digests: DigestSource
+    let comparison: DataComparison
     let repair: DatabaseRepair
     let source: CopySource
 
     init(_ shared: SharedComponents, _ hasher: KeyHasher) {
-        comparison = KeyComparison(shared.member, hasher)
+        digests = DigestSource(shared)
+        comparison = DataComparison(shared, hasher, digests)
         repair = DatabaseRepair(shared, comparison)
         source = CopySource(shared.member)
     }
 
     func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
         switch query.query {
-        case .hash: comparison.answered(query, answer)
+        case .digest, .hash: comparison.answered(query, answer)
         case .copy: repair.answered(query, answer)
         }
     }
@@ -29,6 +31,13 @@ struct DamageControl {
 
 extension MemberServices {
     package var repairStatus: RepairStatus { damage.repair.status }
+
+    func rowsSummed(_ sum: UInt64) {
+        switch damage.digests.summed(sum) {
+        case (.comparison(let number), let digest): damage.comparison.digested(digest, number: number)
+        case (.host(let token), let digest): member.respond(toHost: token, .digest(.digest(digest)))
+        }
+    }
 
     /// Throws for the calls that need current data, while a damaged database keeps this member from applying entries. Clients repeat
     /// them at another member.
@@ -48,7 +57,7 @@ extension MemberServices {
 extension Member {
     /// Called with every tick.
     mutating func controlDamage() {
-        services.damage.comparison.tick()
+        services.damage.comparison.tick(wasRepaired: services.damage.repair.isRecent)
         followCondition()
         services.damage.repair.tick()
         updateFinding()

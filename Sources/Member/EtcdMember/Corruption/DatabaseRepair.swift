@@ -40,7 +40,7 @@ final class DatabaseRepair {
     }
 
     private let member: MemberState
-    private let comparison: KeyComparison
+    private let comparison: DataComparison
     private let proposer: RequestProposer
     private var phase = Phase.idle
     /// When the phase has failed; in `idle`, when the next round begins.
@@ -64,7 +64,7 @@ final class DatabaseRepair {
     private var cause = ""
     private(set) var status = RepairStatus()
 
-    init(_ shared: SharedComponents, _ comparison: KeyComparison) {
+    init(_ shared: SharedComponents, _ comparison: DataComparison) {
         member = shared.member
         proposer = shared.proposer
         self.comparison = comparison
@@ -79,6 +79,9 @@ final class DatabaseRepair {
 
     /// Whether a copy is fetched as soon as this member no longer leads.
     var waitsForSuccessor: Bool { if case .handingOver = phase { true } else { false } }
+
+    /// Whether a CORRUPT alarm may be about the data that a repair has replaced.
+    var isRecent: Bool { repairs.last.map { now < $0 + Self.alarmTime } ?? false }
 
     func knowsDamage(of id: MemberID) -> Bool { answers[id] == .damaged }
 
@@ -121,9 +124,7 @@ final class DatabaseRepair {
     /// Ends this member's CORRUPT alarm after a repair.
     private func endAlarm() {
         if case .blocked = status.state { status.state = .none }
-        guard let last = repairs.last, now < last + Self.alarmTime, now >= nextPoll, member.alarms.isRaised(.corrupt, by: localID) else {
-            return
-        }
+        guard isRecent, now >= nextPoll, member.alarms.isRaised(.corrupt, by: localID) else { return }
         nextPoll = now + Self.pollInterval
         proposer.proposeInternally(.alarm(AlarmRequest(action: .deactivate, memberID: localID, alarm: .corrupt)))
     }
@@ -139,9 +140,11 @@ final class DatabaseRepair {
         candidates = member.membership.members.map(\.id).filter { $0 != localID }
         if candidates.isEmpty { return block("there is no other member") }
         guard member.condition.allows(.takeCopy) else {
-            let isOfUsers = member.condition.corruption == .authRevision
+            let corruption = member.condition.corruption
             return block(
-                isOfUsers ? "no hash shows whose users and roles are right" : "its rows match their checksums, so the majority may be wrong"
+                corruption?.hasOtherRevision == true
+                    ? "the majority has another revision after the same entry, so its data may come from another restore"
+                    : "its \(corruption?.isOfUsers == true ? "users and roles" : "rows") match their checksums, so the majority may be wrong"
             )
         }
         if member.condition.damage == nil {

@@ -46,21 +46,30 @@ extension Member {
     }
 
     func updateFinding() {
-        guard let code = state.condition.code, let cause = state.condition.cause else { return state.finding = nil }
+        guard state.condition.code != nil || state.condition.mismatch != nil else { return report(nil, mismatch: nil) }
         let (id, repair) = (state.settings.services.memberID, services.damage.repair)
         let voters = state.membership.voters.filter { $0.id != id }.map { (state.activeSince($0.id) != nil, repair.knowsDamage(of: $0.id)) }
         var circumstances = Circumstances(
             name: state.settings.name, id: id, peerURLs: state.membership.local?.peerURLs ?? [], others: Circumstances.Others(voters))
         // A learner that is down may have what the only voter has lost.
-        if voters.isEmpty, code == .databaseUnusable, state.membership.learners.contains(where: { state.activeSince($0.id) == nil }) {
+        let lacksLearner = state.membership.learners.contains { state.activeSince($0.id) == nil }
+        if voters.isEmpty, state.condition.code == .databaseUnusable, lacksLearner {
             circumstances.others = .tooFew
         }
         circumstances.isReadReplica = state.isReadReplica(id)
         circumstances.repairsItself = repair.isExpected
         circumstances.paths = state.settings.paths
-        let finding = Finding(code, cause: cause, circumstances)
+        let finding = state.condition.code.map { Finding($0, cause: state.condition.cause ?? "", circumstances) }
+        report(finding, mismatch: state.condition.mismatch.map { Finding(mismatch: $0, circumstances) })
+    }
+
+    private func report(_ finding: Finding?, mismatch: Finding?) {
         // The first remedy comes with the report of the damage.
-        if let before = exchange(&state.finding, with: finding), before.remedy != finding.remedy { state.record(.remedyChanged(finding)) }
+        if let before = exchange(&state.finding, with: finding), let finding, before.remedy != finding.remedy {
+            state.record(.remedyChanged(finding))
+        }
+        // A member that has become corrupt reports that instead.
+        if exchange(&state.mismatch, with: mismatch) != mismatch, finding == nil { state.record(.mismatchChanged(mismatch)) }
     }
 
     /// One that needs a snapshot can never take over, because a damaged leader sends none.
@@ -92,6 +101,9 @@ extension MemberServices {
     /// for a corrupt cluster has another code.
     func checkCorruptMemberServes(_ request: CheckedRequest) throws(EtcdError) {
         switch request.rpc {
+        // The remedy needs these.
+        case .status, .healthCheck, .healthWatch, .healthList, .memberList, .hashKV: return
+        case _ where !member.condition.allows(.authorize): throw .unhealthy
         case .range, .rangeStream, .txn, .deleteRange, .watch, .snapshot, .lock, .electionCampaign, .electionProclaim, .electionLeader,
             .electionObserve:
             throw .unhealthy

@@ -1,21 +1,23 @@
 // The questions that a member asks the others about their data. The host only carries them there and back.
 
 package import EtcdBase
-package import EtcdMVCC
 import EtcdReplica
 import EtcdStateMachine
 
 package enum PeerQuery: Sendable, Equatable {
+    /// The answer is `digest`. The host of the other member passes it on as `HostRequest.digest`.
+    case digest(index: LogIndex)
     /// The hash of the keys at a revision, or at the newest one for 0. The answer is `hash`.
-    case hash(revision: Int64)
+    case hash(revision: Int64, wantsAuthRevision: Bool)
     /// The answer is `copy`. The host of the other member passes it on as `HostRequest.sendCopy`.
     case copy(CopyRequest)
 }
 
 package enum PeerAnswer: Sendable, Equatable {
-    case hash(HashKVResult)
+    case digest(DigestAnswer)
+    case hash(DataSummary)
     case copy(CopyAnswer)
-    /// The member is not reachable, or has no hash.
+    /// The member is not reachable, or its answer cannot be read.
     case none
 }
 
@@ -56,7 +58,7 @@ package enum CopyAnswer: String, Sendable {
         case .ready, .sending, .later: "has sent no copy in time"
         case .failed: "could not transfer its copy"
         case .damaged: "is damaged, too"
-        case .unconfirmed: "has rows that no majority has confirmed"
+        case .unconfirmed: "has data that no majority has confirmed"
         case .stranger: "does not know this member"
         case .unsupported: "cannot send copies, because it runs Go etcd or an older release"
         }

@@ -15,6 +15,7 @@ package import EtcdStateMachine
 package enum Job: Sendable {
     /// - Parameter isCompaction: whether a compaction at `revision` computes the hash.
     case hashKV(StoreView, revision: Int64, isCompaction: Bool)
+    case sumRows(RowChecksums, revision: Int64)
     case range(StoreView, RangeRequest, MessageHead?, ReadSize)
     case rangeStream(StoreView, RangeStreamer, MessageHead)
     /// Runs the next part of a read-only transaction.
@@ -99,6 +100,7 @@ package enum JobKind: CaseIterable, Sendable {
 
 package enum JobResult: Sendable {
     case hashKV(Result<HashKVResult, MVCCError>)
+    case rowSum(UInt64)
     case range(Result<RangeResult, MVCCError>)
     /// One piece of a range: the streamer that reads the next piece, and the message with this one.
     case rangeStream(RangeStreamer, Result<Bytes, MVCCError>)
@@ -148,6 +150,7 @@ extension Job {
         switch self {
         case .hashKV(let view, let revision, let isCompaction):
             return .hashKV(result { () throws(MVCCError) in try view.hashKV(revision, isCompaction: isCompaction) })
+        case .sumRows(let rows, let revision): return .rowSum(rows.sum(through: revision))
         case .range(let view, let request, let head, let size):
             var cost = size == .small ? ReadCost.small : ReadCost()
             return .range(result { () throws(MVCCError) in try view.range(request, head: head, cost: &cost) })

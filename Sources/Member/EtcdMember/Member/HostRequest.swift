@@ -2,7 +2,7 @@
 // their responses leave with the effects.
 
 package import EtcdBBolt
-import EtcdBase
+package import EtcdBase
 package import EtcdMVCC
 package import EtcdMessages
 package import EtcdReplica
@@ -34,6 +34,8 @@ package enum HostRequest: Sendable {
     case checkDatabase(pause: @Sendable () -> Void)
     /// A damaged member asks for a copy of the database. The response is `copy`, and the copy leaves like a snapshot.
     case sendCopy(CopyRequest)
+    /// Another member compares its data after this entry. The response is `digest`.
+    case digest(index: LogIndex)
 }
 
 package enum HostResponse: Sendable {
@@ -44,6 +46,7 @@ package enum HostResponse: Sendable {
     /// Nil if the token is invalid.
     case user(String?)
     case copy(CopyAnswer)
+    case digest(DigestAnswer)
     /// - Parameter problem: nil if the task has succeeded and found nothing wrong.
     case finished(problem: String?)
 }
@@ -62,6 +65,9 @@ extension MemberServices {
         case .searchFreePages(let database, let pause):
             shared.jobs.run(.searchFreePages(database, pause: pause), then: .freePages(hostToken: token))
         case .sendCopy(let request): member.respond(toHost: token, .copy(damage.source.answer(request)))
+        case .digest(let index):
+            guard let refusal = damage.digests.begin(at: index, for: .host(token: token)) else { return }
+            member.respond(toHost: token, .digest(.refused(refusal)))
         case .checkDatabase(let pause): maintenance.databaseCheck.run(hostToken: token, pause: pause)
         }
     }

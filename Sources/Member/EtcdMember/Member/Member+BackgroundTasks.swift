@@ -113,7 +113,8 @@ extension Member {
         case .memberPublished(let member) where member.id == state.settings.services.memberID: published(member)
         case .alarmsChanged:
             state.quota.alarmChanged(isRaised: state.hasNoSpaceAlarm, state.statistics)
-            if state.alarms.contains(.corrupt) { services.damage.comparison.hurry() }
+            services.damage.comparison.alarmsChanged()
+        case .malformedEntry(let index, _): services.damage.comparison.entrySkipped(index)
         case .quotaExceeded: services.raiseNoSpace()
         case .compactionBegins(let revision, let before): compactionBegins(at: revision, before)
         case .compacted(let revision): compactionFinished(revision)
@@ -127,6 +128,7 @@ extension Member {
     }
 
     private mutating func compactionFinished(_ revision: Int64) {
+        services.damage.comparison.compacted()
         var report = CompactionReport(revision: revision)
         // The member gets no event when a compaction continues after a restart, so its duration and its row count are unknown.
         guard let running = tasks.compactions.removeValue(forKey: revision) else { return state.record(.compacted(report)) }

@@ -127,6 +127,7 @@ package struct Member: ~Copyable {
             }
         case .peerAnswered(let query, let answer):
             services.damage.answered(query, answer)
+            followCondition()
             updateFinding()
         case .unreachable(let id): state.replica.consensus.reportUnreachable(id)
         case .snapshotReported(let id, let succeeded): state.replica.reportSnapshot(id, success: succeeded, now: state.now)
@@ -151,9 +152,7 @@ package struct Member: ~Copyable {
         case .transferLeadership(let target): state.replica.consensus.transferLeadership(to: target)
         case .defragment: defragment(0)
         case .evidence(let evidence):
-            let before = state.condition.corruption
             state.observe(evidence)
-            if before == nil, state.condition.corruption != nil { services.damage.comparison.hurry() }
             followCondition()
         case .limitsChanged(let limits): services.admission.set(limits)
         case .request(let token, let request): services.begin(request, token: token)

@@ -151,7 +151,14 @@ package enum MemberNotice: Sendable {
     /// The remedy for this member's data has become another one.
     case remedyChanged(Finding)
     /// This member's keys are those of a majority.
-    case keysAgreed(HashKVResult)
+    /// - Parameter hash: the sum of the rows' checksums, or beside other releases that of HashKV.
+    case keysAgreed(revision: Int64, hash: UInt64)
+    /// A difference from other members that does not count as damage has begun or ended.
+    case mismatchChanged(Finding?)
+    /// No majority has other hashes or higher revisions than this member, which has skipped an entry.
+    case comparedAfterSkip(voters: Int, answers: [DataSummary])
+    /// This member ends another one's alarm, because its cause is gone.
+    case staleAlarmEnds(AlarmMember)
     /// The key index should be saved, so that a crash does not bring the doubt back.
     case rowsConfirmed
     case repair(RepairEvent)

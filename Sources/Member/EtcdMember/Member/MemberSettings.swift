@@ -25,7 +25,7 @@ package struct MemberSettings: Sendable {
     package var automaticCheckpointInterval: Duration? = Lessor.checkpointIntervalDefault
     /// Whether a damaged database is replaced with another member's copy (`--auto-repair`).
     package var repairsDatabase = false
-    /// How often the keys are compared with those of the voters; nil for never, not even after a start.
+    /// How often the data are compared with those of the voters; nil for never, not even after a start.
     package var comparisonInterval: Duration?
     /// For the commands in findings.
     package var paths = Circumstances.Paths()

@@ -58,6 +58,8 @@ package final class MemberState {
     var verifiedTokens = VerifiedTokens()
     /// What follows from `condition` for an operator; nil if nothing is wrong with the data.
     package internal(set) var finding: Finding?
+    /// The same for a difference from other members that does not count as damage.
+    package internal(set) var mismatch: Finding?
     /// The other members that are connected, and since when.
     var connections: [MemberID: Instant] = [:]
     /// What the other members have said when they last connected.

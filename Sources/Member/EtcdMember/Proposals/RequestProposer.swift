@@ -172,8 +172,8 @@ final class RequestProposer {
         changeAlarm(.activate, refusing: recipient)
     }
 
-    /// Compares the size of the database with the quota, and ends this member's NOSPACE alarm if there is room again. Each member
-    /// ends only its own alarm.
+    /// Compares the size of the database with the quota, and ends this member's NOSPACE alarm if there is room again. `StaleAlarms`
+    /// has those of former members.
     func updateQuota() {
         for event in member.quota.update(member.statistics) { member.record(.quota(event)) }
         guard member.raftStatus.lead != 0, member.quota.endsAlarm(member.statistics) else { return }

@@ -81,8 +81,11 @@ package struct QuotaMonitor: Sendable {
 
     /// Whether this member should end its alarm now.
     package func endsAlarm(_ size: DatabaseStatistics) -> Bool {
-        isAlarmRaised && !isAlarmManual && !isAlarmChanging && policy.alarmClearPercent > 0 && policy.hasRoomAgain(size)
+        isAlarmRaised && !isAlarmManual && !isAlarmChanging && mayEndAlarms(size)
     }
+
+    /// Whether this member has room, and its settings let an alarm end by itself.
+    func mayEndAlarms(_ size: DatabaseStatistics) -> Bool { policy.alarmClearPercent > 0 && policy.hasRoomAgain(size) }
 
     /// To be called when alarms have changed. An alarm that begins while the database has room was raised by hand, unless this member
     /// has just requested it. The database may have shrunk since the request.

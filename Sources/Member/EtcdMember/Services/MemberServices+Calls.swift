@@ -29,7 +29,7 @@ extension MemberServices {
     package func keepAlive(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isStopped { return writer.finish(.stopped) }
         if isLearner { return writer.finish(.notSupportedForLearner) }
-        if member.replica.hasStoppedApplying { return writer.finish(.unhealthy) }
+        if member.replica.hasStoppedApplying || !member.condition.allows(.authorize) { return writer.finish(.unhealthy) }
         leases.keepAlive(request, metadata, writer)
     }
 

@@ -41,7 +41,8 @@ extension Bootstrap {
 
         var state = try loadState(committer.beginRead(), identity, &keyIndex, scanned, isUnchanged: committer.isUnchanged)
         do throws(BBoltError) {
-            try keyIndex?.checkUnchangedBuckets(committer.beginRead(), scanned, in: settings.walDirectory, fileSystem)
+            let holdsUsers = try keyIndex?.checkUnchangedBuckets(committer.beginRead(), scanned, in: settings.walDirectory, fileSystem)
+            if holdsUsers == false { state.store.doubtUsers() }
         } catch {
             throw backendError(error)
         }

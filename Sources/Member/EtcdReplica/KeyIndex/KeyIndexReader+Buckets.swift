@@ -11,23 +11,27 @@ import EtcdWAL
 
 extension KeyIndexReader {
     /// To be called when `restore` has found that the file belongs to this database.
+    /// - Returns: whether the sums of authentication, users and roles hold.
+    @discardableResult
     func checkUnchangedBuckets(
         _ reader: ReadTransaction, _ log: WALContents, in walDirectory: String, _ fileSystem: any FileSystem
-    ) throws(BBoltError) {
-        guard let sums, sums.stateID != reader.stateID, let summed = journal.last?.applied, let lastRequest,
-            log.entryChecksum == lastRequest.checksum
-        else { return }
+    ) throws(BBoltError) -> Bool {
+        guard let sums else { return false }
+        if sums.stateID == reader.stateID { return true }
+        guard let summed = journal.last?.applied, let lastRequest, log.entryChecksum == lastRequest.checksum else { return false }
         let changed: [Bucket] = try sums.differences(from: reader).filter((Bucket.authentication + [.lease]).contains)
         let meta: StoredMeta = try StoredMeta(reader)
         let (first, last): (LogIndex, LogIndex) = (min(summed, meta.consistentIndex), max(summed, meta.consistentIndex))
         // The entries before a leader's snapshot may not be those that were applied.
-        guard !changed.isEmpty, let entries = try? WriteAheadLog.inspect(fileSystem, walDirectory, after: first).entries,
+        guard let entries = try? WriteAheadLog.inspect(fileSystem, walDirectory, after: first).entries,
             entries.last?.index ?? first >= last, entries.allSatisfy({ $0.index != meta.consistentIndex || $0.term == meta.term })
-        else { return }
+        else { return false }
         var explained: Set<Bucket> = Set(entries.lazy.filter { $0.index <= last }.flatMap(\.changedBuckets))
         // The first start writes the revision of authentication.
         if try summed <= meta.consistentIndex ? sums.isEmpty(.auth) : reader.rows(of: .auth).isEmpty { explained.insert(.auth) }
         if let bucket = changed.first(where: { !explained.contains($0) }) { throw BucketSums.mismatch(bucket, in: reader) }
+        // Even equal sums say nothing then: damage may have undone the change.
+        return explained.isDisjoint(with: Bucket.authentication)
     }
 }
 

@@ -97,7 +97,8 @@ package struct StoppedStore {
         try stored.sums?.check(reader)
         var store = Store()
         guard try stored.restore(&store, reader, log: log, isUnchanged: false) != nil else { return nil }
-        if let log { try stored.checkUnchangedBuckets(reader, log, in: walDirectory, file.fileSystem) }
+        let holdsUsers = try log.map { try stored.checkUnchangedBuckets(reader, $0, in: walDirectory, file.fileSystem) }
+        if !(holdsUsers ?? (stored.sums?.stateID == reader.stateID)) { store.doubtUsers() }
         view = store.currentView(try Backend(reader: reader))
         check = StoreCheck(view, hasCompactedRows: store.isCompacting)
         lastRequest = stored.lastRequest

@@ -40,6 +40,7 @@ extension Replica {
         if condition.damage == nil, let error = apply.state.store.damage { condition.record(.damaged(EtcdError(error).message)) }
         let id = apply.state.membership.localID
         condition.record(.rows(areConfirmed: apply.state.store.unconfirmedRevision == nil))
+        condition.record(.users(areConfirmed: !apply.state.store.hasUnconfirmedUsers))
         condition.record(.alarm(isOn: apply.state.alarms.isRaised(.corrupt, by: id)))
         condition.record(.voters(isAlone: apply.state.membership.isOnlyVoter))
     }

@@ -1,5 +1,6 @@
 // Keeps starts fast: saves the key index while the member runs, so that the journal that a start after a crash reads is short.
-// After such a start, it searches the free pages, which only a stopped member stores.
+// After such a start, it searches the free pages, which only a stopped member stores. It also checks the database, after the start
+// and daily.
 
 import EtcdBBolt
 import EtcdBase
@@ -20,12 +21,15 @@ final class DatabaseUpkeep {
 
     /// An estimate for keys of ordinary length.
     private static let bytesPerKey = 128
+    /// Rows that nobody reads would otherwise be found damaged only when they are needed.
+    private static let checkInterval = Duration.seconds(24 * 3600)
 
     private unowned let member: MemberHost
     private let file: KeyIndexFile
     /// The database as it was opened, until the search of its free pages begins.
     private var unsearched: ReadTransaction?
     private var schedule = KeyIndexSchedule(now: MemberHost.now())
+    private var nextCheck = MemberHost.now()
     private var isSaving = false
     private var hasUnsavedConfirmation = false
 
@@ -37,11 +41,30 @@ final class DatabaseUpkeep {
 
     func saveConfirmation() {
         hasUnsavedConfirmation = true
-        run()
+        saveKeyIndex()
     }
 
     func run() {
         if let database = unsearched.take() { searchFreePages(database) }
+        saveKeyIndex()
+        if MemberHost.now() >= nextCheck { checkDatabase() }
+    }
+
+    /// Begins the check of the database, unless space is short. The check reads from a transaction, and until this ends, after up
+    /// to a minute, writes cannot reuse the pages that they free.
+    private func checkDatabase() {
+        guard !member.state.quota.isNearlyReached, member.alarms.members.isEmpty else { return }
+        nextCheck = MemberHost.now() + Self.checkInterval
+        let pace = BackgroundPace(until: member.threads.isStopping)
+        member.run(.checkDatabase(pause: { pace.pause() })) { [weak self] problem in
+            guard let self, let problem else { return }
+            member.logger.error(
+                "the regular check has found a problem in the database",
+                [.string("local-member-id", hexadecimal(member.memberID)), .error(problem)] + member.advice)
+        }
+    }
+
+    private func saveKeyIndex() {
         let (view, now) = (member.view, MemberHost.now())
         guard !isSaving, member.condition.allows(.saveChecksums),
             hasUnsavedConfirmation || schedule.isDue(journalBytes: file.journalBytes, keyCount: view.keyCount, now: now)

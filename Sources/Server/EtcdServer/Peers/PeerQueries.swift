@@ -1,13 +1,16 @@
-// Carries a member's questions about hashes and copies to the other members, and logs its repairs.
+// Carries a member's questions about digests, hashes and copies to the other members, and logs what comes of them.
 //
 //     POST /members/repair    {"from": ID, "number": N, "index": I}; the response is one word of `CopyAnswer`
 //
 // The copy itself comes as a posted snapshot. Go etcd has no such path.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMember
 import EtcdMembership
 import EtcdPeerTransport
+import EtcdReplica
+import EtcdServerConfiguration
 import EtcdServerLog
 import NIOCore
 import NIOHTTP1
@@ -32,6 +35,8 @@ extension CopyRequest {
 extension MemberHost {
     /// A member reads its whole database for a hash, after those of other callers.
     private static let hashTimeout = TimeAmount.seconds(300)
+    /// A member visits its whole key index for a digest, after those for other members.
+    private static let digestTimeout = TimeAmount.seconds(60)
     /// A source answers at once.
     private static let copyTimeout = TimeAmount.seconds(3)
 
@@ -39,10 +44,26 @@ extension MemberHost {
         let finish: (PeerAnswer) -> Void = { [weak self] in self?.post(.peerAnswered(query, $0)) }
         guard let target = membership.member(query.target) else { return finish(.none) }
         switch query.query {
-        case .hash(let revision):
+        case .digest(let index):
+            peers.transport.client.request(
+                "POST", oneOf: target.peerURLs, path: DigestAnswer.path, headers: ["X-Etcd-Cluster-ID": hexadecimal(clusterID)],
+                body: DigestAnswer.request(index: index), timeout: Self.digestTimeout
+            ) { response in
+                if response?.status == 404 { return finish(.digest(.refused(.unsupported))) }
+                finish(response.flatMap { DigestAnswer(decoding: $0.body, of: target.id, at: index) }.map(PeerAnswer.digest) ?? .none)
+            }
+        case .hash(let revision, let wantsAuthRevision):
+            let metrics = PeerFanout(client: peers.transport.client, timeout: requestTimeout, urls: \.clientURLs)
             peers.corruption.requestPeerHashes(revision, from: [target], timeout: Self.hashTimeout) { outcomes in
-                guard case .hash(let theirs)? = outcomes.first else { return finish(.none) }
-                finish(.hash(theirs.result(at: revision == 0 ? theirs.revision : revision)))
+                var summary = DataSummary()
+                if case .hash(let theirs)? = outcomes.first {
+                    summary = DataSummary(revision: theirs.revision, hash: theirs.result(at: revision == 0 ? theirs.revision : revision))
+                }
+                metrics.send(wantsAuthRevision ? [target] : [], "GET", "/metrics") { pages in
+                    summary.authRevision =
+                        pages.first?.response.flatMap { DataSummary.authRevision(of: target.id, inMetrics: $0.body) } ?? 0
+                    finish(.hash(summary))
+                }
             }
         case .copy(let request):
             peers.transport.client.request(
@@ -54,6 +75,27 @@ extension MemberHost {
                 finish(.copy(CopyAnswer(rawValue: response.body.description) ?? .unsupported))
             }
         }
+    }
+
+    /// Called when the member has stopped serving reads, or serves them again.
+    func corruptionChanged(_ corruption: MemberCorruption?) {
+        let local = LogField.string("local-member-id", hexadecimal(memberID))
+        if !condition.allows(.keepChecksums) { threads.keyIndexFile?.discard() }
+        guard let corruption else {
+            peerComponents?.corruptionNote.remove()
+            return logger.info("the data of this member are sound again, and it serves reads", [local])
+        }
+        peerComponents?.corruptionNote.write(corruption.revision)
+        logger.error("the data of this member are corrupt", [local, .error(state.readRefusal ?? corruption.cause)] + advice)
+    }
+
+    func write(comparisonAfterSkip answers: [DataSummary], voters: Int) {
+        logger.info(
+            "found no majority with other data after a skipped entry",
+            [
+                .string("local-member-id", hexadecimal(memberID)), .int("voters-asked", voters),
+                .int("hashes", answers.count { $0.hash != nil }), .int("auth-revisions", answers.count { $0.authRevision != 0 }),
+            ])
     }
 
     func write(_ event: RepairEvent) {

@@ -38,6 +38,7 @@ final class PeerRoutes {
         case JoinRequest.path: member.peerComponents?.keeper?.joins.respond(request, reply)
         case "/leases", "/leases/internal": lease(request, reply)
         case "/members/hashkv": hash(request, reply)
+        case DigestAnswer.path: digest(request, reply)
         case CopyRequest.path: copy(request, reply)
         case "/downgrade/enabled": downgrade(request, reply)
         default:
@@ -134,13 +135,22 @@ final class PeerRoutes {
 
     // MARK: Copies and hashes
 
+    /// Nil if the request is a POST from this cluster.
+    private func refusal(of request: PeerRequest) -> PeerResponse? {
+        guard request.method == "POST" else { return .methodNotAllowed("POST") }
+        return request.headers.first(name: "X-Etcd-Cluster-ID") == hexadecimal(member.clusterID) ? nil : .text(412, "cluster ID mismatch")
+    }
+
     private func copy(_ request: PeerRequest, _ reply: PeerReply) {
-        guard request.method == "POST" else { return reply(.methodNotAllowed("POST")) }
-        guard request.headers.first(name: "X-Etcd-Cluster-ID") == hexadecimal(member.clusterID) else {
-            return reply(.text(412, "cluster ID mismatch"))
-        }
+        if let refusal = refusal(of: request) { return reply(refusal) }
         guard let wanted = CopyRequest(decoding: request.body) else { return reply(.text(400, "error unmarshalling request")) }
         member.sendCopy(wanted) { reply(PeerResponse(status: 200, body: Bytes($0.rawValue))) }
+    }
+
+    private func digest(_ request: PeerRequest, _ reply: PeerReply) {
+        if let refusal = refusal(of: request) { return reply(refusal) }
+        guard let index = DigestAnswer.index(inRequest: request.body) else { return reply(.text(400, "error unmarshalling request")) }
+        member.digest(at: index) { [id = member.memberID] in reply(.json(200, $0.encoded(by: id))) }
     }
 
     private func hash(_ request: PeerRequest, _ reply: PeerReply) {

@@ -1,5 +1,7 @@
 // Rows whose checksums were made from the file, because none was known. Such a checksum shows later damage, but the row may have been
 // wrong before. Only a comparison with other members can tell.
+//
+// No row has revision 1, so it stands for the users and roles. That way they are saved with the key index, and all rows include them.
 
 struct UnconfirmedRows: Sendable {
     /// Each time under Go etcd adds a run. Further ones are joined with the confirmed revisions between them.
@@ -18,7 +20,7 @@ struct UnconfirmedRows: Sendable {
     }
 
     var revisions: [ClosedRange<Int64>] { runs.map(\.revisions) }
-    var last: Int64? { runs.last?.revisions.upperBound }
+    var last: Int64? { runs.last.flatMap { $0.revisions.upperBound > 1 ? $0.revisions.upperBound : nil } }
     var count: Int { runs.reduce(0) { $0 + $1.rows } }
 
     /// Counts rows, or with a negative number their removal, if their revision is unconfirmed.
@@ -26,7 +28,21 @@ struct UnconfirmedRows: Sendable {
         if let position = runs.firstIndex(where: { $0.revisions.contains(main) }) { runs[position].rows += rows }
     }
 
-    mutating func confirm(through revision: Int64) { runs.removeAll { $0.revisions.upperBound <= revision } }
+    var hasUsers: Bool {
+        get { runs.first?.revisions.contains(1) == true }
+        set {
+            guard newValue != hasUsers else { return }
+            if newValue { return runs.insert((1...1, 0), at: 0) }
+            let (revisions, rows) = runs.removeFirst()
+            if revisions.upperBound > 1 { runs.insert((2...revisions.upperBound, rows), at: 0) }
+        }
+    }
+
+    mutating func confirm(through revision: Int64) {
+        let hadUsers = hasUsers
+        runs.removeAll { $0.revisions.upperBound <= revision }
+        hasUsers = hadUsers
+    }
 }
 
 extension Store {
@@ -34,7 +50,7 @@ extension Store {
     package var unconfirmedRowCount: Int { unconfirmed.count }
     /// The main revisions of these rows. They stay when the rows are compacted, because wrong rows can have decided later changes.
     package var unconfirmedRevisions: [ClosedRange<Int64>] { unconfirmed.revisions }
-    /// The revision that a hash must cover to confirm everything; nil if everything is confirmed.
+    /// The revision that a hash must cover to confirm all rows; nil if all are confirmed.
     package var unconfirmedRevision: Int64? { unconfirmed.last }
 
     /// Records that a hash up to this revision has agreed with a majority. A run of revisions is only confirmed as a whole.
@@ -44,5 +60,16 @@ extension Store {
         let before = unconfirmedRevisions
         unconfirmed.confirm(through: revision)
         return unconfirmedRevisions != before
+    }
+
+    /// Whether authentication, users and roles were taken from the file without a valid checksum, and were not confirmed since.
+    package var hasUnconfirmedUsers: Bool { unconfirmed.hasUsers }
+
+    package mutating func doubtUsers() { unconfirmed.hasUsers = true }
+
+    /// - Returns: whether they were unconfirmed.
+    package mutating func confirmUsers() -> Bool {
+        defer { unconfirmed.hasUsers = false }
+        return unconfirmed.hasUsers
     }
 }

@@ -27,7 +27,10 @@ package struct StoredKeys: Sendable {
         try loader.addRows(of: reader, after: nil, to: &index)
         leases = loader.finish(&index)
         newest = loader.newest
-        self.unconfirmed = index.finishLoading(unconfirmed: unconfirmed ?? (newest > 0 ? [1...newest] : []))
+        let meta = try onBackend { () throws(BBoltError) in try StoredMeta(reader) }
+        // A database without keys may still have users.
+        let isUsed = newest > 0 || meta.consistentIndex > 0
+        self.unconfirmed = index.finishLoading(unconfirmed: unconfirmed ?? (isUsed ? [1...max(newest, 1)] : []))
     }
 }
 

@@ -89,7 +89,7 @@ final class SimulatedMember {
 
     var isRunning: Bool { state != nil }
     /// Whether it may have damage that it cannot know of yet. No promise covers its answers then.
-    var isInDoubt: Bool { isVictim && state?.condition.hasConfirmedRows == false }
+    var isInDoubt: Bool { isVictim && state?.condition.isConfirmed == false }
     /// Whether the member considers itself the leader. It may have been replaced.
     var isLeader: Bool { state?.raftStatus.role == .leader }
     /// Nil if the member does not consider itself the leader.

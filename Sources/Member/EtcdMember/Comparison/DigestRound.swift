@@ -1,0 +1,59 @@
+// One comparison of digests at one index.
+
+import EtcdBase
+import EtcdCondition
+import EtcdStateMachine
+
+struct DigestRound: Sendable {
+    let localID: MemberID
+    let voters: [MemberID]
+    let index: LogIndex
+    var own: DataDigest?
+    var answers: [MemberID: DigestAnswer] = [:]
+
+    private var others: [MemberID] { voters.filter { $0 != localID } }
+    private var digests: [MemberID: DataDigest] { answers.compactMapValues { if case .digest(let digest) = $0 { digest } else { nil } } }
+
+    /// Whether only hashes can bring a majority together.
+    var needsHashes: Bool { keys.isUndecided && answers.values.contains(.refused(.unsupported)) }
+    /// Whether no other voter has data that could confirm this member's.
+    var hasOnlyCopy: Bool { voters.contains(localID) && others.allSatisfy { answers[$0] == .refused(.noDatabase) } }
+
+    /// Rows after different compactions cannot be compared. Go etcd 3.5 can lose a compaction in a crash, and the next one mends that.
+    var keys: Verdict {
+        let revisions: Verdict = self.revisions
+        if revisions.isOutvoted { return revisions }
+        return verdict { digest in
+            max(digest.mark.compactRevision, 0) == max(own?.mark.compactRevision ?? 0, 0) || digest.mark.revision != own?.mark.revision
+                ? [UInt64(bitPattern: digest.mark.revision), digest.rows] : nil
+        }
+    }
+    var revisions: Verdict { verdict(\.mark.revision) }
+    var users: Verdict { verdict(\.mark.users) }
+    var passwords: Verdict { verdict(\.mark.passwords) }
+
+    /// The most severe difference that does not make this member corrupt.
+    var mismatch: Finding.Code? {
+        if [keys, users].contains(where: { $0.isUndecided && !$0.opponents.isEmpty }) { return .dataUndecided }
+        let parts: [(Finding.Code, Verdict)] = [
+            (.membersDiffer, verdict(\.mark.members)), (.passwordsDiffer, passwords), (.leasesDiffer, verdict(\.mark.leases)),
+        ]
+        return parts.first { !$0.1.opponents.isEmpty }?.0
+    }
+
+    /// Whether every voter has this member's keys and users, and nobody knows of damage.
+    var areAllEqual: Bool {
+        all { $0.isSound && $0.rows == own?.rows && $0.mark.revision == own?.mark.revision && $0.mark.users == own?.mark.users }
+    }
+    var haveAllRoom: Bool { all(\.hasRoom) }
+
+    private func all(_ holds: (DataDigest) -> Bool) -> Bool {
+        own.map(holds) == true && others.allSatisfy { digests[$0].map(holds) == true }
+    }
+
+    /// - Parameter part: nil if a digest cannot be compared with this member's.
+    private func verdict<Value: Equatable>(_ part: (DataDigest) -> Value?) -> Verdict {
+        guard let own = own.flatMap(part) else { return .undecided(differing: []) }
+        return Verdict(own: own, of: localID, others: digests.compactMapValues(part), voters: voters)
+    }
+}

@@ -1,0 +1,81 @@
+// What the state was after each of the recent entries. Members never apply in step, so they compare their data at an index in the past.
+
+import EtcdAuth
+package import EtcdBase
+import EtcdLease
+import EtcdMVCC
+import EtcdMembership
+
+/// The state after one entry, apart from its rows. It is equal on all sound members.
+package struct StateMark: Sendable, Equatable {
+    package var index: LogIndex
+    package var revision: Int64
+    /// -1 if the store was never compacted.
+    package var compactRevision: Int64
+    /// Whether authentication is on, its revision, the users and the roles.
+    package var users: UInt64
+    package var passwords: UInt64
+    /// The IDs and the granted times.
+    package var leases: UInt64
+    /// The IDs of the voters and of the learners.
+    package var members: UInt64
+
+    package init(
+        index: LogIndex, revision: Int64, compactRevision: Int64, users: UInt64, passwords: UInt64, leases: UInt64, members: UInt64
+    ) {
+        (self.index, self.revision, self.compactRevision) = (index, revision, compactRevision)
+        (self.users, self.passwords, self.leases, self.members) = (users, passwords, leases, members)
+    }
+
+    /// The mark after further entries that have each written keys, and changed nothing else.
+    fileprivate func advanced(to later: LogIndex) -> StateMark {
+        var mark: StateMark = self
+        (mark.index, mark.revision) = (later, revision &+ Int64(truncatingIfNeeded: later &- index))
+        return mark
+    }
+}
+
+struct StateMarks: Sendable {
+    /// At least half as many are kept. They take 450 KB, and even at full speed last longer than a question travels.
+    static let countMax: Int = 8192
+
+    /// An entry that only writes keys needs no mark of its own.
+    private var marks: [StateMark] = []
+    private(set) var newest: StateMark?
+
+    mutating func append(_ mark: StateMark) {
+        defer { newest = mark }
+        if newest?.advanced(to: mark.index) == mark { return }
+        if marks.count == Self.countMax { marks.removeFirst(Self.countMax / 2) }
+        marks.append(mark)
+    }
+
+    func mark(at index: LogIndex) -> StateMark? {
+        guard index <= newest?.index ?? 0 else { return nil }
+        return marks.last { $0.index <= index }?.advanced(to: index)
+    }
+}
+
+extension StateMachine {
+    /// Nil if the entry is not applied yet, or too long ago, or before the state was loaded.
+    package func mark(at index: LogIndex) -> StateMark? {
+        marks.mark(at: index) ?? (index == appliedIndex && !isUnfinished ? currentMark(members: memberSum) : nil)
+    }
+
+    /// To be called after each entry.
+    mutating func recordMark(hasChangedMembers: Bool) {
+        marks.append(currentMark(members: hasChangedMembers ? memberSum : marks.newest?.members ?? memberSum))
+    }
+
+    private func currentMark(members: UInt64) -> StateMark {
+        StateMark(
+            index: appliedIndex, revision: store.currentRevision, compactRevision: store.compactRevision, users: auth.sum,
+            passwords: auth.passwordSum, leases: lessor.sum.value, members: members)
+    }
+
+    private var memberSum: UInt64 {
+        var sum: SetSum = SetSum()
+        for member in membership.members { sum.insert(member.id, member.isLearner ? 1 : 0) }
+        return sum.value
+    }
+}

@@ -1,0 +1,49 @@
+// The request with which members compare their data. Go etcd and earlier releases answer it with 404.
+//
+//     POST /members/digest    {"index": I}; the response is {"member": ID, "refusal": WORD}, or has the fields of `DataDigest`
+
+import EtcdBase
+import EtcdMember
+import EtcdStateMachine
+
+extension DigestAnswer {
+    static let path: String = "/members/digest"
+
+    static func request(index: LogIndex) -> Bytes { Bytes(JSONValue.object(["index": .unsigned(index)]).encoded) }
+    static func index(inRequest body: Bytes) -> LogIndex? { (try? JSONValue(parsing: body))?["index"]?.unsigned }
+
+    func encoded(by member: MemberID) -> Bytes {
+        let json: JSONValue =
+            switch self {
+            case .refused(let refusal): .object(["member": .unsigned(member), "refusal": .string(refusal.rawValue)])
+            case .digest(let digest):
+                .object([
+                    "member": .unsigned(member), "index": .unsigned(digest.mark.index), "revision": .signed(digest.mark.revision),
+                    "compactRevision": .signed(max(digest.mark.compactRevision, 0)), "rows": .unsigned(digest.rows),
+                    "users": .unsigned(digest.mark.users), "passwords": .unsigned(digest.mark.passwords),
+                    "leases": .unsigned(digest.mark.leases), "members": .unsigned(digest.mark.members), "sound": .bool(digest.isSound),
+                    "room": .bool(digest.hasRoom),
+                ])
+            }
+        return Bytes(json.encoded)
+    }
+
+    /// Nil unless it is this member's answer about this index. If two addresses led to one member, it would be a majority by itself.
+    init?(decoding body: Bytes, of member: MemberID, at index: LogIndex) {
+        guard let json = try? JSONValue(parsing: body), json["member"]?.unsigned == member else { return nil }
+        if let word = json["refusal"]?.string {
+            self = .refused(Refusal(rawValue: word) ?? .unknown)
+            return
+        }
+        func revision(_ name: String) -> Int64? { json[name]?.unsigned.flatMap { Int64(exactly: $0) } }
+        guard json["index"]?.unsigned == index, let newest = revision("revision"), let compacted = revision("compactRevision"),
+            let rows = json["rows"]?.unsigned, let users = json["users"]?.unsigned, let passwords = json["passwords"]?.unsigned,
+            let leases = json["leases"]?.unsigned, let members = json["members"]?.unsigned, let isSound = json["sound"]?.bool,
+            let hasRoom = json["room"]?.bool
+        else { return nil }
+        let mark: StateMark = StateMark(
+            index: index, revision: newest, compactRevision: compacted, users: users, passwords: passwords, leases: leases, members: members
+        )
+        self = .digest(DataDigest(mark: mark, rows: rows, isSound: isSound, hasRoom: hasRoom))
+    }
+}

@@ -1,0 +1,216 @@
+"""Members compare their keys, revisions, users and leases, and end the alarms whose cause is gone."""
+
+import json
+import shutil
+import urllib.error
+import urllib.request
+
+import pytest
+
+from boltfile import database
+from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
+from harness import Member, b64, etcdctl, wait_for
+from support.members import RIGHT, WRONG, automatic, call, finish, overwrite, paste, value, voters, wait_remedy, wait_served
+
+ROOT = "--user=root:secret"
+AGREED = "the keys of this member are those of a majority"
+FLAGS = [*QUICK_ELECTIONS, "--bcrypt-cost=4", "--enable-status-page"]
+
+
+def forget_checksums(member, old=None, new=None):
+    member.stop()
+    (member.directory / "member/key-index").unlink()
+    if old:
+        path = database(member.directory)
+        assert old in path.read_bytes()
+        path.write_bytes(path.read_bytes().replace(old, new))
+
+
+def findings(member):
+    lines = member.get("/metrics")[1]["text"].split("\n")
+    return [line.split('"')[1] for line in lines if line.startswith("etcd_server_finding{") and line.endswith(" 1")]
+
+
+def alarms(member):
+    return call(member, "maintenance/alarm").get("alarms", [])
+
+
+def enable_authentication(cluster):
+    cluster.leader().put("k", RIGHT)
+    for words in ("user add root:secret", "user grant-role root root", "auth enable"):
+        etcdctl(cluster.leader(), *words.split())
+    for member in cluster.members:
+        wait_for(lambda member=member: value(member) is None and reads_as_root(member))
+
+
+def reads_as_root(member):
+    return RIGHT in etcdctl(member, ROOT, "--command-timeout=2s", "--dial-timeout=2s", "get", "k", check=False).stdout
+
+
+def test_a_member_whose_authentication_is_off_repairs_itself(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        victim = cluster.members[2]
+        enable_authentication(cluster)
+        forget_checksums(victim, b"authEnabled\x01", b"authEnabled\x00")
+        victim.start(wait=False)
+        wait_for(lambda: "repaired the database" in victim.log())
+        wait_for(lambda: reads_as_root(victim))
+        assert "its users and roles differ" in victim.log() and value(victim) is None
+        assert list((victim.directory / "member").glob("db.damaged-*"))
+
+
+def test_unconfirmed_users_are_not_copied_without_a_majority(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        sound, damaged, doubtful = cluster.members
+        enable_authentication(cluster)
+        sound.stop()
+        damaged.stop()
+        forget_checksums(doubtful, b"authEnabled\x01", b"authEnabled\x00")
+        overwrite(database(damaged.directory))
+        damaged.start(wait=False)
+        doubtful.start(wait=False)
+        assert "unhealthy" in finish(paste(wait_remedy(doubtful, "start the members that are down"), doubtful), 1)
+        # The damaged member has confirmed the keys from its checksums.
+        assert findings(doubtful) == ["data-undecided"] and "\netcd_server_unconfirmed_rows 0\n" in doubtful.get("/metrics")[1]["text"]
+        wait_for(lambda: f"{doubtful.name} has data that no majority has confirmed" in damaged.log())
+        sound.start(wait=False)
+        for member in (damaged, doubtful):
+            wait_for(lambda member=member: "repaired the database" in member.log() and reads_as_root(member), 60)
+            assert value(member) is None and findings(member) == []
+
+
+def test_a_member_with_another_revision_serves_nothing_and_keeps_its_data(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        victim, other = cluster.members[:2]
+        other.put("k", RIGHT)
+        wait_served(victim)
+        forget_checksums(victim, RIGHT.encode(), WRONG.encode())
+        condition = {"key": b64("k"), "target": "VALUE", "value": b64(WRONG)}
+        wait_for(lambda: call(other, "kv/txn", compare=[condition], success=[{"requestPut": {"key": b64("only-here")}}]))
+        victim.start(wait=False)
+        wait_for(lambda: "another revision after the same entry" in victim.log())
+        assert value(victim) is None and findings(victim) == ["data-disputed"] and "repairing the database" not in victim.log()
+        # The manual's way to let the majority win.
+        victim.stop()
+        database(victim.directory).rename(tmp_path / "kept.db")
+        victim.start(wait=False)
+        wait_served(victim)
+        assert findings(victim) == [] and not (victim.directory / "member/corrupt").exists()
+
+
+def test_a_difference_in_leases_is_only_a_finding_and_ends_with_them(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        victim, other = cluster.members[:2]
+        other.put("k", RIGHT)
+        assert call(other, "lease/grant", ID="77", TTL="16383")
+        wait_served(victim)
+        forget_checksums(victim, b"\x08\x4d\x10\xff\x7f", b"\x08\x4d\x10\xfe\x7f")
+        victim.start()
+        assert "000000000000004d" in finish(paste(wait_remedy(victim, "--election-timeout"), victim))
+        wait_for(lambda: f"{victim.name} reports a problem: leases-differ" in other.get("/status")[1]["text"])
+        assert findings(victim) == ["leases-differ"] and value(victim) == RIGHT and "errors" not in cluster.status(victim)
+        assert call(other, "lease/revoke", ID="77")
+        wait_for(lambda: "no longer differs" in victim.log(), 60)
+        assert findings(victim) == []
+
+
+def test_a_password_with_another_hash_ends_when_it_is_set_again(tmp_path):
+    with Cluster(tmp_path, ("ours",) * 2, FLAGS) as cluster:
+        victim, other = cluster.members
+        etcdctl(other, "user", "add", "u:secret")
+        other.put("k", RIGHT)
+        wait_served(victim)
+        forget_checksums(victim, b"$04$", b"$05$")
+        victim.start()
+        assert finish(paste(wait_remedy(victim, "user passwd"), victim)) == "u\n" and findings(victim) == ["passwords-differ"]
+        assert call(other, "auth/user/changepw", name="u", password="secret")
+        wait_for(lambda: findings(victim) == [], 60)
+
+
+def test_rows_are_confirmed_at_cluster_version_3_5_without_reading_a_value(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS + NO_REPAIR, ceiling=True) as cluster:
+        doubtful, *others = cluster.members
+        doubtful.put("k", "old")
+        etcdctl(doubtful, "compaction", "--physical", str(doubtful.put("k", RIGHT)))
+        wait_served(*others)
+        forget_checksums(doubtful)
+        for member in others:
+            wait_for(lambda member=member: RIGHT.encode() in database(member.directory).read_bytes())
+            overwrite(database(member.directory))
+        doubtful.start()
+        wait_for(lambda: "saved the confirmed checksums" in doubtful.log())
+        assert '"etcdcluster":"3.5' in json.dumps(doubtful.get("/version")[1], separators=(",", ":")) and value(doubtful) == RIGHT
+
+
+@pytest.mark.parametrize("others", [0, 1], ids=["alone", "beside a lost database"])
+def test_the_only_voter_with_data_confirms_itself(tmp_path, others):
+    with Cluster(tmp_path, ("ours",) * (1 + others), [*FLAGS, "--snapshot-count=5"]) as cluster:
+        member, *rest = cluster.members
+        for _ in range(7):
+            member.put("k", RIGHT)
+        wait_served(*cluster.members)
+        forget_checksums(member)
+        for one in rest:
+            one.stop()
+            database(one.directory).unlink()
+        for one in cluster.members:
+            one.start(wait=False)
+        wait_for(lambda: "saved the confirmed checksums" in member.log())
+        wait_served(*cluster.members)
+
+
+def test_the_alarms_of_a_former_member_end(tmp_path):
+    with automatic(tmp_path) as cluster:
+        member, other = cluster.members[:2]
+        member.put("k", RIGHT)
+        wait_for(lambda: len(voters(other)) == 3)
+        former = cluster.id(member)
+        for number, alarm in ((former, "NOSPACE"), (former, "CORRUPT"), (5, "NOSPACE")):
+            assert call(other, "maintenance/alarm", action="ACTIVATE", memberID=str(number), alarm=alarm)
+        member.kill()
+        shutil.rmtree(member.directory)
+        member.start(wait=False)
+        # The third one was raised by hand.
+        wait_for(lambda: alarms(other) == [{"memberID": "5", "alarm": "NOSPACE"}], 60)
+
+
+def test_an_alarm_for_no_member_ends_only_when_all_voters_are_equal(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        leader = cluster.leader()
+        absent = next(one for one in cluster.members if one is not leader)
+        absent.stop()
+        before = leader.log().count(AGREED)
+        assert call(leader, "maintenance/alarm", action="ACTIVATE", memberID="0", alarm="CORRUPT")
+        wait_for(lambda: leader.log().count(AGREED) >= before + 3)
+        assert alarms(leader) == [{"alarm": "CORRUPT"}]
+        absent.start(wait=False)
+        wait_for(lambda: call(leader, "kv/put", key=b64("k")))
+
+
+def test_a_repaired_member_ends_the_alarm_that_blames_a_sound_one(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        victim, blamed = cluster.members[:2]
+        victim.put("k", RIGHT)
+        assert call(victim, "maintenance/alarm", action="ACTIVATE", memberID=str(cluster.id(blamed)), alarm="CORRUPT")
+        forget_checksums(victim, RIGHT.encode(), WRONG.encode())
+        victim.start(wait=False)
+        wait_for(lambda: call(blamed, "kv/put", key=b64("later")))
+        assert "repaired the database" in victim.log()
+
+
+def test_only_requests_from_the_cluster_get_a_digest(tmp_path):
+    with Member(tmp_path / "m") as member:
+        status = call(member, "maintenance/status")
+
+        def ask(body, cluster=int(status["header"]["cluster_id"])):
+            request = urllib.request.Request(f"http://127.0.0.1:{member.peer}/members/digest", body, {"X-Etcd-Cluster-ID": f"{cluster:x}"})
+            try:
+                with urllib.request.urlopen(request, timeout=10) as response:
+                    return json.load(response)
+            except urllib.error.HTTPError as error:
+                return error.code
+
+        digest = ask(b'{"index":%d}' % int(status["raftAppliedIndex"]))
+        assert (digest["member"], digest["revision"], digest["sound"]) == (int(status["header"]["member_id"]), 1, True)
+        assert [ask(b'{"index":%d}' % index)["refusal"] for index in (0, 2**64 - 1)] == ["unknown", "later"]
+        assert [ask(b"{"), ask(b'{"index":-1}'), ask(None), ask(b'{"index":1}', 1)] == [400, 400, 405, 412]
