@@ -489,6 +489,7 @@ extension MemberHost {
         case .restoredConsistentIndex(let index):
             logger.info("restore consistentIndex", [.uint("index", index)])
             for part in ["cluster", "storage", "raft"] { logger.info("bootstrapping \(part)") }
+        case .keptDatabase(let path): logger.write(keptDatabase: path)
         case .rebuildingDatabase(let path):
             logger.warn("the database is missing, and is built again from the log", [.string("path", path)])
         case .startingLocalMember(let member, let cluster):

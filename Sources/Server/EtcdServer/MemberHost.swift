@@ -221,6 +221,7 @@ final class MemberHost {
         case .committed(let replies, let commits, let seconds):
             for commit in commits { metrics.record(commit) }
             for case .defragmented in replies { metrics.defragmentation.observe(seconds) }
+            for case .keptDatabase(let path) in replies { logger.write(keptDatabase: path) }
             for case .writtenBack in replies { logger.warn("the database file was deleted; wrote it back from the open one") }
             iterations.add(.committed(replies))
         case .job(let token, let result, let seconds, let processorNanoseconds):

@@ -188,6 +188,8 @@ package struct Committer: ~Copyable {
         }
         do throws(BBoltError) {
             try writeCopy(to: temporary)
+            // Somebody may have put a backup there while the copy was written.
+            if (try? fileSystem.exists(path)) == true, isLost { throw .changed(path: path, reason: "another file has taken its place") }
         } catch {
             discard(temporary)
             throw error

@@ -9,7 +9,7 @@ import pytest
 
 from boltfile import database
 from harness import Member, wait_for
-from support.members import RIGHT, automatic, finish, paste, value, voters, wait_remedy, wait_served
+from support.members import RIGHT, automatic, call, finish, paste, value, voters, wait_remedy, wait_served
 
 
 def segment(member):
@@ -96,8 +96,11 @@ def test_a_replaced_database_and_an_emptied_note_need_no_operator(tmp_path):
         member = cluster.leader()
         member.put("k", RIGHT)
         replace(database(member.directory))
+        other = database(member.directory).stat().st_ino
+        call(member, "maintenance/defragment")
         wait_for(lambda: "repaired the database" in member.log())
         wait_served(member)
+        assert [path.stat().st_ino for path in (member.directory / "member").glob("db.damaged-*")] == [other]
         member.stop()
         (member.directory / "member/standing").touch()
         wait_served(member.start())

@@ -124,6 +124,28 @@ def test_the_only_right_copy_is_kept_and_serves_when_the_others_agree(tmp_path):
         wait_served(*cluster.members)
 
 
+def test_a_snapshot_does_not_destroy_the_only_right_copy(tmp_path):
+    with Cluster(tmp_path, extra=[*QUICK_ELECTIONS, "--snapshot-count=5", "--snapshot-catchup-entries=1"]) as cluster:
+        sound, *others = cluster.members
+        sound.put("k", RIGHT)
+        wait_served(*cluster.members)
+        for member in cluster.members:
+            member.stop()
+        for member in others:
+            overwrite(database(member.directory))
+            (member.directory / "member/key-index").unlink()
+        for member in cluster.members:
+            member.start(wait=False)
+        wait_for((sound.directory / "member/corrupt").exists)
+        sound.stop()
+        for _ in range(30):
+            wait_for(lambda: call(others[0], "kv/put", key="eA=="))
+        sound.start(wait=False)
+        wait_for(lambda: "the old one is kept" in sound.log())
+        kept, = (sound.directory / "member").glob("db.damaged-*")
+        assert RIGHT.encode() in kept.read_bytes() and str(kept) in sound.log()
+
+
 def test_a_damaged_leader_blames_nobody_else(tmp_path):
     with Cluster(tmp_path, extra=[*NO_REPAIR, "--corrupt-check-time=1s"]) as cluster:
         leader = cluster.leader()

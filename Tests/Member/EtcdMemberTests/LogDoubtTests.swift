@@ -27,6 +27,11 @@ struct LogDoubtTests {
 
     /// What member 1 does after rounds of one second each; nil if it waits.
     private func policy(voters: MemberID, _ answers: [Standing], rounds: UInt64 = 9) -> DoubtPolicy? {
+        if case .start(let policy) = step(voters: voters, answers, rounds: rounds) { policy } else { nil }
+    }
+
+    private func step(voters: MemberID, _ answers: [Standing], rounds: UInt64) -> LogDoubt.Step {
+        var step = LogDoubt.Step.wait("")
         let own = LogStanding(position: floor(1, 1, 5), isInDoubt: true, voters: members(1...voters), removed: [])
         var doubt = LogDoubt(
             DoubtfulLog(cause: "", membership: Membership(clusterID: 9, localID: 1), standing: own), name: "1", traits: traits,
@@ -34,9 +39,10 @@ struct LogDoubtTests {
         for round in 1...rounds {
             var heard: [ListedMember: Standing] = [:]
             for target in doubt.targets { heard[target] = answers.first { $0.name == target.name } }
-            if case .start(let policy) = doubt.decide(heard, now: Instant(nanoseconds: round * 1_000_000_000)) { return policy }
+            step = doubt.decide(heard, now: Instant(nanoseconds: round * 1_000_000_000))
+            if case .start = step { break }
         }
-        return nil
+        return step
     }
 
     @Test("all voters settle it at once, even if they are in doubt, but nobody speaks for a lost one")
@@ -48,6 +54,9 @@ struct LogDoubtTests {
         (empty.holding, stranger.holding, older.log) = (.nothing, .cluster(ClusterView(id: 8, members: [])), nil)
         #expect(policy(voters: 3, [second, empty]) == nil && policy(voters: 3, [second, stranger]) == nil)
         #expect(policy(voters: 3, [older]) == .ignore)
+        for (answer, words) in [(empty, "check its volume"), (stranger, "another member answers")] {
+            #expect("\(step(voters: 3, [second, answer], rounds: 1))".contains(words))
+        }
     }
 
     @Test("a majority must be sound, have the newest leader, and be asked after old campaigns have ended")

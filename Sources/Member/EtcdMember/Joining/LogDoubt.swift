@@ -72,8 +72,17 @@ package struct LogDoubt: Sendable {
         // A removed member has to run to learn of that, and its vote no longer counts.
         if heard.count == others.count || hasMajority || removed.contains(standing.number) { return .start(.settled(floor)) }
         let missing: [String] = others.filter { voter in !heard.contains { $0.number == voter.key } }.map {
-            $0.value.label + (answers[$0.value] == nil ? "" : ", which has lost its log")
+            $0.value.label + (answers[$0.value].map(describe) ?? "")
         }
         return .wait("waiting for " + missing.joined(separator: " and "))
+    }
+
+    /// An answer never proves that a voter's log is lost, and the operator must not give it up on that.
+    private func describe(_ answer: Standing) -> String {
+        switch answer.holding {
+        case .nothing: ", which answers without data: check its volume, --data-dir and --wal-dir"
+        case .damagedLog: ", which cannot use its log: its own output says why"
+        case .removedMember, .cluster: ", where another member answers: check the address and its data directory"
+        }
     }
 }

@@ -168,6 +168,7 @@ package struct Member: ~Copyable {
         case .committed(let result), .writtenBack(let result):
             state.statistics = result.statistics
             state.replica.committed(result)
+        case .keptDatabase: break
         case .pinned(let token, let result): state.replica.pinned(token, result)
         case .installed(let snapshot, let result, let keys):
             state.statistics = result.statistics

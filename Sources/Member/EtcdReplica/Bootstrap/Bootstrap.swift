@@ -22,6 +22,8 @@ package enum BootstrapEvent: Sendable {
     case restoredConsistentIndex(LogIndex)
     /// The database was missing, and the log has all entries from the first on.
     case rebuildingDatabase(path: String)
+    /// The database that a leader's snapshot replaces is kept, because the member was outvoted.
+    case keptDatabase(path: String)
     /// The log lacks entries that the database has applied.
     case databaseAheadOfLog(applied: LogIndex, logEnd: LogIndex)
     /// The members in the database were not those of the log.
@@ -157,6 +159,8 @@ package struct Bootstrap {
             guard try snapshots.hasDatabase(index: newest.index) else { return }
             if try storedIndex() < newest.index {
                 try keyIndexFile.forget(through: newest.index)
+                let files = RepairFiles(fileSystem, snapshotDirectory: settings.snapshotDirectory)
+                if let kept = try files.keepIfOutvoted(before: newest.index) { record(.keptDatabase(path: kept)) }
                 try snapshots.adoptDatabase(index: newest.index, as: settings.databasePath)
             }
         } catch {

@@ -58,6 +58,8 @@ package enum CommitReply: Sendable {
     case defragmented(UInt64, CommitResult)
     /// The file had been deleted, and exists again.
     case writtenBack(CommitResult)
+    /// The database that a leader's snapshot replaces is kept at this path.
+    case keptDatabase(String)
     case defragmentationFailed(UInt64, BBoltError)
     case pinned(UInt64, CommitResult)
     /// The reply to `install`, with the keys in the new database or the reason why they cannot be read.
@@ -121,7 +123,7 @@ package struct BackendWriter: ~Copyable {
             case .install(let snapshot):
                 // Batches that are not written yet are dropped, because they belong to the state that is being replaced.
                 batches = []
-                try adopt(snapshot.metadata.index)
+                if let kept = try adopt(snapshot.metadata.index) { replies.append(.keptDatabase(kept)) }
                 let result = try committer.commit([])
                 let keys = Result { () throws(MVCCError) in try StoredKeys(result.reader) }
                 beginKeyIndex(keys, result)
@@ -203,7 +205,9 @@ package struct BackendWriter: ~Copyable {
             // The log goes on, so the stored key index would fit the copy, too. If it has the damage, it must be gone before the copy
             // is there. Otherwise its checksums guard the old file to the end.
             if doubtsKeyIndex { try keyIndexFile.forget(through: copy.index) }
-            oldFile = try repairFiles.adopt(copy, keepsOldFile: keepsOldFile)
+            // A file that has replaced the database is somebody else's, and nothing proves it damaged.
+            let isForeign = committer.beginRead().path == path && committer.isLost
+            oldFile = try repairFiles.adopt(copy, keepsOldFile: keepsOldFile || isForeign)
             try keyIndexFile.forget(through: copy.index)
         } catch {
             throw .file(error)
@@ -236,10 +240,13 @@ package struct BackendWriter: ~Copyable {
         if let keys = try? keys.get() { try? keyIndexFile.begin(keys, result) }
     }
 
-    private mutating func adopt(_ index: LogIndex) throws(BBoltError) {
+    /// - Returns: the path of the old database, if it is kept.
+    private mutating func adopt(_ index: LogIndex) throws(BBoltError) -> String? {
+        let kept: String?
         let files = SnapshotFiles(fileSystem, directory: parentDirectory(of: path))
         do throws(FileError) {
             try keyIndexFile.forget(through: index)
+            kept = try repairFiles.keepIfOutvoted(before: index)
             try files.adoptDatabase(index: index, as: path)
             // Databases that were received for older snapshots are no longer needed. Errors are ignored, because another thread may be
             // removing them, too.
@@ -248,6 +255,7 @@ package struct BackendWriter: ~Copyable {
             throw .file(error)
         }
         try reopen()
+        return kept
     }
 
     /// Opens the file that has replaced the database.

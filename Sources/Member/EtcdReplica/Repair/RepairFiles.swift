@@ -35,11 +35,24 @@ struct RepairFiles {
             try move(received(copy), to: database)
             return nil
         }
-        var kept = sameVolume("\(directory.keptDatabasePrefix)\(copy.index)")
-        while try fileSystem.exists(kept) { kept += "-again" }
         try move(received(copy), to: checkedCopy)
-        try move(database, to: kept)
+        let kept = try keepDatabase(index: copy.index)
         try move(checkedCopy, to: database)
+        return kept
+    }
+
+    /// Moves the database of an outvoted member aside, before a leader's snapshot replaces it: it may be the last sound one. The log has
+    /// recorded that snapshot, so a start after a crash goes on with it.
+    /// - Returns: the new path; nil if nothing was moved.
+    func keepIfOutvoted(before index: LogIndex) throws(FileError) -> String? {
+        guard try fileSystem.exists(directory.corruptionNote), try fileSystem.exists(database) else { return nil }
+        return try keepDatabase(index: index)
+    }
+
+    private func keepDatabase(index: LogIndex) throws(FileError) -> String {
+        var kept = sameVolume("\(directory.keptDatabasePrefix)\(index)")
+        while try fileSystem.exists(kept) { kept += "-again" }
+        try move(database, to: kept)
         return kept
     }
 
