@@ -12,7 +12,7 @@ tests:
         eval_time: 12m
         alertname: EtcdAllMembersDown
         exp_alerts:
-          - {exp_labels: {severity: critical}, exp_annotations: {summary: No member of the cluster responds.}}
+          - {exp_labels: {severity: critical}, exp_annotations: {runbook: "Documentation/Operations/Recovery.md", summary: No member of the cluster responds.}}
       - {<<: *down, eval_time: 3h}
 
   - name: a member vanishes, and is removed from the cluster after two hours
@@ -28,7 +28,7 @@ tests:
         alertname: EtcdMemberVanished
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The cluster etcd has 2 members, but Prometheus finds fewer."}
+            exp_annotations: {runbook: "Documentation/Operations/Members.md", summary: "The cluster etcd has 2 members, but Prometheus finds fewer."}
       - {eval_time: 125m, alertname: EtcdMemberVanished}
 
   - name: a difference between members lasts, and damage has another alert
@@ -42,7 +42,7 @@ tests:
         alertname: EtcdMembersDiffer
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd, instance: a, code: leases-differ}
-            exp_annotations: {summary: "a differs from other members (leases-differ). Its log names the remedy."}
+            exp_annotations: {runbook: "Documentation/Operations/Findings.md#differences", summary: "a differs from other members (leases-differ). Its log names the remedy."}
       - {eval_time: 25m, alertname: EtcdMembersDiffer}
 
   - name: the reserve refuses writes for a while
@@ -55,7 +55,7 @@ tests:
         alertname: EtcdReserveRefusesWrites
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
-            exp_annotations: {summary: "a refuses writes, because only the reserve of its quota is left."}
+            exp_annotations: {runbook: "Documentation/Operations/DiskSpace.md", summary: "a refuses writes, because only the reserve of its quota is left."}
       - {eval_time: 30m, alertname: EtcdReserveRefusesWrites}
 
   - name: a backup fails without further attempts, and works after three hours
@@ -71,12 +71,12 @@ tests:
         alertname: EtcdBackupFails
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd, instance: a, type: snapshot}
-            exp_annotations: {summary: a cannot write its backup (snapshot).}
+            exp_annotations: {runbook: "Documentation/Operations/Backups.md#continuous-backups", summary: a cannot write its backup (snapshot).}
       - eval_time: 3h
         alertname: EtcdBackupHasNoSnapshot
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
-            exp_annotations: {summary: "The backup of a has no full snapshot, so nothing can be restored from it."}
+            exp_annotations: {runbook: "Documentation/Operations/Backups.md#continuous-backups", summary: "The backup of a has no full snapshot, so nothing can be restored from it."}
       # The alert does not begin anew when the failure leaves the counter's window.
       - {<<: *fails, eval_time: 20m}
       - {eval_time: 185m, alertname: EtcdBackupFails}
@@ -97,5 +97,5 @@ tests:
         alertname: EtcdMajorityAtRisk
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "If one more member fails, the cluster etcd accepts no writes."}
+            exp_annotations: {runbook: "Documentation/Operations/Findings.md#members-and-alarms", summary: "If one more member fails, the cluster etcd accepts no writes."}
       - {eval_time: 29m, alertname: EtcdMajorityAtRisk, exp_alerts: []}

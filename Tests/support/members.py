@@ -58,12 +58,19 @@ def damage_log(member):
 
 
 def remedies(member):
-    """The advice in the member's log, the newest last."""
-    return [json.loads(line)["repair"] for line in member.log().split("\n")[:-1] if '"finding":' in line]
+    """The newest advice in the member's log for each finding."""
+    lines = [json.loads(line) for line in member.log().split("\n")[:-1] if '"finding":' in line]
+    return list({line["finding"]: line["repair"] for line in lines}.values())
 
 
 def wait_remedy(member, words):
-    return harness.wait_for(lambda: next((remedy for remedy in remedies(member)[-1:] if words in remedy), None), 60)
+    return harness.wait_for(lambda: next((remedy for remedy in remedies(member) if words in remedy), None), 60)
+
+
+def findings(member):
+    """The codes in the member's metrics."""
+    lines = member.get("/metrics")[1]["text"].split("\n")
+    return [line.split('"')[1] for line in lines if line.startswith("etcd_server_finding{") and line.endswith(" 1")]
 
 
 def paste(advice, at):

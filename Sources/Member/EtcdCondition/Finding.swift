@@ -1,4 +1,4 @@
-// A problem of a member's data, as the log, the status page and the tools show it.
+// A problem of a member or its cluster, as the log, the status page and the tools show it.
 
 package import EtcdBase
 
@@ -23,26 +23,54 @@ package struct Finding: Sendable, Equatable {
         case leasesDiffer = "leases-differ"
         /// The alarm can rest on the word of one leader.
         case corruptAlarm = "corrupt-alarm"
+        case noSpaceAlarm = "nospace-alarm"
+        case noLeader = "no-leader"
         case memberSilent = "member-silent"
+        /// The member runs, but serves no clients yet.
+        case memberWaiting = "member-waiting"
+        /// The member serves, but does not tell a tool its findings.
+        case statusRefused = "status-refused"
+        case backupFailing = "backup-failing"
+        case certificateExpires = "certificate-expires"
+        case certificateExpired = "certificate-expired"
+        case settingsDiffer = "settings-differ"
+        /// A voter that lost its disk now could not come back by itself.
+        case cannotHeal = "cannot-heal"
+        case cannotRepair = "cannot-repair"
+        case repairOff = "repair-off"
+        case dataUnconfirmed = "data-unconfirmed"
 
         /// Those that a member with a client port reports about itself.
         package static let ofRunningMember: [Code] = [
-            .dataDiffer, .dataDisputed, .dataUndecided, .databaseDamaged, .databaseUnusable, .leasesDiffer, .membersDiffer,
-            .passwordsDiffer,
+            .cannotHeal, .cannotRepair, .certificateExpired, .certificateExpires, .dataDiffer, .dataDisputed, .dataUnconfirmed,
+            .dataUndecided, .databaseDamaged, .databaseUnusable, .leasesDiffer, .membersDiffer, .passwordsDiffer, .repairOff,
+            .settingsDiffer,
         ]
+
+        /// Whether clients may get errors or wrong answers now. Other findings are warnings.
+        package var isCritical: Bool {
+            switch self {
+            case .databaseDamaged, .databaseUnusable, .logDamaged, .logInDoubt, .dataDiffer, .dataDisputed, .dataUndecided, .corruptAlarm,
+                .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired:
+                true
+            case .membersDiffer, .passwordsDiffer, .leasesDiffer, .backupFailing, .certificateExpires, .settingsDiffer, .cannotHeal,
+                .cannotRepair, .repairOff, .dataUnconfirmed:
+                false
+            }
+        }
 
         /// The field of a `Status` response that has a member's code. Its number is far from etcd's.
         package static let statusField: Int = 1003
     }
 
     /// The place in the manual that explains each code.
-    package static let manual: String = "Documentation/Operations/Repair.md#findings"
+    package static let manual: String = "Documentation/Operations/Findings.md"
 
     package let code: Code
     package let cause: String
     package let remedy: Remedy
 
-    package init(_ code: Code, cause: String, _ circumstances: Circumstances) {
+    package init(_ code: Code, cause: String, _ circumstances: Circumstances = Circumstances(name: "", others: .unknown)) {
         self.code = code
         self.cause = cause
         remedy = Remedy(code, circumstances)
@@ -110,6 +138,8 @@ package struct Circumstances: Sendable, Equatable {
     /// Whether the member's own repair runs, or can still be expected.
     package var repairsItself: Bool = false
     package var paths: Paths = Paths()
+    /// The newest revision of the keys.
+    package var revision: Int64?
 
     package init(name: String, id: MemberID = 0, peerURLs: [String] = [], others: Others) {
         self.name = name

@@ -1,4 +1,4 @@
-// The table of advice about a member's data. The other voters count as sound if they respond, and no damage of theirs is known.
+// The table of advice. The other voters count as sound if they respond, and no damage of theirs is known.
 
 import EtcdBase
 
@@ -13,6 +13,15 @@ package struct Remedy: Sendable, Equatable {
         case compareMembers
         case setPasswords
         case compareLeases
+        case freeSpace
+        /// Only the member itself knows more.
+        case readLog
+        case renewCertificate
+        case alignSettings
+        case prepareHealing
+        case enableRepair
+        /// The finding ends when enough members of this release run.
+        case awaitMembers
         case replace
         /// `member replace` would give a read replica a vote.
         case addReplicaAgain
@@ -31,6 +40,14 @@ package struct Remedy: Sendable, Equatable {
                 case (.membersDiffer, _): .compareMembers
                 case (.passwordsDiffer, _): .setPasswords
                 case (.leasesDiffer, _): .compareLeases
+                case (.noSpaceAlarm, _): .freeSpace
+                case (.noLeader, _): .startMembers
+                case (.memberWaiting, _), (.statusRefused, _), (.backupFailing, _): .readLog
+                case (.certificateExpires, _), (.certificateExpired, _): .renewCertificate
+                case (.settingsDiffer, _): .alignSettings
+                case (.cannotHeal, _): .prepareHealing
+                case (.repairOff, _): .enableRepair
+                case (.cannotRepair, _), (.dataUnconfirmed, _): .awaitMembers
                 case (.logInDoubt, _): .startVoters
                 case _ where circumstances.repairsItself: .wait
                 case (_, .sound), (_, .unknown): circumstances.isReadReplica ? .addReplicaAgain : .replace
@@ -93,6 +110,14 @@ extension Remedy.Action {
         case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
         case .compareLeases:
             "Give all members the same --election-timeout, which sets the shortest lease. The difference ends with the leases that differ"
+        case .freeSpace: "Delete the keys that you no longer need, drop the old revisions, and return the space. The alarm then ends"
+        case .readLog: "Keep this member's data, follow what its log says, and check again"
+        case .renewCertificate:
+            "Write a renewed one to the same file, which needs no restart (Documentation/Operations/Certificates.md#renew-them). Then check again"
+        case .alignSettings: "Restart the members with the same value, one at a time. Then check again"
+        case .prepareHealing: "Until this is changed, a voter that loses its disk needs an operator. Change it, and check again"
+        case .enableRepair: "Restart this member without that flag, unless you want to repair damage by hand. Then check again"
+        case .awaitMembers: "Start the members that are down, and finish a migration from Go etcd. Then check again"
         case .replace: "Replace this member with `etcdctl member replace`"
         case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
         case .repairKeys: "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`"
@@ -107,8 +132,9 @@ extension Remedy.Action {
         case .startVoters: "the writes that only these two members had"
         case .restoreBackup: "the writes after the backup"
         case .restoreDatabase: "the last writes, which only the log had"
-        case .wait, .startMembers, .compare, .compareMembers, .setPasswords, .compareLeases, .replace, .addReplicaAgain, .repairKeys,
-            .repairOthers:
+        case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
+        case .wait, .startMembers, .compare, .compareMembers, .setPasswords, .compareLeases, .readLog, .renewCertificate, .alignSettings,
+            .prepareHealing, .enableRepair, .awaitMembers, .replace, .addReplicaAgain, .repairKeys, .repairOthers:
             nil
         }
     }
@@ -131,6 +157,8 @@ extension Circumstances {
         case .startMembers: ["etcdctl endpoint health --cluster"]
         case .repairOthers: ["etcdctl endpoint status --cluster -w table"]
         case .compare: ["etcdctl endpoint hashkv --cluster -w table"]
+        case .readLog, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers: ["etcdctl check cluster"]
+        case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
         case .compareMembers: ["etcdctl member list --consistency=s -w table"]
         case .setPasswords: ["etcdctl user list"]
         case .compareLeases: ["etcdctl lease list"]

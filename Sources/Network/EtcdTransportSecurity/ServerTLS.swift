@@ -108,7 +108,7 @@ package final class ServerTLS {
 }
 
 /// Identifies a version of a file. It changes when the file is replaced.
-struct FileStamp: Equatable {
+struct FileStamp: Sendable, Equatable {
     private let modifiedSeconds: Int
     private let modifiedNanoseconds: Int
     private let size: Int

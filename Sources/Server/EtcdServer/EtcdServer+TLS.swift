@@ -56,6 +56,15 @@ extension EtcdServer {
             return nil
         }
         if !areSelfMade { warnAboutCertificates(tls, isPeer: port == "peer") }
+        let prefix = port == "peer" ? "peer-" : ""
+        for (flag, path, trusted) in [("cert-file", tls.certFile, tls.trustedCAFile), ("client-cert-file", tls.clientCertFile, "")]
+        where !path.isEmpty && (port == "peer" || flag == "cert-file") {
+            let ends = CertificateEnds(path: path, trustedPath: trusted)
+            watchedCertificates.append(
+                WatchedCertificate(
+                    flag: prefix + (areSelfMade && path == tls.certFile ? "auto-tls" : flag), trustedFlag: prefix + "trusted-ca-file",
+                    ends: ends))
+        }
         return (tls, areSelfMade)
     }
 

@@ -43,6 +43,8 @@ package final class EtcdServer {
     /// The ports for clients and for metrics.
     var clientPorts: [ClientPort] = []
     var peerPorts: [(listener: Listener, isSecure: Bool)] = []
+    /// The certificate files of the ports that use TLS.
+    var watchedCertificates: [WatchedCertificate] = []
     private let callbacks: ServerCallbacks
     /// Signalled when the cluster has a leader, and when the server stops.
     private let ready = DispatchSemaphore(value: 0)
@@ -117,7 +119,7 @@ package final class EtcdServer {
         let bootstrapped = try loggingFailure {
             try waiting.map { try AutomaticStart(self, $0, peerTLS).enter(&settings, bootstrap: bootstrap) } ?? bootstrap(settings)
         }
-        let joined = settings.existingCluster
+        let (joined, certificates) = (settings.existingCluster, watchedCertificates)
         member = try loop.submit {
             let member = bootstrapped.value
             member.callbacks = callbacks
@@ -125,6 +127,9 @@ package final class EtcdServer {
             member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: joined?.members ?? [])
             let keeper = try member.transport.map { try MembershipKeeper(member, $0, waiting, startsOver: startsOver) }
             member.peerComponents?.keeper = keeper
+            member.findingMonitor = FindingMonitor(member, certificates)
+            member.findingMonitor?.run()
+            member.schedule.every(FindingMonitor.interval) { member.findingMonitor?.run() }
             member.whenReady = { keeper?.afterGate { ready.signal() } }
             return NIOLoopBound(member, eventLoop: loop)
         }.wait()

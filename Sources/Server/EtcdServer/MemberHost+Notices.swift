@@ -89,8 +89,6 @@ extension MemberHost {
         case .rowsConfirmed: upkeep?.saveConfirmation()
         case .keysAgreed(let revision, let hash):
             logger.info("the keys of this member are those of a majority", [.int("revision", revision), .uint("hash", hash)])
-        case .mismatchChanged(let finding?): logger.warn("this member differs from others", [.error(finding.cause)] + finding.fields)
-        case .mismatchChanged(nil): logger.info("this member no longer differs from others")
         case .comparedAfterSkip(let voters, let answers): write(comparisonAfterSkip: answers, voters: voters)
         case .staleAlarmEnds(let alarm):
             logger.warn(

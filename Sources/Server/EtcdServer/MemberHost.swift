@@ -48,6 +48,7 @@ final class MemberHost {
     var callbacks = ServerCallbacks()
     var backup: BackupThread?
     var upkeep: DatabaseUpkeep?
+    var findingMonitor: FindingMonitor?
 
     /// Called on the event loop.
     init(
@@ -305,7 +306,7 @@ final class MemberHost {
     /// Drops the references with which this object and others keep each other in memory. To be called after `finishStop`, if the
     /// process goes on.
     func release() {
-        (clientLoops, peerComponents, backup, upkeep, whenReady) = (nil, nil, nil, nil, nil)
+        (clientLoops, peerComponents, backup, upkeep, findingMonitor, whenReady) = (nil, nil, nil, nil, nil, nil)
         callbacks = ServerCallbacks()
     }
 
@@ -342,8 +343,6 @@ extension MemberHost {
     var condition: Condition { state.condition }
     /// Tells the reader of a log line about damaged data what to do.
     var advice: [LogField] { state.finding?.fields ?? [] }
-    /// The findings that do not count as damage.
-    var warnings: [Finding] { [state.mismatch].compactMap(\.self) }
 }
 
 extension Finding {

@@ -60,6 +60,9 @@ extension MemberMetrics {
         page.family(
             "etcd_server_finding", "gauge",
             Finding.Code.ofRunningMember.map { (MetricPage.label("code", $0.rawValue), member.findings.contains($0) ? 1 : 0) })
+        page.family(
+            "etcd_server_certificate_expiry_timestamp_seconds", "gauge",
+            member.certificates.map { (MetricPage.label("flag", $0.flag), Double($0.end)) })
         page.gauge("etcd_server_unconfirmed_rows", member.unconfirmedRows)
         page.gauge("etcd_server_is_repairing", member.repair.isRunning ? 1 : 0)
         page.counter("etcd_server_repairs_total", member.repair.repairs)

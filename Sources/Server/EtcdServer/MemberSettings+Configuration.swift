@@ -38,6 +38,14 @@ extension MemberSettings {
             tokenLifetime: authenticator.tokenLifetime, trustsCertificates: authenticator.trustsCertificates,
             unixOffset: MemberHost.unixOffset)
         role = MemberRole(leaderPriority: configuration.cluster.leaderPriority, isReadReplica: configuration.cluster.isReadReplica)
+        role.sharedSettings = [
+            Readiness.learnersMaxFlag: "\(configuration.cluster.maxLearners)", "quota-backend-bytes": "\(settings.quota.bytes)",
+            "election-timeout": "\(configuration.raft.electionMilliseconds)",
+            "heartbeat-interval": "\(configuration.raft.heartbeatMilliseconds)",
+            "auth-token": authenticator.kind == .signed ? "jwt" : authenticator.kind == .simple ? "simple" : "none",
+        ]
+        heals = configuration.cluster.looksAfterMembers
+        trustsPeers = configuration.verifiesPeers || configuration.cluster.allowsUnverifiedJoin
         repairsDatabase = configuration.storage.autoRepair
         // A command must work in any directory.
         func absolute(_ path: String) -> String {
@@ -45,7 +53,6 @@ extension MemberSettings {
         }
         (paths.data, paths.wal) = (absolute(configuration.dataDirectory), absolute(configuration.walDirectory))
         (paths.backup, paths.backupKey) = (absolute(configuration.backup.directory), absolute(configuration.backup.keyFile))
-        // Each comparison makes all voters read their whole database.
         comparisonInterval = .seconds(3600)
         let isDecided = configuration.featureGates.isSet(.leaseCheckpoint)
         automaticCheckpointInterval = isDecided ? nil : configuration.storage.effectiveLeaseCheckpointInterval

@@ -29,6 +29,7 @@ struct MetricsPageData: Sendable {
     let alarms: AlarmSet
     let isCorrupt: Bool
     let findings: [Finding.Code]
+    let certificates: [CertificateExpiry]
     let unconfirmedRows: Int
     let repair: RepairStatus
     let authRevision: UInt64
@@ -67,7 +68,8 @@ struct MetricsPageData: Sendable {
         membership = member.membership
         alarms = member.alarms
         isCorrupt = !member.condition.allows(.vouch)
-        findings = ([member.state.finding].compactMap(\.self) + member.warnings).map(\.code)
+        findings = member.state.findings.map(\.code)
+        certificates = member.findingMonitor?.expiries ?? []
         unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount
         repair = member.services.repairStatus
         authRevision = member.state.authRevision

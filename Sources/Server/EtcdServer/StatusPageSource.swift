@@ -116,7 +116,7 @@ extension MemberHost {
         let measured = backup?.meter.all
         return StatusReport.encoded(
             services.statusResponse, isBackupFailing: measured?.isFailing == true, lacksFullBackup: measured?.hasFullSnapshot == false,
-            remedy: state.finding?.remedy, warnings: warnings)
+            remedy: state.finding?.remedy, warnings: state.otherFindings)
     }
 }
 

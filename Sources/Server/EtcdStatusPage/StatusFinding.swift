@@ -152,8 +152,10 @@ extension StatusPageData {
     }
 
     private func warningFindings(_ member: Member) -> [StatusFinding] {
-        (member.report?.warnings ?? []).map {
-            StatusFinding(severity: .warning, title: "\(member.name) reports a problem: \($0.code)", text: $0.text, commands: $0.commands)
+        (member.report?.warnings ?? []).map { report in
+            StatusFinding(
+                severity: report.isCritical ? .critical : .warning, title: "\(member.name) reports a problem: \(report.code)",
+                text: "\(report.cause.prefix(1).uppercased())\(report.cause.dropFirst()). \(report.remedy).", commands: report.commands)
         }
     }
 

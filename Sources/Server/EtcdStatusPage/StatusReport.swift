@@ -22,43 +22,14 @@ package struct StatusReport: Sendable, Equatable {
     var code: Finding.Code?
     var commands: [String] = []
     var loss: String?
-    var warnings: [Warning] = []
-
-    /// A finding that does not count as damage. Its code may be one of a later release.
-    struct Warning: Sendable, Equatable {
-        var code = "", text = ""
-        var commands: [String] = []
-    }
-}
-
-extension StatusReport.Warning {
-    fileprivate static func encoded(_ finding: Finding) -> Bytes {
-        var writer = WireWriter()
-        writer.field(1, finding.code.rawValue)
-        writer.field(2, "\(finding.cause.prefix(1).uppercased())\(finding.cause.dropFirst()). \(finding.remedy.text).")
-        for command in finding.remedy.commands { writer.explicit(3, command) }
-        return writer.bytes
-    }
-
-    fileprivate init(_ encoded: Bytes) throws(WireError) {
-        self.init()
-        var reader = WireReader(encoded)
-        while let field = try reader.next() {
-            switch field.number {
-            case 1: code = try reader.string(field)
-            case 2: text = try reader.string(field)
-            case 3: commands.append(try reader.string(field))
-            default: try reader.skip(field)
-            }
-        }
-    }
+    /// The findings that do not count as damage.
+    var warnings: [FindingReport] = []
 }
 
 extension StatusReport {
     /// Fields that only members send each other, with numbers far from etcd's. These problems are not among the errors, because
     /// clients would then take the member for unhealthy.
     private static let lastRepairField = 1000, backupFailingField = 1001, lacksFullBackupField = 1002, commandField = 1004, lossField = 1005
-    private static let warningField = 1006
 
     /// Adds the state of the member's backup, its remedy and its warnings to an encoded `Status` response.
     package static func encoded(
@@ -70,7 +41,7 @@ extension StatusReport {
         writer.field(lacksFullBackupField, lacksFullBackup)
         for command in remedy?.commands ?? [] { writer.explicit(commandField, command) }
         if let loss = remedy?.loss { writer.explicit(lossField, loss) }
-        for finding in warnings { writer.explicit(warningField, Warning.encoded(finding)) }
+        for finding in warnings { writer.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
         return writer.bytes
     }
 }
@@ -93,7 +64,7 @@ extension StatusReport {
             case Self.lastRepairField: lastRepair = try reader.string(field)
             case Finding.Code.statusField: code = Finding.Code(rawValue: try reader.string(field))
             case Self.commandField: commands.append(try reader.string(field))
-            case Self.warningField: warnings.append(try Warning(reader.bytes(field)))
+            case FindingReport.statusField: warnings += [FindingReport(decoding: try reader.bytes(field))].compactMap(\.self)
             case Self.lossField: loss = try reader.string(field)
             default: try reader.skip(field)
             }

@@ -359,6 +359,9 @@ extension Simulation {
             if !member.isVictim, let problem = member.running?.services.databaseProblem {
                 throw Violation(checker: "durability", text: "\(member.name) has a damaged database: \(problem)")
             }
+            if let cause = member.state?.mismatch?.cause, !members.contains(where: \.isVictim) {
+                throw Violation(checker: "repair", text: "all members are sound, but \(member.name) says: \(cause)")
+            }
             if settings.bug == .applyTwice { try applyAgain(member) }
             let isElected = effects.notices.contains { if case .status(let status) = $0 { status.role == .leader } else { false } }
             try observe(member, unapplied: unapplied, isElected: isElected)
@@ -425,8 +428,6 @@ extension Simulation {
             guard member.isVictim else {
                 throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
             }
-        case .mismatchChanged(let finding?) where !members.contains(where: \.isVictim):
-            throw Violation(checker: "repair", text: "all members are sound, but \(member.name) says: \(finding.cause)")
         case .keysAgreed: counts.agreements += 1
         case .quotaExceeded: counts.alarmsRaised += 1
         case .quota(.alarmEnds): counts.alarmsEnded += 1

@@ -46,6 +46,16 @@ package struct MetricsPage: Sendable {
         return snapshot == 0 ? "the backup has no full snapshot" : nil
     }
 
+    /// The codes of the member's findings.
+    var findingCodes: [String] {
+        lines(beginningWith: "etcd_server_finding{code=\"").filter { $0.hasSuffix("} 1") }.map { String($0.prefix { $0 != "\"" }) }
+    }
+
+    /// What a member that serves no clients yet answers instead of its metrics.
+    var waitingReason: String? { lines(beginningWith: "this member serves no clients: ").first.map(String.init) }
+
+    var isOfMember: Bool { waitingReason != nil || value(of: "etcd_server_has_leader") != nil }
+
     /// The lines that begin with `beginning`, without this beginning.
     private func lines(beginningWith beginning: String) -> [Substring] {
         text.split(whereSeparator: \.isNewline).filter { $0.hasPrefix(beginning) }.map { $0.dropFirst(beginning.count) }

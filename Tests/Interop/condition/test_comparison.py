@@ -10,7 +10,7 @@ import pytest
 from boltfile import database
 from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
 from harness import Member, b64, etcdctl, wait_for
-from support.members import RIGHT, WRONG, automatic, call, finish, overwrite, paste, value, voters, wait_remedy, wait_served
+from support.members import RIGHT, WRONG, automatic, call, findings, finish, overwrite, paste, value, voters, wait_remedy, wait_served
 
 ROOT = "--user=root:secret"
 AGREED = "the keys of this member are those of a majority"
@@ -24,11 +24,6 @@ def forget_checksums(member, old=None, new=None):
         path = database(member.directory)
         assert old in path.read_bytes()
         path.write_bytes(path.read_bytes().replace(old, new))
-
-
-def findings(member):
-    lines = member.get("/metrics")[1]["text"].split("\n")
-    return [line.split('"')[1] for line in lines if line.startswith("etcd_server_finding{") and line.endswith(" 1")]
 
 
 def alarms(member):
@@ -69,14 +64,16 @@ def test_unconfirmed_users_are_not_copied_without_a_majority(tmp_path):
         overwrite(database(damaged.directory))
         damaged.start(wait=False)
         doubtful.start(wait=False)
-        assert "unhealthy" in finish(paste(wait_remedy(doubtful, "start the members that are down"), doubtful), 1)
+        assert "unhealthy" in finish(paste(wait_remedy(doubtful, "remove none until then"), doubtful), 1)
         # The damaged member has confirmed the keys from its checksums.
-        assert findings(doubtful) == ["data-undecided"] and "\netcd_server_unconfirmed_rows 0\n" in doubtful.get("/metrics")[1]["text"]
+        assert findings(doubtful) == ["data-unconfirmed", "data-undecided"]
+        assert "\netcd_server_unconfirmed_rows 0\n" in doubtful.get("/metrics")[1]["text"]
         wait_for(lambda: f"{doubtful.name} has data that no majority has confirmed" in damaged.log())
         sound.start(wait=False)
         for member in (damaged, doubtful):
             wait_for(lambda member=member: "repaired the database" in member.log() and reads_as_root(member), 60)
-            assert value(member) is None and findings(member) == []
+            assert value(member) is None
+            wait_for(lambda member=member: findings(member) == [])
 
 
 def test_a_member_with_another_revision_serves_nothing_and_keeps_its_data(tmp_path):
@@ -95,7 +92,7 @@ def test_a_member_with_another_revision_serves_nothing_and_keeps_its_data(tmp_pa
         database(victim.directory).rename(tmp_path / "kept.db")
         victim.start(wait=False)
         wait_served(victim)
-        assert findings(victim) == [] and not (victim.directory / "member/corrupt").exists()
+        wait_for(lambda: findings(victim) == [] and not (victim.directory / "member/corrupt").exists())
 
 
 def test_a_difference_in_leases_is_only_a_finding_and_ends_with_them(tmp_path):
@@ -110,7 +107,7 @@ def test_a_difference_in_leases_is_only_a_finding_and_ends_with_them(tmp_path):
         wait_for(lambda: f"{victim.name} reports a problem: leases-differ" in other.get("/status")[1]["text"])
         assert findings(victim) == ["leases-differ"] and value(victim) == RIGHT and "errors" not in cluster.status(victim)
         assert call(other, "lease/revoke", ID="77")
-        wait_for(lambda: "no longer differs" in victim.log(), 60)
+        wait_for(lambda: '"ended":"leases-differ"' in victim.log(), 60)
         assert findings(victim) == []
 
 

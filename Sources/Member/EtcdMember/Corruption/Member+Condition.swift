@@ -68,8 +68,7 @@ extension Member {
         if let before = exchange(&state.finding, with: finding), let finding, before.remedy != finding.remedy {
             state.record(.remedyChanged(finding))
         }
-        // A member that has become corrupt reports that instead.
-        if exchange(&state.mismatch, with: mismatch) != mismatch, finding == nil { state.record(.mismatchChanged(mismatch)) }
+        state.mismatch = mismatch
     }
 
     /// One that needs a snapshot can never take over, because a damaged leader sends none.

@@ -7,14 +7,18 @@ package struct MemberRole: Sendable, Equatable {
     package var isReadReplica: Bool
     /// False for members of Go etcd, which neither ask for leadership nor refuse it to anybody.
     package private(set) var knowsPriorities = true
+    /// The flags that must be equal on all members, by their names. Earlier releases tell none.
+    package var sharedSettings: [String: String] = [:]
 
     package init(leaderPriority: Int64 = 1, isReadReplica: Bool = false) {
         self.leaderPriority = leaderPriority
         self.isReadReplica = isReadReplica
     }
 
-    /// The form on the wire, such as `priority=1,replica`.
-    package var text: String { "priority=\(leaderPriority)" + (isReadReplica ? ",replica" : "") }
+    /// The form on the wire, such as `priority=1,replica,--max-learners=2`.
+    package var text: String {
+        "priority=\(leaderPriority)" + (isReadReplica ? ",replica" : "") + sharedSettings.map { ",--\($0)=\($1)" }.sorted().joined()
+    }
 
     /// Skips words that a later release may add.
     /// - Parameter text: empty for a member of Go etcd.
@@ -23,5 +27,9 @@ package struct MemberRole: Sendable, Equatable {
         let priority = words.first { $0.hasPrefix("priority=") }.flatMap { Int64($0.dropFirst("priority=".count)) }
         self.init(leaderPriority: max(0, priority ?? 1), isReadReplica: words.contains("replica"))
         knowsPriorities = priority != nil
+        for word in words where word.hasPrefix("--") {
+            let parts = word.dropFirst(2).split(separator: "=", maxSplits: 1)
+            if parts.count == 2 { sharedSettings[String(parts[0])] = String(parts[1]) }
+        }
     }
 }

@@ -153,8 +153,6 @@ package enum MemberNotice: Sendable {
     /// This member's keys are those of a majority.
     /// - Parameter hash: the sum of the rows' checksums, or beside other releases that of HashKV.
     case keysAgreed(revision: Int64, hash: UInt64)
-    /// A difference from other members that does not count as damage has begun or ended.
-    case mismatchChanged(Finding?)
     /// No majority has other hashes or higher revisions than this member, which has skipped an entry.
     case comparedAfterSkip(voters: Int, answers: [DataSummary])
     /// This member ends another one's alarm, because its cause is gone.

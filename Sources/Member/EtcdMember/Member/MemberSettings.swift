@@ -25,6 +25,10 @@ package struct MemberSettings: Sendable {
     package var automaticCheckpointInterval: Duration? = Lessor.checkpointIntervalDefault
     /// Whether a damaged database is replaced with another member's copy (`--auto-repair`).
     package var repairsDatabase = false
+    /// Whether the member runs with `--initial-cluster-state=auto` or `join`.
+    package var heals = false
+    /// Whether the peer port verifies certificates, or the operator has said that it need not.
+    package var trustsPeers = false
     /// How often the data are compared with those of the voters; nil for never, not even after a start.
     package var comparisonInterval: Duration?
     /// For the commands in findings.

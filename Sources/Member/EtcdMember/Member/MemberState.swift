@@ -60,6 +60,8 @@ package final class MemberState {
     package internal(set) var finding: Finding?
     /// The same for a difference from other members that does not count as damage.
     package internal(set) var mismatch: Finding?
+    /// What only the host can see: certificates that end.
+    package var hostFindings: [Finding] = []
     /// The other members that are connected, and since when.
     var connections: [MemberID: Instant] = [:]
     /// What the other members have said when they last connected.

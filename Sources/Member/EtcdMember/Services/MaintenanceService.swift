@@ -74,9 +74,14 @@ final class MaintenanceService {
         writer.succeed(member.message(member.view.latestRevision, AlarmResponse(alarms: member.alarms.list(type)).encoded()))
     }
 
-    func status(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
+    func status(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.anyUser, metadata)
-        writer.succeed(status())
+        var reader = WireReader(request)
+        guard (try? reader.next())?.number == FindingReport.statusField else { return writer.succeed(status()) }
+        var response = WireWriter()
+        response.append(status())
+        for finding in member.findings { response.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
+        writer.succeed(response.bytes)
     }
 
     /// The response to a `Status` request.

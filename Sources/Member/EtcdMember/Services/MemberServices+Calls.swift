@@ -111,7 +111,7 @@ extension MemberServices {
         case .memberPromote: try cluster.memberPromote(request.encoded(), metadata, writer)
 
         case .alarm: try maintenance.alarm(request.encoded(), metadata, writer)
-        case .status: try maintenance.status(metadata, writer)
+        case .status: try maintenance.status(request.message, metadata, writer)
         case .defragment: try maintenance.defragment(metadata, writer)
         case .hash: try maintenance.hash(metadata, writer)
         case .hashKV: try maintenance.hashKV(request.encoded(), metadata, writer)

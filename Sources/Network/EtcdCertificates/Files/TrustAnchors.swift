@@ -63,6 +63,13 @@ package struct TrustAnchors: Sendable {
     /// The anchors in DER.
     package var encoded: [[UInt8]] { pool.all.map(\.encoded) }
 
+    /// When the first authority ends, in seconds since 1970. One that was renewed under its name ends with its last certificate. Files keep
+    /// authorities that have expired long ago, so such a one counts only if it has issued `certificate`, or no other is left.
+    package func firstEnd(now: Int64, issuing certificate: ParsedCertificate?) -> Int64? {
+        let ends = Dictionary(pool.all.map { ($0.subject.encoded, $0.notAfter) }, uniquingKeysWith: max)
+        return ends.filter { $0.value >= now || $0.key == certificate?.issuer.encoded }.values.min() ?? ends.values.max()
+    }
+
     // MARK: The system's anchors
 
     /// Where the distributions of Linux keep their bundle. The first file that exists counts.

@@ -1,5 +1,5 @@
-// The commands check perf and check datascale: they put a limited load on the cluster, and check how it performs. The command check
-// upgrade is in UpgradeCheckCommand.swift.
+// The commands check perf and check datascale: they put a limited load on the cluster, and check how it performs. The commands check
+// cluster and check upgrade have files of their own.
 
 import EtcdClient
 import EtcdCommandLineKit
@@ -19,15 +19,15 @@ enum CheckCommand {
         var command = Command(
             "check",
             "<subcommand>",
-            "Checks the cluster's performance, or whether it is ready for an upgrade",
+            "Checks the cluster's health, its performance, or whether it is ready for an upgrade",
             long: """
                 perf and datascale write many keys, and check how the cluster performs. Don't run them on a cluster in
                 production.
-                upgrade only queries the members.
+                cluster and upgrade only query the members.
                 """,
             group: "utility"
         )
-        command.commands = [dataScale, performance, UpgradeCheckCommand.command]
+        command.commands = [ClusterCheckCommand.command, dataScale, performance, UpgradeCheckCommand.command]
         return command
     }()
 

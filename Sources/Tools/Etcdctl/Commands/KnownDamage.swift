@@ -58,14 +58,16 @@ struct KnownDamage: Equatable {
     }
 
     /// The status of Go etcd or an earlier release has only texts, and some are about other troubles: alarms, a missing leader, a full quota.
-    private static func isReportOfDamage(_ error: String) -> Bool {
+    static func isReportOfDamage(_ error: String) -> Bool {
         error.split(separator: " ").contains { word in ["damage", "differ", "corrupt"].contains(where: word.hasPrefix) }
     }
 
     /// The member that an error in a status names, if the error is the alarm CORRUPT; 0 if no majority has shown which member is meant.
-    private static func corruptMember(_ error: String) -> UInt64? {
+    private static func corruptMember(_ error: String) -> UInt64? { member(with: "CORRUPT", in: error) }
+
+    static func member(with alarm: String, in error: String) -> UInt64? {
         let words = error.split(separator: " "), label = "memberID:"
-        guard words.contains("alarm:CORRUPT") else { return nil }
+        guard words.contains("alarm:\(alarm)") else { return nil }
         return words.first { $0.hasPrefix(label) }.flatMap { UInt64($0.dropFirst(label.count)) } ?? 0
     }
 

@@ -8,26 +8,46 @@ import SwiftProtobuf
 
 extension MemberReport {
     /// The member's own verdict on its data; nil if they are sound, and for Go etcd and earlier releases.
-    var code: Finding.Code? {
-        var reader: WireReader = WireReader(Bytes(status.unknownFields.data))
+    var code: Finding.Code? { extra(Finding.Code.statusField).first.flatMap { Finding.Code(rawValue: $0.description) } }
+
+    /// All findings of the member, if it was asked `withFindings`.
+    var findings: [FindingReport] { extra(FindingReport.statusField).compactMap(FindingReport.init(decoding:)) }
+
+    /// The fields of the status with this number, which etcd's message does not have.
+    private func extra(_ number: Int) -> [Bytes] {
+        var (reader, found): (WireReader, [Bytes]) = (WireReader(Bytes(status.unknownFields.data)), [])
         while let field = try? reader.next() {
-            if field.number == Finding.Code.statusField { return (try? reader.string(field)).flatMap(Finding.Code.init) }
-            guard (try? reader.skip(field)) != nil else { break }
+            if field.number == number, let bytes = try? reader.bytes(field) {
+                found.append(bytes)
+            } else if (try? reader.skip(field)) == nil {
+                break
+            }
         }
-        return nil
+        return found
     }
 
     /// What it means if a majority has another hash. The member may not have compared yet.
     var codeIfOutvoted: Finding.Code { code ?? (page?.value(of: "etcd_server_unconfirmed_rows") == 0 ? .dataDisputed : .dataDiffer) }
 
     /// - Parameter reports: one for each member of the cluster.
-    func remedy(_ code: Finding.Code, among reports: [MemberReport]) -> Remedy {
+    func remedy(_ code: Finding.Code, among reports: [MemberReport]) -> Remedy { Remedy(code, circumstances(among: reports)) }
+
+    func circumstances(among reports: [MemberReport]) -> Circumstances {
         let voters: [MemberReport] = reports.filter { !$0.member.isLearner && $0.member.id != member.id }
         let others: Circumstances.Others = Circumstances.Others(
             voters.map { ($0.failure == nil, $0.code != nil) }, isSilentVoter: failure != nil && !member.isLearner)
         var circumstances: Circumstances = Circumstances(name: name, id: member.id, peerURLs: member.peerUrls, others: others)
         // Any learner may be one, and must not come back as a voter.
         circumstances.isReadReplica = member.isLearner
-        return Remedy(code, circumstances)
+        return circumstances
+    }
+}
+
+extension Etcdserverpb_StatusRequest {
+    /// Go etcd and earlier releases ignore the wish.
+    static var withFindings: Self {
+        var writer: WireWriter = WireWriter()
+        writer.field(FindingReport.statusField, true)
+        return (try? Self(serializedBytes: writer.bytes.array)) ?? Self()
     }
 }

@@ -42,6 +42,7 @@ enum UpgradeCheckCommand {
                 margin: call.duration("certificate-validity").components.seconds,
                 repair: "write renewed ones to the same files, which members read again for new connections"))
         findings += await CertificateRulesCheck.findings(members, security: context.client.configuration.security)
+        findings += UpgradeChecks.reported(reports)
         Terminal.out(try findings.text(format: context.printer.format.rawValue))
         try findings.requireSuccess()
     }
@@ -51,7 +52,7 @@ enum UpgradeCheckCommand {
         report.failure = "it has not started yet"
         for endpoint in member.clientUrls where report.endpoint == nil {
             do {
-                report.status = try await context.client.call(.status, .init(), at: endpoint)
+                report.status = try await context.client.call(.status, .withFindings, at: endpoint)
                 report.endpoint = endpoint
                 report.failure = nil
             } catch {

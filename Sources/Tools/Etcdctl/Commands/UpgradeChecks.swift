@@ -42,6 +42,17 @@ enum UpgradeChecks {
         ]
     }
 
+    /// The members' own findings, with their codes as the names of the checks.
+    static func reported(_ reports: [MemberReport]) -> [CheckFinding] {
+        reports.flatMap { report in
+            report.findings.map { found in
+                let script = found.commands.isEmpty ? "" : ": " + found.commands.joined(separator: " && ")
+                let repair = found.remedy + (found.loss.map { ". This may lose \($0)" } ?? "") + script
+                return (found.isCritical ? CheckFinding.failed : CheckFinding.warned)(found.code, "\(report.name): \(found.cause)", repair)
+            }
+        }
+    }
+
     private static func advice(for names: [String], _ reports: [MemberReport], _ code: (MemberReport) -> Finding.Code) -> String {
         var seen: Set<String> = []
         return reports.filter { names.contains($0.name) }.map { $0.remedy(code($0), among: reports).line }

@@ -1,0 +1,38 @@
+// A finding as it travels to tools and to other members. Its code may be one of a later release.
+
+package import EtcdBase
+
+package struct FindingReport: Sendable, Equatable {
+    /// The field of a `Status` request that asks for all findings, and that of the response which has each as JSON.
+    package static let statusField: Int = 1006
+
+    package var code: String
+    package var isCritical: Bool
+    package var cause: String
+    /// What to do, without a full stop.
+    package var remedy: String
+    package var commands: [String]
+    package var loss: String?
+
+    package init(_ finding: Finding) {
+        (code, isCritical, cause) = (finding.code.rawValue, finding.code.isCritical, finding.cause)
+        (remedy, commands, loss) = (finding.remedy.text, finding.remedy.commands, finding.remedy.loss)
+    }
+
+    package var severity: String { isCritical ? "critical" : "warning" }
+
+    package var json: JSONValue {
+        .object([
+            "code": .string(code), "severity": .string(severity), "cause": .string(cause), "remedy": .string(remedy),
+            "commands": .array(commands.map(JSONValue.string)), "loss": loss.map(JSONValue.string) ?? .null,
+        ])
+    }
+
+    package init?(decoding bytes: Bytes) {
+        guard let json = try? JSONValue(parsing: bytes), let code = json["code"]?.string, let cause = json["cause"]?.string,
+            let remedy = json["remedy"]?.string
+        else { return nil }
+        (self.code, isCritical, self.cause, self.remedy) = (code, json["severity"]?.string != "warning", cause, remedy)
+        (commands, loss) = (json["commands"]?.array?.compactMap(\.string) ?? [], json["loss"]?.string)
+    }
+}

@@ -1,0 +1,91 @@
+// The command check cluster: asks every member for its findings. It needs no quorum, and changes nothing.
+
+import EtcdBase
+import EtcdClient
+import EtcdCommandLineKit
+import EtcdMessages
+import SwiftProtobuf
+
+enum ClusterCheckCommand {
+    /// No other command of etcdctl has this exit code.
+    private static let warningsExit: Int32 = 7
+
+    static let command: Command = Command(
+        "cluster",
+        "",
+        "Shows what is wrong with the cluster, and what to do",
+        long: """
+            Asks every member for its findings, and prints them, the worst first. Each has its cause, the commands that help,
+            and what these may lose. It changes nothing, and needs no quorum. The exit code is 0 without findings, 1 with a
+            critical one, 7 with only warnings, and 2 if no endpoint responds.
+            """,
+        example: "  etcdctl check cluster\n  etcdctl check cluster -w json"
+    ) { call in
+        guard call.arguments.isEmpty else { throw badArguments("check cluster accepts no arguments") }
+        // A login needs a quorum.
+        let context: Context = try await connect(call, authenticates: false, logger: nil)
+        let format: Printer.Format = context.printer.format
+        guard [.simple, .json].contains(format) else {
+            throw CommandExit(ExitCode.badFeature, "\(format.rawValue) not supported as output format")
+        }
+        let reports: [MemberReport] = await inParallel(await members(context)) { await ask($0, context) }
+        if reports.allSatisfy({ $0.failure != nil && $0.page?.isOfMember != true }) {
+            let causes: [String] = reports.map { "\($0.name): \($0.failure ?? "")" }
+            throw CommandExit(ExitCode.badConnection, "no member responds (\(causes.joined(separator: "; ")))")
+        }
+        let findings: ClusterFindings = ClusterFindings(reports)
+        Terminal.out(format == .json ? String(decoding: findings.json.encoded, as: UTF8.self) + "\n" : findings.text)
+        let (all, critical): (Int, Int) = (findings.entries.count, findings.criticalCount)
+        if all > 0 {
+            throw CommandExit(critical > 0 ? ExitCode.error : warningsExit, "critical findings: \(critical), warnings: \(all - critical)")
+        }
+    }
+
+    /// The list of the endpoint that has applied the most. If none gives one, each endpoint stands for a member.
+    private static func members(_ context: Context) async -> [Etcdserverpb_Member] {
+        let endpoints: [String] = context.client.configuration.endpoints
+        let lists: [(index: UInt64, members: [Etcdserverpb_Member])?] = await inParallel(endpoints) { endpoint in
+            guard let list = try? await context.client.call(.memberList, .with { $0.linearizable = false }, at: endpoint) else {
+                return nil
+            }
+            let status: Etcdserverpb_StatusResponse? = try? await context.client.call(.status, .init(), at: endpoint)
+            var members: [Etcdserverpb_Member] = list.members
+            // The address that a member advertises may not be reachable from here.
+            for position in members.indices where members[position].id == list.header.memberID {
+                members[position].clientUrls.insert(endpoint, at: 0)
+            }
+            return (status?.raftAppliedIndex ?? 0, members)
+        }
+        let known: [(index: UInt64, members: [Etcdserverpb_Member])] = lists.compactMap(\.self)
+        guard let newest = known.max(by: { $0.index < $1.index }), !newest.members.isEmpty else {
+            return endpoints.map { endpoint in .with { ($0.name, $0.clientUrls) = (endpoint, [endpoint]) } }
+        }
+        return newest.members.map { member in
+            known.flatMap(\.members).first { $0.id == member.id && $0.clientUrls.count > member.clientUrls.count } ?? member
+        }.sorted { $0.name < $1.name }
+    }
+
+    private static func ask(_ member: Etcdserverpb_Member, _ context: Context) async -> MemberReport {
+        var report: MemberReport = MemberReport(member)
+        report.failure = "it has not started yet"
+        var tried: Set<String> = []
+        for endpoint in member.clientUrls where report.endpoint == nil && report.page == nil && tried.insert(endpoint).inserted {
+            async let page: MetricsPage? = try? MetricsPage.fetch(
+                at: endpoint, security: context.client.configuration.security, timeout: MemberQueries.statusTimeout)
+            do throws(ClientError) {
+                let status: Etcdserverpb_StatusResponse = try await context.client.call(.status, .withFindings, at: endpoint)
+                // From here, an address such as localhost may lead to another member.
+                guard member.id == 0 || status.header.memberID == member.id else {
+                    report.failure = "another member answers at \(endpoint)"
+                    continue
+                }
+                (report.status, report.endpoint, report.failure) = (status, endpoint, nil)
+            } catch {
+                let exit: CommandExit = failed(error)
+                report.failure = exit.cause ?? exit.message
+            }
+            report.page = await page
+        }
+        return report
+    }
+}
