@@ -6,7 +6,8 @@ package import EtcdBase
 package struct MemberCorruption: Sendable, Equatable {
     /// The majority had other keys at this revision.
     package let revision: Int64
-    /// Whether the majority had another revision after the same entry. So do members that were restored from different files.
+    /// Whether the majority had another revision after the same entry, and nothing shows that it ever had this member's. The two may
+    /// come from different restores.
     package let hasOtherRevision: Bool
 
     package init(revision: Int64, hasOtherRevision: Bool = false) {

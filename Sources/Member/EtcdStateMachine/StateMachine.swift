@@ -42,6 +42,8 @@ package struct StateMachine: ~Copyable {
     var events: [StateEvent] = []
     var progress = EntryProgress()
     var marks = StateMarks()
+    /// The last entry and the revision of the database from which this state was loaded.
+    package let loaded: (index: LogIndex, revision: Int64)
     /// For each lease, the last successful check of a permission for all its keys.
     var leaseChecks = SegmentedDictionary<LeaseID, LeaseCheck>()
 
@@ -49,6 +51,7 @@ package struct StateMachine: ~Copyable {
         backend: consuming Backend, store: consuming Store, lessor: Lessor, auth: AuthStore, membership: Membership, alarms: AlarmSet,
         storageVersion: SemanticVersion?, limits: StateMachineLimits
     ) {
+        loaded = (backend.consistentIndex, store.currentRevision)
         self.backend = backend
         self.store = store
         self.lessor = lessor

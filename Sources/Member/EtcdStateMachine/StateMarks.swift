@@ -62,6 +62,9 @@ extension StateMachine {
         marks.mark(at: index) ?? (index == appliedIndex && !isUnfinished ? currentMark(members: memberSum) : nil)
     }
 
+    /// Like `mark(at:)`, but also for the state as it was loaded.
+    package func revision(at index: LogIndex) -> Int64? { index == loaded.index ? loaded.revision : marks.mark(at: index)?.revision }
+
     /// To be called after each entry.
     mutating func recordMark(hasChangedMembers: Bool) {
         marks.append(currentMark(members: hasChangedMembers ? memberSum : marks.newest?.members ?? memberSum))

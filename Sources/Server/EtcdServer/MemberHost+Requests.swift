@@ -36,8 +36,8 @@ extension MemberHost {
         request(.sendCopy(wanted)) { if case .copy(let answer) = $0 { finish(answer) } }
     }
 
-    func digest(at index: LogIndex, _ finish: @escaping (DigestAnswer) -> Void) {
-        request(.digest(index: index)) { if case .digest(let answer) = $0 { finish(answer) } }
+    func digest(_ wanted: DigestRequest, _ finish: @escaping (DigestAnswer) -> Void) {
+        request(.digest(wanted)) { if case .digest(let answer) = $0 { finish(answer) } }
     }
 
     /// - Parameter finish: gets nil if the token is invalid, or if the member has failed.

@@ -168,7 +168,7 @@ extension Simulation {
         else { return }
         switch transit.query.query {
         case .digest where !settings.knowsDigests(slot: target.slot): answer(number, .digest(.refused(.unsupported)))
-        case .digest(let index): target.post(.request(number, .digest(index: index)))
+        case .digest(let request): target.post(.request(number, .digest(request)))
         case .hash where !state.condition.allows(.showState): answer(number, .none)
         case .hash(let revision, _): target.post(.request(number, .hash(state.view, revision: revision)))
         case .copy(let request): target.post(.request(number, .sendCopy(request)))

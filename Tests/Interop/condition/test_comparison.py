@@ -48,7 +48,8 @@ def test_a_member_whose_authentication_is_off_repairs_itself(tmp_path):
         enable_authentication(cluster)
         forget_checksums(victim, b"authEnabled\x01", b"authEnabled\x00")
         victim.start(wait=False)
-        wait_for(lambda: "repaired the database" in victim.log())
+        while "repaired the database" not in victim.log():
+            assert value(victim) is None, "a stranger reads"
         wait_for(lambda: reads_as_root(victim))
         assert "its users and roles differ" in victim.log() and value(victim) is None
         assert list((victim.directory / "member").glob("db.damaged-*"))
@@ -76,7 +77,8 @@ def test_unconfirmed_users_are_not_copied_without_a_majority(tmp_path):
             wait_for(lambda member=member: findings(member) == [])
 
 
-def test_a_member_with_another_revision_serves_nothing_and_keeps_its_data(tmp_path):
+@pytest.mark.parametrize("is_proved", [True, False], ids=["since its start", "before its start"])
+def test_a_member_with_another_revision_is_repaired_only_if_it_once_had_the_same(tmp_path, is_proved):
     with Cluster(tmp_path, extra=FLAGS) as cluster:
         victim, other = cluster.members[:2]
         other.put("k", RIGHT)
@@ -84,6 +86,15 @@ def test_a_member_with_another_revision_serves_nothing_and_keeps_its_data(tmp_pa
         forget_checksums(victim, RIGHT.encode(), WRONG.encode())
         condition = {"key": b64("k"), "target": "VALUE", "value": b64(WRONG)}
         wait_for(lambda: call(other, "kv/txn", compare=[condition], success=[{"requestPut": {"key": b64("only-here")}}]))
+        flags = victim.extra
+        if is_proved:
+            victim.start(wait=False)
+            return wait_served(victim)
+        victim.extra = flags + NO_REPAIR
+        victim.start(wait=False)
+        wait_for(lambda: b"only-here" in database(victim.directory).read_bytes())
+        victim.stop()
+        victim.extra = flags
         victim.start(wait=False)
         wait_for(lambda: "another revision after the same entry" in victim.log())
         assert value(victim) is None and findings(victim) == ["data-disputed"] and "repairing the database" not in victim.log()
@@ -207,7 +218,7 @@ def test_only_requests_from_the_cluster_get_a_digest(tmp_path):
             except urllib.error.HTTPError as error:
                 return error.code
 
-        digest = ask(b'{"index":%d}' % int(status["raftAppliedIndex"]))
-        assert (digest["member"], digest["revision"], digest["sound"]) == (int(status["header"]["member_id"]), 1, True)
-        assert [ask(b'{"index":%d}' % index)["refusal"] for index in (0, 2**64 - 1)] == ["unknown", "later"]
-        assert [ask(b"{"), ask(b'{"index":-1}'), ask(None), ask(b'{"index":1}', 1)] == [400, 400, 405, 412]
+        digest = ask(b'{"index":%d,"since":0}' % int(status["raftAppliedIndex"]))
+        assert (digest["member"], digest["revision"], digest["earlierRevision"]) == (int(status["header"]["member_id"]), 1, 1)
+        assert [ask(b'{"index":%d,"since":0}' % index)["refusal"] for index in (0, 2**64 - 1)] == ["unknown", "later"]
+        assert [ask(b"{"), ask(b'{"index":-1,"since":0}'), ask(None), ask(b'{"index":1}', 1)] == [400, 400, 405, 412]

@@ -15,6 +15,7 @@ struct ComparisonTests {
     private static func digest(_ change: (inout DataDigest) -> Void = { _ in }) -> DataDigest {
         let mark = StateMark(index: 9, revision: 7, compactRevision: -1, users: 1, passwords: 1, leases: 1, members: 1)
         var digest = DataDigest(mark: mark, rows: 1, isSound: true, hasRoom: true)
+        digest.earlierRevision = 3
         change(&digest)
         return digest
     }
@@ -24,7 +25,8 @@ struct ComparisonTests {
     private func other(_ change: (inout DataDigest) -> Void) -> DigestAnswer { .digest(Self.digest(change)) }
 
     private func round(_ answers: DigestAnswer?..., isVoter: Bool = true) -> DigestRound {
-        var round = DigestRound(localID: 1, voters: (isVoter ? [1] : []) + answers.indices.map { MemberID($0 + 2) }, index: 9)
+        var round = DigestRound(
+            localID: 1, voters: (isVoter ? [1] : []) + answers.indices.map { MemberID($0 + 2) }, request: DigestRequest(index: 9, since: 4))
         round.own = Self.digest()
         for (position, answer) in answers.enumerated() { round.answers[MemberID(position + 2)] = answer }
         return round
@@ -48,6 +50,11 @@ struct ComparisonTests {
         let (later, compacted) = (other { $0.mark.revision = 8 }, other { ($0.mark.compactRevision, $0.rows) = (3, 2) })
         #expect(round(later, later).keys.isOutvoted && round(later, later).revisions.isOutvoted)
         #expect(round(later, other { ($0.mark.revision, $0.rows) = (8, 2) }).keys.isOutvoted)
+        #expect(round(later, later).showsSameHistory)
+        for earlier in [nil, 4] as [Int64?] {
+            let foreign = other { ($0.mark.revision, $0.earlierRevision) = (8, earlier) }
+            #expect(!round(foreign, foreign).showsSameHistory)
+        }
         #expect(round(compacted, compacted).keys == .undecided(differing: []))
         #expect(round(other { $0.mark.compactRevision = 0 }).keys == .agreed)
     }

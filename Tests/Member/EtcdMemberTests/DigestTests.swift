@@ -16,7 +16,7 @@ import Testing
 @Suite("Digest")
 struct DigestTests {
     private func answer(_ host: HostedMember, at index: LogIndex) throws -> DigestAnswer? {
-        try host.run([.request(1, .digest(index: index))])
+        try host.run([.request(1, .digest(DigestRequest(index: index, since: .max)))])
         return if case .digest(let answer)? = host.hostResponses.popLast() { answer } else { nil }
     }
 

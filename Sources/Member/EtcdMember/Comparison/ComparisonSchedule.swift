@@ -47,9 +47,11 @@ struct ComparisonSchedule: Sendable {
     /// Whether a compaction is the only reason to compare.
     func isOnlyForCompaction(now: Instant) -> Bool { doubts.isEmpty && now < nextFull }
 
+    func isDue(now: Instant) -> Bool { next.map { now >= $0 } ?? false }
+
     /// Whether a comparison begins now. If so, `ended` must follow.
     mutating func begin(now: Instant) -> Bool {
-        guard let due = next, now >= due else { return false }
+        guard isDue(now: now) else { return false }
         next = nil
         return true
     }

@@ -16,8 +16,8 @@ import EtcdStateMachine
 final class DataComparison {
     /// Longer than hosts wait for an answer, so it matters only if one is lost.
     private static let roundTime: Duration = .seconds(360)
-    /// For this long, a voter that lags is asked again with every tick.
-    private static let catchUpTime: Duration = .seconds(2)
+    /// For this long, a voter that lags is asked again with every tick, unless another comparison is due.
+    private static let catchUpTime: Duration = .seconds(1)
     /// Equal hashes do not show that the voters have reached a skipped entry, so they are compared again for this long.
     private static let skipTime: Duration = .seconds(300)
 
@@ -46,6 +46,10 @@ final class DataComparison {
     private var haveHashesDiffered: Bool = false
     /// The compaction after which the hashes of the oldest rows have agreed.
     private var agreedCompaction: Int64?
+    /// Whether the member has shared the majority's history since it loaded its database.
+    private var hasSameHistory: Bool = false
+    /// Whether the voters have said what they can about this member's users.
+    private var hasAskedAboutUsers: Bool = false
     private var alarms: StaleAlarms
     /// The alarms that could end now, and those that were already on when the round began.
     private var staleAlarms: [AlarmMember] = []
@@ -73,14 +77,21 @@ final class DataComparison {
         return doubts
     }
 
+    /// Whether a comparison is about to show if this member's users are right.
+    var awaitsVerdictOnUsers: Bool {
+        member.settings.comparisonInterval != nil && !hasAskedAboutUsers && !member.condition.hasConfirmedUsers
+            && member.condition.allows(.vouch) && member.membership.voters.contains { $0.id != localID }
+    }
+
+    func hurry() { schedule?.hurry(now: now) }
     func entrySkipped(_ index: LogIndex) { skipped = (index, now) }
     func compacted() { if member.membership.members.count > 1 { schedule?.compacted(now: now) } }
     func alarmsChanged() { alarms.changed(member.alarms) }
 
     func storeReplaced() {
         (round, skipped, haveHashesDiffered, agreedCompaction, differingMajority) = (nil, nil, false, nil, [])
-        alarms = StaleAlarms(member.alarms)
-        schedule?.hurry(now: now)
+        (alarms, hasSameHistory, hasAskedAboutUsers) = (StaleAlarms(member.alarms), false, false)
+        hurry()
     }
 
     /// - Parameter wasRepaired: see `StaleAlarms.find`.
@@ -102,8 +113,9 @@ final class DataComparison {
             !member.replica.isInstalling, schedule?.begin(now: now) == true
         else { return }
         judgedAlarms = staleAlarms
-        begin(.digests(DigestRound(localID: localID, voters: voters, index: member.appliedIndex)), with: connected)
-        guard source.begin(at: member.appliedIndex, for: .comparison(number: number)) == nil else { return end() }
+        let request: DigestRequest = DigestRequest(index: member.appliedIndex, since: member.replica.apply.state.loaded.index)
+        begin(.digests(DigestRound(localID: localID, voters: voters, request: request)), with: connected)
+        guard source.begin(request, for: .comparison(number: number)) == nil else { return end() }
         ask(connected)
     }
 
@@ -118,7 +130,7 @@ final class DataComparison {
         missing.formIntersection(connected)
         for id in exchange(&unasked, with: []) where missing.contains(id) {
             switch round {
-            case .digests(let digests): member.ask(id, .digest(index: digests.index), number: number)
+            case .digests(let digests): member.ask(id, .digest(digests.request), number: number)
             case .hashes(let hashes): member.ask(id, .hash(revision: hashes.revision, wantsAuthRevision: skipped != nil), number: number)
             case .catchingUp, nil: break
             }
@@ -129,7 +141,8 @@ final class DataComparison {
     func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
         guard query.number == number, missing.contains(query.target) else { return }
         switch (round, answer) {
-        case (.digests, .digest(.refused(.later))) where now < begun + Self.catchUpTime: return unasked.append(query.target)
+        case (.digests, .digest(.refused(.later))) where now < begun + Self.catchUpTime && schedule?.isDue(now: now) == false:
+            return unasked.append(query.target)
         case (.digests(var digests), .digest(let answer)):
             digests.answers[query.target] = answer
             round = .digests(digests)
@@ -173,7 +186,10 @@ final class DataComparison {
     private func advance() {
         guard missing.isEmpty else { return }
         switch round {
-        case .digests(let digests) where digests.own != nil: digests.needsHashes ? beginHashes(after: digests) : conclude(digests)
+        case .digests(let digests) where digests.own != nil:
+            if digests.users != .undecided(differing: []) || digests.needsHashes || digests.hasOnlyCopy { hasAskedAboutUsers = true }
+            if digests.showsSameHistory { hasSameHistory = true }
+            if digests.needsHashes { beginHashes(after: digests) } else { conclude(digests) }
         case .hashes(let hashes) where hashes.own != nil:
             guard lag(behind: hashes) != nil else { return conclude(hashes) }
             round = .catchingUp(hashes)
@@ -213,7 +229,7 @@ final class DataComparison {
         if hasWrongUsers || keys.isOutvoted {
             let revision: Int64 = hasWrongUsers ? MemberCorruption.users.revision : mark.revision
             let majority: Verdict? = [users, keys, passwords].first(where: \.isOutvoted)
-            let corruption: MemberCorruption = MemberCorruption(revision: revision, hasOtherRevision: round.revisions != .agreed)
+            let corruption: MemberCorruption = MemberCorruption(revision: revision, hasOtherRevision: !hasSameHistory)
             outvoted(corruption, by: majority?.opponents ?? [])
         } else if isAgreed {
             if mark.index >= skipped?.index ?? 0 { skipped = nil }
@@ -244,7 +260,7 @@ final class DataComparison {
             outvoted(MemberCorruption(revision: own.revision), by: majority)
         case (.agreed, .oldRows):
             agreedCompaction = own.compactRevision
-            schedule?.hurry(now: now)
+            hurry()
         case (.agreed, .compaction): return end(isAgreed: true, isFull: false)
         case (.agreed, .newest):
             confirm(rowsThrough: own.revision, users: false)

@@ -7,7 +7,7 @@ import EtcdStateMachine
 struct DigestRound: Sendable {
     let localID: MemberID
     let voters: [MemberID]
-    let index: LogIndex
+    let request: DigestRequest
     var own: DataDigest?
     var answers: [MemberID: DigestAnswer] = [:]
 
@@ -29,6 +29,9 @@ struct DigestRound: Sendable {
         }
     }
     var revisions: Verdict { verdict(\.mark.revision) }
+    /// Whether a majority has this member's revision, or had it when this member loaded its database. Members that were restored from
+    /// different files never had.
+    var showsSameHistory: Bool { revisions == .agreed || verdict(\.earlierRevision) == .agreed }
     var users: Verdict { verdict(\.mark.users) }
     var passwords: Verdict { verdict(\.mark.passwords) }
 

@@ -1,14 +1,25 @@
 // Computes the digest of this member's data at a recent index, for itself and for other members. It reads no value, so a member with a
 // damaged file can answer, too.
 
-import EtcdBase
+package import EtcdBase
 import EtcdCondition
 import EtcdMVCC
 import EtcdReplica
 package import EtcdStateMachine
 
+package struct DigestRequest: Sendable, Equatable {
+    /// The entry after which the data are compared.
+    package let index: LogIndex
+    /// The entry at which the asker has loaded its database.
+    package let since: LogIndex
+
+    package init(index: LogIndex, since: LogIndex) { (self.index, self.since) = (index, since) }
+}
+
 package struct DataDigest: Sendable, Equatable {
     package var mark: StateMark
+    /// The revision after the entry `DigestRequest.since`; nil if the member does not know it.
+    package var earlierRevision: Int64?
     /// See `RowChecksums.sum`.
     package var rows: UInt64
     /// Whether the member knows of nothing that is wrong with its data.
@@ -49,12 +60,13 @@ final class DigestSource {
     private let member: MemberState
     private let jobs: WorkerJobs
     /// The job of the first one runs. One at a time leaves the other threads to clients.
-    private var waiting: [(recipient: Recipient, mark: StateMark, rows: RowChecksums)] = []
+    private var waiting: [(recipient: Recipient, mark: StateMark, earlierRevision: Int64?, rows: RowChecksums)] = []
 
     init(_ shared: SharedComponents) { (member, jobs) = (shared.member, shared.jobs) }
 
     /// - Returns: nil if the digest is being computed.
-    func begin(at index: LogIndex, for recipient: Recipient) -> DigestAnswer.Refusal? {
+    func begin(_ request: DigestRequest, for recipient: Recipient) -> DigestAnswer.Refusal? {
+        let index: LogIndex = request.index
         guard member.condition.allows(.showState) else { return .noDatabase }
         if index > member.appliedIndex || member.replica.isConfigurationBehind && index == member.appliedIndex {
             return member.condition.allows(.apply) ? .later : .unknown
@@ -64,7 +76,7 @@ final class DigestSource {
         guard let mark = member.replica.apply.state.mark(at: index), mark.compactRevision == view.compactRevision,
             waiting.count < Self.waitingMax
         else { return .unknown }
-        waiting.append((recipient, mark, view.rowChecksums))
+        waiting.append((recipient, mark, member.replica.apply.state.revision(at: request.since), view.rowChecksums))
         if waiting.count == 1 { runFirst() }
         return nil
     }
@@ -74,9 +86,11 @@ final class DigestSource {
     }
 
     func summed(_ rows: UInt64) -> (Recipient, DataDigest) {
-        let (recipient, mark, _) = waiting.removeFirst()
+        let (recipient, mark, earlierRevision, _) = waiting.removeFirst()
         runFirst()
         let hasRoom: Bool = member.quota.mayEndAlarms(member.statistics)
-        return (recipient, DataDigest(mark: mark, rows: rows, isSound: member.condition.allows(.vouch), hasRoom: hasRoom))
+        var digest: DataDigest = DataDigest(mark: mark, rows: rows, isSound: member.condition.allows(.vouch), hasRoom: hasRoom)
+        digest.earlierRevision = earlierRevision
+        return (recipient, digest)
     }
 }

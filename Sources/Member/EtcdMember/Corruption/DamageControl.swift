@@ -59,6 +59,7 @@ extension Member {
     mutating func controlDamage() {
         services.damage.comparison.tick(wasRepaired: services.damage.repair.isRecent)
         followCondition()
+        finishPublishing()
         services.damage.repair.tick()
         updateFinding()
         resignIfUnfit()

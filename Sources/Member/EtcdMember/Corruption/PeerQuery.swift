@@ -6,7 +6,7 @@ import EtcdStateMachine
 
 package enum PeerQuery: Sendable, Equatable {
     /// The answer is `digest`. The host of the other member passes it on as `HostRequest.digest`.
-    case digest(index: LogIndex)
+    case digest(DigestRequest)
     /// The hash of the keys at a revision, or at the newest one for 0. The answer is `hash`.
     case hash(revision: Int64, wantsAuthRevision: Bool)
     /// The answer is `copy`. The host of the other member passes it on as `HostRequest.sendCopy`.

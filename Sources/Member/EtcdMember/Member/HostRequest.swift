@@ -2,7 +2,7 @@
 // their responses leave with the effects.
 
 package import EtcdBBolt
-package import EtcdBase
+import EtcdBase
 package import EtcdMVCC
 package import EtcdMessages
 package import EtcdReplica
@@ -34,8 +34,8 @@ package enum HostRequest: Sendable {
     case checkDatabase(pause: @Sendable () -> Void)
     /// A damaged member asks for a copy of the database. The response is `copy`, and the copy leaves like a snapshot.
     case sendCopy(CopyRequest)
-    /// Another member compares its data after this entry. The response is `digest`.
-    case digest(index: LogIndex)
+    /// Another member compares its data with this one's. The response is `digest`.
+    case digest(DigestRequest)
 }
 
 package enum HostResponse: Sendable {
@@ -65,8 +65,8 @@ extension MemberServices {
         case .searchFreePages(let database, let pause):
             shared.jobs.run(.searchFreePages(database, pause: pause), then: .freePages(hostToken: token))
         case .sendCopy(let request): member.respond(toHost: token, .copy(damage.source.answer(request)))
-        case .digest(let index):
-            guard let refusal = damage.digests.begin(at: index, for: .host(token: token)) else { return }
+        case .digest(let request):
+            guard let refusal = damage.digests.begin(request, for: .host(token: token)) else { return }
             member.respond(toHost: token, .digest(.refused(refusal)))
         case .checkDatabase(let pause): maintenance.databaseCheck.run(hostToken: token, pause: pause)
         }

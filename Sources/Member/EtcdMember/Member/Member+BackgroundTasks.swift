@@ -25,6 +25,8 @@ struct BackgroundTasks {
     var hasPublished = false
     /// When the member last tried to publish itself, or began to wait for a leader; nil before both.
     var publishedAt: Instant?
+    /// The member as it is published, while it waits for a comparison of its users before it serves clients.
+    var awaitedPublication: (member: ClusterMember, deadline: Instant)?
     var lastLeader: MemberID = 0
     /// The last term in which this member led and had applied all entries of earlier leaders.
     var settledTerm: Term = 0
@@ -95,7 +97,21 @@ extension Member {
 
     private mutating func published(_ member: ClusterMember) {
         guard !tasks.hasPublished, state.raftStatus.lead != 0 else { return }
-        tasks.hasPublished = true
+        if tasks.awaitedPublication == nil {
+            tasks.awaitedPublication = (member, state.now + Self.userComparisonTime)
+            if services.damage.comparison.awaitsVerdictOnUsers { services.damage.comparison.hurry() }
+        }
+        finishPublishing()
+    }
+
+    /// The longest time for which unconfirmed users keep clients away.
+    private static let userComparisonTime = Duration.seconds(4)
+
+    /// One flipped bit can turn authentication off, so users without a checksum are compared before the first client comes.
+    mutating func finishPublishing() {
+        guard let (member, deadline) = tasks.awaitedPublication, state.now >= deadline || !services.damage.comparison.awaitsVerdictOnUsers
+        else { return }
+        (tasks.awaitedPublication, tasks.hasPublished) = (nil, true)
         state.record(.published(member))
     }
 
@@ -147,7 +163,7 @@ extension Member {
         state.replica.apply.state.tokens.expire(now: now)
         if state.isAuthEnabled { state.verifiedTokens.forgetRejected() }
         forgetResidentPages(now)
-        if !tasks.hasPublished { publishAgain(now) }
+        if !tasks.hasPublished, tasks.awaitedPublication == nil { publishAgain(now) }
         services.updateQuota()
         guard state.replica.apply.state.lessor.isPrimary else { return }
         let expired = state.replica.apply.state.lessor.expired(now: now, retryAfter: .seconds(7))

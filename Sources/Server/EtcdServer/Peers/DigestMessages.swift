@@ -1,17 +1,25 @@
 // The request with which members compare their data. Go etcd and earlier releases answer it with 404.
 //
-//     POST /members/digest    {"index": I}; the response is {"member": ID, "refusal": WORD}, or has the fields of `DataDigest`
+//     POST /members/digest    {"index": I, "since": I}; the response is {"member": ID, "refusal": WORD}, or has the fields of `DataDigest`
 
 import EtcdBase
 import EtcdMember
 import EtcdStateMachine
 
-extension DigestAnswer {
+extension DigestRequest {
     static let path: String = "/members/digest"
 
-    static func request(index: LogIndex) -> Bytes { Bytes(JSONValue.object(["index": .unsigned(index)]).encoded) }
-    static func index(inRequest body: Bytes) -> LogIndex? { (try? JSONValue(parsing: body))?["index"]?.unsigned }
+    var encoded: Bytes { Bytes(JSONValue.object(["index": .unsigned(index), "since": .unsigned(since)]).encoded) }
 
+    init?(decoding body: Bytes) {
+        guard let json = try? JSONValue(parsing: body), let index = json["index"]?.unsigned, let since = json["since"]?.unsigned else {
+            return nil
+        }
+        self.init(index: index, since: since)
+    }
+}
+
+extension DigestAnswer {
     func encoded(by member: MemberID) -> Bytes {
         let json: JSONValue =
             switch self {
@@ -22,7 +30,7 @@ extension DigestAnswer {
                     "compactRevision": .signed(max(digest.mark.compactRevision, 0)), "rows": .unsigned(digest.rows),
                     "users": .unsigned(digest.mark.users), "passwords": .unsigned(digest.mark.passwords),
                     "leases": .unsigned(digest.mark.leases), "members": .unsigned(digest.mark.members), "sound": .bool(digest.isSound),
-                    "room": .bool(digest.hasRoom),
+                    "room": .bool(digest.hasRoom), "earlierRevision": digest.earlierRevision.map(JSONValue.signed) ?? .null,
                 ])
             }
         return Bytes(json.encoded)
@@ -44,6 +52,8 @@ extension DigestAnswer {
         let mark: StateMark = StateMark(
             index: index, revision: newest, compactRevision: compacted, users: users, passwords: passwords, leases: leases, members: members
         )
-        self = .digest(DataDigest(mark: mark, rows: rows, isSound: isSound, hasRoom: hasRoom))
+        var digest: DataDigest = DataDigest(mark: mark, rows: rows, isSound: isSound, hasRoom: hasRoom)
+        digest.earlierRevision = revision("earlierRevision")
+        self = .digest(digest)
     }
 }

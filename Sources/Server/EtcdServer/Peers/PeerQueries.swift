@@ -44,13 +44,14 @@ extension MemberHost {
         let finish: (PeerAnswer) -> Void = { [weak self] in self?.post(.peerAnswered(query, $0)) }
         guard let target = membership.member(query.target) else { return finish(.none) }
         switch query.query {
-        case .digest(let index):
+        case .digest(let request):
             peers.transport.client.request(
-                "POST", oneOf: target.peerURLs, path: DigestAnswer.path, headers: ["X-Etcd-Cluster-ID": hexadecimal(clusterID)],
-                body: DigestAnswer.request(index: index), timeout: Self.digestTimeout
+                "POST", oneOf: target.peerURLs, path: DigestRequest.path, headers: ["X-Etcd-Cluster-ID": hexadecimal(clusterID)],
+                body: request.encoded, timeout: Self.digestTimeout
             ) { response in
                 if response?.status == 404 { return finish(.digest(.refused(.unsupported))) }
-                finish(response.flatMap { DigestAnswer(decoding: $0.body, of: target.id, at: index) }.map(PeerAnswer.digest) ?? .none)
+                finish(
+                    response.flatMap { DigestAnswer(decoding: $0.body, of: target.id, at: request.index) }.map(PeerAnswer.digest) ?? .none)
             }
         case .hash(let revision, let wantsAuthRevision):
             let metrics = PeerFanout(client: peers.transport.client, timeout: requestTimeout, urls: \.clientURLs)

@@ -38,7 +38,7 @@ final class PeerRoutes {
         case JoinRequest.path: member.peerComponents?.keeper?.joins.respond(request, reply)
         case "/leases", "/leases/internal": lease(request, reply)
         case "/members/hashkv": hash(request, reply)
-        case DigestAnswer.path: digest(request, reply)
+        case DigestRequest.path: digest(request, reply)
         case CopyRequest.path: copy(request, reply)
         case "/downgrade/enabled": downgrade(request, reply)
         default:
@@ -149,8 +149,8 @@ final class PeerRoutes {
 
     private func digest(_ request: PeerRequest, _ reply: PeerReply) {
         if let refusal = refusal(of: request) { return reply(refusal) }
-        guard let index = DigestAnswer.index(inRequest: request.body) else { return reply(.text(400, "error unmarshalling request")) }
-        member.digest(at: index) { [id = member.memberID] in reply(.json(200, $0.encoded(by: id))) }
+        guard let wanted = DigestRequest(decoding: request.body) else { return reply(.text(400, "error unmarshalling request")) }
+        member.digest(wanted) { [id = member.memberID] in reply(.json(200, $0.encoded(by: id))) }
     }
 
     private func hash(_ request: PeerRequest, _ reply: PeerReply) {

@@ -90,6 +90,8 @@ final class SimulatedMember {
     var isRunning: Bool { state != nil }
     /// Whether it may have damage that it cannot know of yet. No promise covers its answers then.
     var isInDoubt: Bool { isVictim && state?.condition.isConfirmed == false }
+    /// Without a majority, a member uses such users as they are. The promise leaves that out, also for an operator's calls.
+    var mayHaveWrongUsers: Bool { hasDamage && state?.condition.hasConfirmedUsers == false }
     /// Whether the member considers itself the leader. It may have been replaced.
     var isLeader: Bool { state?.raftStatus.role == .leader }
     /// Nil if the member does not consider itself the leader.
