@@ -20,6 +20,11 @@ extension Series {
                 for seed: UInt64 in [94, 305] { findings.run(.damaged(.lostFile, seed: seed)) }
             },
             Series("frequent compactions do not put a confirmation off") { $0.run(.damaged(.flippedBits, seed: 195)) },
+            Series("an operator settles a tie between two voters") { findings in
+                var settings = SimulationSettings.damaged(.flippedUsers, seed: 1)
+                (settings.members, settings.hasFaults) = (2, false)
+                findings.expect(findings.run(settings).settledDisputes > 0, "there was no tie")
+            },
             Series("some runs of the long search keep every promise", search),
             Series("an entry that is committed as a run ends reaches all members") { $0.run(.varied(seed: 600_340_871)) },
         ]

@@ -91,11 +91,13 @@ extension Simulation {
         }
     }
 
-    /// Follows the manual for disputed data. A member that has applied entries to wrong data can have another revision than the majority,
-    /// and then does not repair itself. Any other dispute is a fault.
+    /// Follows the manual in the two disputes that no member can settle: about another revision, and between two voters. Any other one
+    /// is a fault.
     func settleDispute(of member: SimulatedMember) {
-        guard member.isVictim, member.state?.finding?.code == .dataDisputed, member.state?.condition.corruption?.hasOtherRevision == true
-        else { return }
+        guard member.isVictim, let state = member.state else { return }
+        let hasOtherRevision = state.finding?.code == .dataDisputed && state.condition.corruption?.hasOtherRevision == true
+        let isTie = isHealed && state.membership.voters.count == 2 && state.mismatch?.remedy.action == .compare
+        guard hasOtherRevision || isTie else { return }
         counts.settledDisputes += 1
         crash(member, "an operator moves its database away")
         try? member.disk.remove(Self.databasePath)

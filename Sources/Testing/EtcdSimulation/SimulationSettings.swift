@@ -276,7 +276,7 @@ package struct SimulationCounts: Sendable, Hashable {
     package var keptDatabases = 0
     /// Comparisons in which a majority had the member's data.
     package var agreements = 0
-    /// Outvoted members with another revision, for which an operator has decided.
+    /// Differences that an operator has settled.
     package var settledDisputes = 0
     package var diskErrors = 0
     package var partitions = 0
