@@ -10,12 +10,15 @@ package struct Remedy: Sendable, Equatable {
         case startVoters
         /// Only a person can tell whose data are right.
         case compare
+        /// The alarm may name the wrong member, or have outlived its cause.
+        case judgeAlarm
         case compareMembers
         case setPasswords
         case compareLeases
         case freeSpace
         /// Only the member itself knows more.
         case readLog
+        case logIn
         case renewCertificate
         case alignSettings
         case prepareHealing
@@ -36,13 +39,15 @@ package struct Remedy: Sendable, Equatable {
             self =
                 switch (code, circumstances.others) {
                 case (.dataUndecided, .tooFew): .startMembers
-                case (.dataDisputed, _), (.dataUndecided, _), (.corruptAlarm, _): .compare
+                case (.dataDisputed, _), (.dataUndecided, _): .compare
+                case (.corruptAlarm, _): .judgeAlarm
                 case (.membersDiffer, _): .compareMembers
                 case (.passwordsDiffer, _): .setPasswords
                 case (.leasesDiffer, _): .compareLeases
                 case (.noSpaceAlarm, _): .freeSpace
                 case (.noLeader, _): .startMembers
-                case (.memberWaiting, _), (.statusRefused, _), (.backupFailing, _): .readLog
+                case (.memberWaiting, _), (.backupFailing, _): .readLog
+                case (.statusRefused, _): .logIn
                 case (.certificateExpires, _), (.certificateExpired, _): .renewCertificate
                 case (.settingsDiffer, _): .alignSettings
                 case (.cannotHeal, _): .prepareHealing
@@ -98,6 +103,8 @@ package struct Remedy: Sendable, Equatable {
 }
 
 extension Remedy.Action {
+    private static let disputes: String = "Documentation/Operations/Repair.md#disputed-data"
+
     package var text: String {
         switch self {
         case .wait: "No command is needed: this member repairs itself"
@@ -105,15 +112,20 @@ extension Remedy.Action {
         case .startVoters:
             "Start the other voters, and keep this member's data. Only if one of them has lost its data for good, start this member once "
                 + "with --initial-cluster-state=existing"
-        case .compare: "Keep this member's data, which may be the only right ones, and compare the members' keys (\(Finding.manual))"
+        case .compare: "Keep this member's data, which may be the only right ones, and compare the members' keys (\(Self.disputes))"
+        case .judgeAlarm:
+            "Follow the members' own findings, and remove none for the alarm alone. If they have none and their hashes are equal, end it "
+                + "with `etcdctl alarm disarm`"
         case .compareMembers: "Add and remove no member, and compare the list of members at each endpoint (\(Finding.manual))"
         case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
         case .compareLeases:
             "Give all members the same --election-timeout, which sets the shortest lease. The difference ends with the leases that differ"
-        case .freeSpace: "Delete the keys that you no longer need, drop the old revisions, and return the space. The alarm then ends"
-        case .readLog: "Keep this member's data, follow what its log says, and check again"
+        case .freeSpace: "Raise --quota-backend-bytes, which loses nothing. Or delete the keys that you no longer need, and free the space"
+        case .readLog: "Follow what this member's log says, and delete no data before that. Then check again"
+        case .logIn:
+            "Give etcdctl a valid --user or certificate. A login also needs a quorum, so start the members that are down. Then check again"
         case .renewCertificate:
-            "Write a renewed one to the same file, which needs no restart (Documentation/Operations/Certificates.md#renew-them). Then check again"
+            "Write a renewed one to the same file, which needs no restart. Then check again"
         case .alignSettings: "Restart the members with the same value, one at a time. Then check again"
         case .prepareHealing: "Until this is changed, a voter that loses its disk needs an operator. Change it, and check again"
         case .enableRepair: "Restart this member without that flag, unless you want to repair damage by hand. Then check again"
@@ -133,7 +145,8 @@ extension Remedy.Action {
         case .restoreBackup: "the writes after the backup"
         case .restoreDatabase: "the last writes, which only the log had"
         case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
-        case .wait, .startMembers, .compare, .compareMembers, .setPasswords, .compareLeases, .readLog, .renewCertificate, .alignSettings,
+        case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
+            .renewCertificate, .alignSettings,
             .prepareHealing, .enableRepair, .awaitMembers, .replace, .addReplicaAgain, .repairKeys, .repairOthers:
             nil
         }
@@ -156,8 +169,8 @@ extension Circumstances {
         case .wait, .startVoters: []
         case .startMembers: ["etcdctl endpoint health --cluster"]
         case .repairOthers: ["etcdctl endpoint status --cluster -w table"]
-        case .compare: ["etcdctl endpoint hashkv --cluster -w table"]
-        case .readLog, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers: ["etcdctl check cluster"]
+        case .compare, .judgeAlarm: ["etcdctl endpoint hashkv --cluster -w table"]
+        case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers: ["etcdctl check cluster"]
         case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
         case .compareMembers: ["etcdctl member list --consistency=s -w table"]
         case .setPasswords: ["etcdctl user list"]

@@ -8,8 +8,9 @@ import subprocess
 import time
 from pathlib import Path
 
-import harness
 import pytest
+
+import harness
 from boltfile import database
 from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
 from harness import Member, etcdctl, wait_for
@@ -44,6 +45,8 @@ def test_a_sound_cluster_has_no_findings_and_a_lost_quorum_has(tmp_path):
         wait_findings(first, [])
         assert check(first).stdout == "3 members checked: no findings\n" and check(first).returncode == 0
         assert check(first, "-w", "table").returncode == 4 and check(first, "m0").returncode == 128
+        unused = f"127.0.0.1:{third.peer}"
+        assert f"no member of this cluster answers at the endpoint {unused}" in check(first, f"--endpoints={unused}").stderr
         third.kill()
         code, found = wait_findings(first, ["member-silent"])
         assert code == 1 and found["member-silent"]["members"] == ["m2"] and "member replace m2" in found["member-silent"]["commands"][0]
@@ -98,7 +101,7 @@ def test_with_authentication_it_works_without_a_login(tmp_path):
             etcdctl(first, *words.split())
         _, found = wait_findings(first, ["cannot-heal"], "--user=root:secret")
         assert "--allow-unverified-join" in found["cannot-heal"]["cause"]
-        assert "invalid user ID or password" in check(first, "--user=root:wrong").stdout
+        assert re.search(r"invalid user ID or password.*\n.*a valid --user", check(first, "--user=root:wrong").stdout)
         for member in others:
             member.kill()
         wait_findings(first, ["no-leader", "status-refused", "cannot-heal", "cannot-repair"], "--user=root:secret")
@@ -108,7 +111,6 @@ def test_the_commands_for_a_full_database_end_the_alarm(tmp_path):
     with Member(tmp_path / "m", extra=["--quota-backend-bytes=1000000", "--max-request-bytes=100000"]) as member:
         while call(member, "kv/put", key="aw==", value=harness.b64("x" * 50000)):
             assert call(member, "maintenance/hash")
-        assert call(member, "maintenance/alarm", action="ACTIVATE", memberID=call(member, "maintenance/status")["header"]["member_id"], alarm="NOSPACE")
         _, found = wait_findings(member, ["nospace-alarm"])
         assert "earlier values" in found["nospace-alarm"]["loss"]
         finish(paste(" && ".join(found["nospace-alarm"]["commands"]), member))

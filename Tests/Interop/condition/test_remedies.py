@@ -2,6 +2,8 @@
 
 import shlex
 import shutil
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
@@ -144,6 +146,28 @@ def test_a_snapshot_does_not_destroy_the_only_right_copy(tmp_path):
         wait_for(lambda: "the old one is kept" in sound.log())
         kept, = (sound.directory / "member").glob("db.damaged-*")
         assert RIGHT.encode() in kept.read_bytes() and str(kept) in sound.log()
+
+
+def test_a_member_that_has_not_started_is_not_blamed_for_its_predecessor(tmp_path):
+    class Predecessor(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            body = b'{"header":{"revision":1},"hash":1,"compact_revision":-1}'
+            self.send_response(200 if self.path == "/members/hashkv" else 404)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Predecessor) as server, Cluster(tmp_path, ("ours",), ["--corrupt-check-time=1s"]) as cluster:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        leader, = cluster.members
+        try:
+            assert call(leader, "cluster/member/add", peerURLs=[f"http://127.0.0.1:{server.server_port}"], isLearner=True)
+            checks = leader.log().count("finished peer corruption check")
+            wait_for(lambda: leader.log().count("finished peer corruption check") > checks + 2)
+            assert "alarms" not in call(leader, "maintenance/alarm")
+        finally:
+            server.shutdown()
 
 
 def test_a_damaged_leader_blames_nobody_else(tmp_path):

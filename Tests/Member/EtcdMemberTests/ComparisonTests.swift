@@ -140,7 +140,7 @@ struct ComparisonTests {
 
     @Test("a member compares after its start, after compactions and hourly, and while in doubt less and less often")
     func schedule() {
-        #expect(starts(until: 4000) { if (100...103).contains($0) { $1.compacted(now: .seconds(Double($0))) } } == [10, 105, 3610])
+        #expect(starts(until: 4000) { if (100...103).contains($0) { $1.compacted(now: .seconds(Double($0))) } } == [0, 105, 3600])
         let doubtful = starts(until: 1200) { $1.update([.unconfirmed], connected: [2], now: .seconds(Double($0))) }
         #expect(doubtful == [0, 1, 3, 7, 15, 31, 63, 127, 255, 511, 811, 1111])
         let renewed = starts(until: 42) { second, schedule in

@@ -12,8 +12,6 @@ struct ComparisonSchedule: Sendable {
     }
 
     private static let pauseMax: Duration = .seconds(300)
-    /// A member without doubts leaves the first seconds after its start to its clients.
-    private static let startDelay: Duration = .seconds(10)
     /// Frequent compactions share a comparison.
     private static let compactionDelay: Duration = .seconds(5)
 
@@ -28,7 +26,7 @@ struct ComparisonSchedule: Sendable {
 
     init(interval: Duration, now: Instant) {
         self.interval = interval
-        (next, nextFull) = (now + Self.startDelay, now)
+        (next, nextFull) = (now, now)
     }
 
     /// - Parameter connected: the voters. One that returns may settle a doubt.

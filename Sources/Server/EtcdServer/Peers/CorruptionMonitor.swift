@@ -264,7 +264,9 @@ final class CorruptionMonitor {
     }
 
     private func requestPeerHashes(_ revision: Int64, _ body: @escaping ([HashOutcome]) -> Void) {
-        requestPeerHashes(revision, from: member.membership.members.filter { $0.id != member.memberID }, body)
+        // The response does not say whose it is. At the URL of a member that has not started, its damaged predecessor may still answer.
+        let others = member.membership.members.filter { $0.id != member.memberID }
+        requestPeerHashes(revision, from: others.filter(\.isStarted)) { body($0 + others.filter { !$0.isStarted }.map { .none($0.id) }) }
     }
 
     /// Requests the hash at this revision from other members.

@@ -41,28 +41,33 @@ enum ClusterCheckCommand {
         }
     }
 
+    private static func timeout(_ context: Context) -> Duration? {
+        Settings.isSet("command-timeout", context.invocation) ? nil : MemberQueries.statusTimeout
+    }
+
     /// The list of the endpoint that has applied the most. If none gives one, each endpoint stands for a member.
     private static func members(_ context: Context) async -> [Etcdserverpb_Member] {
-        let endpoints: [String] = context.client.configuration.endpoints
-        let lists: [(index: UInt64, members: [Etcdserverpb_Member])?] = await inParallel(endpoints) { endpoint in
-            guard let list = try? await context.client.call(.memberList, .with { $0.linearizable = false }, at: endpoint) else {
+        let (client, endpoints, timeout): (Client, [String], Duration?) = (
+            context.client, context.client.configuration.endpoints, timeout(context)
+        )
+        let answers: [(list: Etcdserverpb_MemberListResponse, index: UInt64)?] = await inParallel(endpoints) { endpoint in
+            guard let list = try? await client.call(.memberList, .with { $0.linearizable = false }, at: endpoint, timeout: timeout) else {
                 return nil
             }
-            let status: Etcdserverpb_StatusResponse? = try? await context.client.call(.status, .init(), at: endpoint)
-            var members: [Etcdserverpb_Member] = list.members
-            // The address that a member advertises may not be reachable from here.
-            for position in members.indices where members[position].id == list.header.memberID {
-                members[position].clientUrls.insert(endpoint, at: 0)
-            }
-            return (status?.raftAppliedIndex ?? 0, members)
+            return (list, (try? await client.call(.status, .init(), at: endpoint, timeout: timeout))?.raftAppliedIndex ?? 0)
         }
-        let known: [(index: UInt64, members: [Etcdserverpb_Member])] = lists.compactMap(\.self)
-        guard let newest = known.max(by: { $0.index < $1.index }), !newest.members.isEmpty else {
+        guard var members = answers.compactMap(\.self).max(by: { $0.index < $1.index })?.list.members, !members.isEmpty else {
             return endpoints.map { endpoint in .with { ($0.name, $0.clientUrls) = (endpoint, [endpoint]) } }
         }
-        return newest.members.map { member in
-            known.flatMap(\.members).first { $0.id == member.id && $0.clientUrls.count > member.clientUrls.count } ?? member
-        }.sorted { $0.name < $1.name }
+        for (endpoint, answer) in zip(endpoints, answers) {
+            if let position = members.firstIndex(where: { $0.id == answer?.list.header.memberID }) {
+                // The address that a member advertises may not be reachable from here.
+                members[position].clientUrls.insert(endpoint, at: 0)
+            } else if !members.flatMap(\.clientUrls).contains(where: { $0.hasSuffix(endpoint) }) {
+                Terminal.error("Warning: no member of this cluster answers at the endpoint \(endpoint)\n")
+            }
+        }
+        return members.sorted { $0.name < $1.name }
     }
 
     private static func ask(_ member: Etcdserverpb_Member, _ context: Context) async -> MemberReport {
@@ -70,10 +75,10 @@ enum ClusterCheckCommand {
         report.failure = "it has not started yet"
         var tried: Set<String> = []
         for endpoint in member.clientUrls where report.endpoint == nil && report.page == nil && tried.insert(endpoint).inserted {
-            async let page: MetricsPage? = try? MetricsPage.fetch(
-                at: endpoint, security: context.client.configuration.security, timeout: MemberQueries.statusTimeout)
+            async let fetched: Result<MetricsPage, CommandExit> = page(at: endpoint, context)
             do throws(ClientError) {
-                let status: Etcdserverpb_StatusResponse = try await context.client.call(.status, .withFindings, at: endpoint)
+                let status: Etcdserverpb_StatusResponse = try await context.client.call(
+                    .status, .withFindings, at: endpoint, timeout: timeout(context))
                 // From here, an address such as localhost may lead to another member.
                 guard member.id == 0 || status.header.memberID == member.id else {
                     report.failure = "another member answers at \(endpoint)"
@@ -83,9 +88,23 @@ enum ClusterCheckCommand {
             } catch {
                 let exit: CommandExit = failed(error)
                 report.failure = exit.cause ?? exit.message
+                // The error may be that of the login, at another member.
+                if case .password = context.client.configuration.credentials, case .failure(let own) = await fetched {
+                    report.failure = own.message
+                }
             }
-            report.page = await page
+            report.page = try? await fetched.get()
         }
         return report
+    }
+
+    private static func page(at endpoint: String, _ context: Context) async -> Result<MetricsPage, CommandExit> {
+        do throws(CommandExit) {
+            return .success(
+                try await MetricsPage.fetch(
+                    at: endpoint, security: context.client.configuration.security, timeout: MemberQueries.statusTimeout))
+        } catch {
+            return .failure(error)
+        }
     }
 }

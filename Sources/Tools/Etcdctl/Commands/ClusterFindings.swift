@@ -50,8 +50,10 @@ struct ClusterFindings {
                 }
             found.append(FindingReport(finding))
             for code in report.page?.findingCodes ?? [] {
-                var shown: FindingReport = FindingReport(Finding(.statusRefused, cause: "its metrics show this finding"))
-                (shown.code, shown.isCritical) = (code, Finding.Code(rawValue: code)?.isCritical ?? true)
+                // The remedy for damage depends on what only the member knows.
+                let known: Finding.Code? = Finding.Code(rawValue: code).flatMap { $0.isCritical ? nil : $0 }
+                var shown: FindingReport = FindingReport(Finding(known ?? .memberWaiting, cause: "its metrics show this finding"))
+                shown.code = code
                 found.append(shown)
             }
         } else if report.code == nil, let error = report.status.errors.first(where: KnownDamage.isReportOfDamage) {
