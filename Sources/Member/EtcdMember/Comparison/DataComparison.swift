@@ -48,7 +48,7 @@ final class DataComparison {
     private var agreedCompaction: Int64?
     /// Whether the member has shared the majority's history since it loaded its database.
     private var hasSameHistory: Bool = false
-    /// Whether the voters have said what they can about this member's users.
+    /// Whether a majority has judged this member's users, or never will.
     private var hasAskedAboutUsers: Bool = false
     private var alarms: StaleAlarms
     /// The alarms that could end now, and those that were already on when the round began.
@@ -187,7 +187,7 @@ final class DataComparison {
         guard missing.isEmpty else { return }
         switch round {
         case .digests(let digests) where digests.own != nil:
-            if digests.users != .undecided(differing: []) || digests.needsHashes || digests.hasOnlyCopy { hasAskedAboutUsers = true }
+            if !digests.users.isUndecided || digests.needsHashes || digests.hasOnlyCopy { hasAskedAboutUsers = true }
             if digests.showsSameHistory { hasSameHistory = true }
             if digests.needsHashes { beginHashes(after: digests) } else { conclude(digests) }
         case .hashes(let hashes) where hashes.own != nil:
