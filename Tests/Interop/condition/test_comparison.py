@@ -182,6 +182,16 @@ def test_the_alarms_of_a_former_member_end(tmp_path):
         wait_for(lambda: alarms(other) == [{"memberID": "5", "alarm": "NOSPACE"}], 60)
 
 
+def test_an_alarm_from_before_a_restore_ends(tmp_path):
+    with Member(tmp_path / "old") as old:
+        assert call(old, "maintenance/alarm", action="ACTIVATE", memberID=call(old, "kv/range", key="AA==")["header"]["member_id"], alarm=1)
+        etcdctl(old, "snapshot", "save", str(tmp_path / "saved.db"))
+    finish(paste(f"etcdutl snapshot restore {tmp_path}/saved.db --data-dir={tmp_path}/new", old))
+    with Member(tmp_path / "new") as new:
+        wait_for(lambda: call(new, "kv/put", key=b64("k")))
+        assert "disarming an alarm" in new.log()
+
+
 def test_an_alarm_for_no_member_ends_only_when_all_voters_are_equal(tmp_path):
     with Cluster(tmp_path, extra=FLAGS) as cluster:
         leader = cluster.leader()

@@ -155,18 +155,19 @@ struct ComparisonTests {
         var membership = Membership(clusterID: 1, localID: 1)
         for id in 1...3 as ClosedRange<MemberID> { membership.insert(ClusterMember(id: id, peerURLs: ["http://m\(id):2380"])) }
         _ = membership.remove(3)
-        // 4 belonged to the cluster before a restore, and the alarms of 5 were raised by hand.
+        // One member belonged to the cluster before a restore. The alarms of 4 were raised by hand before the start, and the last after it.
+        let old: MemberID = 1 << 60
         for type in [AlarmType.noSpace, .corrupt] {
-            let all = AlarmSet((0...5).map { AlarmMember(memberID: $0, alarm: type) })
+            let all = AlarmSet([0, 1, 2, 3, 4, old, .max].map { AlarmMember(memberID: $0, alarm: type) })
             var alarms = StaleAlarms(AlarmSet(all.members.dropLast()))
             func stale(isLeader: Bool = true, hasRoom: Bool = true, wasRepaired: Bool = false) -> [MemberID] {
                 alarms.find(all, membership, isLeader: isLeader, hasRoom: hasRoom, wasRepaired: wasRepaired).map(\.memberID)
             }
-            #expect(stale() == (type == .corrupt ? [0, 3, 4] : [3, 4]) && stale(isLeader: false) == [])
+            #expect(stale() == (type == .corrupt ? [0, 3, old] : [3, old]) && stale(isLeader: false) == [])
             #expect(stale(hasRoom: false).isEmpty == (type == .noSpace))
-            #expect(stale(isLeader: false, wasRepaired: true).count == (type == .corrupt ? 6 : 0))
+            #expect(stale(isLeader: false, wasRepaired: true).count == (type == .corrupt ? 7 : 0))
             alarms.changed(AlarmSet())
-            #expect(!stale().contains(4))
+            #expect(!stale().contains(old))
         }
     }
 }

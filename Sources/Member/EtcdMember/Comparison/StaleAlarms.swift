@@ -10,7 +10,8 @@ struct StaleAlarms: Sendable {
     /// was raised by hand, and stays.
     private var inherited: [AlarmMember]
 
-    init(_ alarms: AlarmSet) { inherited = alarms.members }
+    /// Members' IDs are hashes or random numbers of 64 bits. Somebody has typed a small one, and expects that alarm to outlast a restart.
+    init(_ alarms: AlarmSet) { inherited = alarms.members.filter { $0.memberID > UInt32.max } }
 
     mutating func changed(_ alarms: AlarmSet) { inherited.removeAll { !alarms.members.contains($0) } }
 
@@ -22,7 +23,7 @@ struct StaleAlarms: Sendable {
             let id: MemberID = alarm.memberID
             let isOfFormerMember: Bool = membership.removed.contains(id) || membership.member(id) == nil && inherited.contains(alarm)
             return switch alarm.alarm {
-            case .noSpace: isLeader && hasRoom && isOfFormerMember && id != 0
+            case .noSpace: isLeader && hasRoom && isOfFormerMember
             // etcd's checks name member 0 if no majority shows whose data are wrong.
             case .corrupt: wasRepaired || isLeader && (isOfFormerMember || id == 0 && membership.members.count > 1)
             default: false
