@@ -115,6 +115,7 @@ def test_the_commands_for_a_full_database_end_the_alarm(tmp_path):
         assert "earlier values" in found["nospace-alarm"]["loss"]
         finish(paste(" && ".join(found["nospace-alarm"]["commands"]), member))
         wait_findings(member, [])
+        assert value(member) == "x" * 50000 and member.put("later", "v")
 
 
 def test_members_of_go_etcd_are_checked_too(tmp_path):

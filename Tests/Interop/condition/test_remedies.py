@@ -33,7 +33,7 @@ def test_a_member_that_repairs_itself_is_never_told_to_go(tmp_path):
         victim.put("k", RIGHT)
         damage_value(victim)
         wait_served(victim)
-        assert remedies(victim) and "member replace" not in victim.log()
+        assert remedies(victim) and "no command is needed" in victim.log() and "member replace" not in victim.log()
 
 
 def test_a_replacement_is_advised_only_beside_a_quorum(tmp_path):
