@@ -26,11 +26,11 @@ def has_metric(member, line):
     return f"\n{line}\n" in member.get("/metrics")[1]["text"]
 
 
-def commit_unknown_request(cluster):
+def commit_unknown_request(cluster, request=None):
     """Raft drops a proposal during an election."""
     leader = cluster.leader()
     header = cluster.status(leader)["header"]
-    proposal = field(1, 2) + field(2, int(header["member_id"])) + field(3, 0xABC) + field(7, field(4, field(77, b"")))
+    proposal = field(1, 2) + field(2, int(header["member_id"])) + field(3, 0xABC) + field(7, field(4, request or field(77, b"")))
     assert ask(leader, "POST", "/raft", {**GOOD, "X-Etcd-Cluster-ID": format(int(header["cluster_id"]), "x")}, proposal)[0] == 204
     harness.wait_for(lambda: not has_metric(leader, "etcd_server_skipped_entries_total 0"), 10)
 
@@ -51,3 +51,23 @@ def test_only_the_member_that_differs_is_corrupt(tmp_path, damage, words):
             harness.wait_for(lambda member=member: "could not be read" in member.log())
             harness.wait_for(lambda member=member: "are those of a majority" in member.log().split("could not be read")[1])
             assert has_metric(member, "etcd_server_is_corrupt 0") and member.all_keys()
+
+
+@pytest.mark.parametrize("lags", [False, True], ids=["equal", "lagging"])
+def test_the_auth_revisions_of_go_members_are_read_from_their_metrics(tmp_path, monkeypatch, lags):
+    # Go etcd ends at an unknown request. But 3.5 takes one that it cannot decode for a request of the v2 API, and goes on.
+    monkeypatch.setattr(harness, "GO_PROGRAMS", "")
+    truncated_user = field(1100, field(1, b"name")[:-1])
+    with Cluster(tmp_path, ("ours", "go", "go"), lambda kind: harness.ceiling((3, 5)) if kind == "ours" else [], ceiling=False) as cluster:
+        ours = cluster.members[0]
+        assert ours.post("/v3/auth/role/add", {"name": "r"})[0] == 200
+        ours.put("key", "sound-value")
+        if lags:
+            ours.stop()
+            lower_auth_revision(ours)
+            ours.start()
+        cluster.lead(ours)
+        assert ours.all_keys()
+        commit_unknown_request(cluster, truncated_user)
+        harness.wait_for(lambda: ("its users and roles differ" if lags else '"hashes":2,"auth-revisions":2') in ours.log())
+        assert ours.post("/v3/kv/range", {"key": harness.b64("key")})[0] == (503 if lags else 200)
