@@ -63,8 +63,23 @@ def remedies(member):
     return list({line["finding"]: line["repair"] for line in lines}.values())
 
 
+def current_remedies(member):
+    """The advice that still holds. A member has one finding about damage at a time, and a start or a repair withdraws it."""
+    current = {}
+    for line in (json.loads(line) for line in member.log().split("\n")[:-1] if line.startswith("{")):
+        if line["msg"] == "Running: ":
+            current.clear()
+        elif line["msg"].startswith(("repaired the database", "the data of this member are sound again")):
+            current.pop("damage", None)
+        elif "ended" in line:
+            current.pop((line["ended"], line["error"]), None)
+        elif "finding" in line:
+            current[(line["finding"], line["error"]) if line["msg"] == "this member has a finding" else "damage"] = line["repair"]
+    return current.values()
+
+
 def wait_remedy(member, words):
-    return harness.wait_for(lambda: next((remedy for remedy in remedies(member) if words in remedy), None), 60)
+    return harness.wait_for(lambda: next((remedy for remedy in current_remedies(member) if words in remedy), None), 60)
 
 
 def findings(member):
