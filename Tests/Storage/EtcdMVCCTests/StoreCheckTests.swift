@@ -110,4 +110,20 @@ struct StoreCheckTests {
             #expect(missing == .corruptRow(Revision(main: 5)))
         }
     }
+
+    @Test("a compacted row is damage if it would bring a key back, or delete one, for whoever loads the file")
+    func compactedRowsWithOtherKeys() throws {
+        func problem(put: Bytes, deleted: Bytes) throws -> MVCCError? {
+            try Self.problem(hasCompactedRows: true, compactRevision: 6) {
+                $0.putRevision(RevisionKey(Revision(main: 3)), value: Self.row(3, put, created: 3, version: 1))
+                $0.putRevision(RevisionKey(Revision(main: 6), isTombstone: true), value: KeyValue(key: deleted).encoded())
+            }
+        }
+        #expect(try problem(put: "b", deleted: "b") == nil)
+        // The row of revision 5 hides this one.
+        #expect(try problem(put: "a", deleted: "b") == nil)
+        #expect(try problem(put: "f", deleted: "b") == .corruptRow(Revision(main: 3)))
+        #expect(try problem(put: "b", deleted: "f") == .corruptRow(Revision(main: 3)))
+        #expect(Self.isDifferent(try problem(put: "b", deleted: "c"), at: 6))
+    }
 }

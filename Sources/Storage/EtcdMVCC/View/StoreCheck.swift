@@ -25,6 +25,8 @@ package struct StoreCheck: Sendable {
     private var revisions = Revision(main: 0)..<Revision(main: 0)
     private var rowCount = 0
     private var areRowsChecked = false
+    /// The revisions of compacted rows that only a later tombstone would hide, by their keys.
+    private var unhidden: [Bytes: Revision] = [:]
 
     /// - Parameters:
     ///   - view: the state in which the next part is checked.
@@ -35,6 +37,8 @@ package struct StoreCheck: Sendable {
         if let last {
             self = last
             self.state = state
+            // The compaction may have removed their tombstones since.
+            unhidden = [:]
         } else {
             self.state = state
         }
@@ -73,7 +77,7 @@ package struct StoreCheck: Sendable {
 
     private mutating func checkSlice() throws(MVCCError) {
         let (state, start, name, bytesMax) = (state, position, Bucket.key.name, sliceBytes)
-        var (end, count) = (revisions.upperBound, rowCount)
+        var (end, count, unhidden) = (revisions.upperBound, rowCount, exchange(&unhidden, with: [:]))
         position = try onBackend { () throws(BBoltError) in
             try state.reader.checkKeys(from: start, bytesMax: bytesMax) { bucket, key, value in
                 guard bucket == name else { return nil }
@@ -81,8 +85,8 @@ package struct StoreCheck: Sendable {
                 end = Revision(main: row.revision.main, sub: row.revision.sub &+ 1)
                 switch state.compare(row, value) {
                 case .same: count += 1
-                case .ignored: break
-                case .different: return "the row of revision \(row.revision.main) does not match the key index"
+                case .ignored where state.isHidden(row, value, &unhidden): break
+                case .ignored, .different: return "the row of revision \(row.revision.main) does not match the key index"
                 }
                 return nil
             }
@@ -90,10 +94,11 @@ package struct StoreCheck: Sendable {
         isFinished = position == nil
         if !areRowsChecked, position.map({ $0.bucket > name }) ?? true {
             areRowsChecked = true
+            if let revision = unhidden.values.min() { throw .corruptRow(revision) }
             end = state.firstUnwritten ?? Revision(main: .max)
         }
         revisions = revisions.lowerBound..<max(revisions.lowerBound, end)
-        rowCount = count
+        (rowCount, self.unhidden) = (count, unhidden)
     }
 
     /// Compares the number of rows since the last count with the key index.
@@ -155,6 +160,20 @@ private struct State: Sendable {
         }
         guard mark.matches(value) else { return .different }
         return expects(mark, of: history) ? .same : .ignored
+    }
+
+    /// Whoever loads the file indexes the compacted rows, too. With a changed key, one would bring a key back, or delete one.
+    /// - Parameter unhidden: gets the rows that are harmless only if a tombstone follows.
+    /// - Returns: false if the row is not harmless in any case.
+    func isHidden(_ row: RevisionKey, _ value: UnsafeRawBufferPointer, _ unhidden: inout [Bytes: Revision]) -> Bool {
+        guard let pair = StoredPair(value) else { return false }
+        if let kept = IndexNode.find(index.root, pair.key, { $0 })?.keptRevision(at: compactRevision) {
+            return kept > row.revision
+        }
+        // The tombstone may not be in the file yet. A copy has all rows.
+        if let firstUnwritten, firstUnwritten.main <= compactRevision { return true }
+        unhidden[Bytes(copying: pair.key)] = row.isTombstone ? nil : row.revision
+        return true
     }
 
     /// The first of these revisions, in the order of keys, whose row is not in the file.
