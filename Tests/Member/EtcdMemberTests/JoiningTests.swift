@@ -151,6 +151,15 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
         #expect(refusal(replica, situation(voters: [1, 2], learners: [4], connected: [2, 4])).contains("--max-learners=3"))
     }
 
+    @Test mutating func aLearnerThatHasLostItsDataStillTellsItsLimit() {
+        let full = situation(voters: [1, 2, 3], learners: [4], connected: [2])
+        hear(2, limit: 2)
+        #expect(refusal(request(.admission(replacing: 3)), full).contains("counts 1 for m4"))
+        let traits = MemberTraits(learnersMax: 2, wantsVote: false)
+        keeper.heard(Standing(name: "m4", number: 44, holding: .damagedLog, traits: traits), from: 4)
+        #expect(keeper.decide(request(.admission(replacing: 3)), full) == .propose(.removeFormerSelf(3)))
+    }
+
     @Test(arguments: [true, false]) mutating func onlyAJoiningLearnerLosesItsPlaceAfterFiveMinutes(isJoining: Bool) {
         hear(4, limit: 1, wantsVote: isJoining)
         func silent(_ now: UInt64) -> JoinSituation { situation(voters: [1], learners: [4], connected: [], now: now) }

@@ -83,7 +83,11 @@ package struct Doorkeeper: Sendable {
     package mutating func heard(_ standing: Standing, from id: MemberID) {
         // Go etcd does not tell its limit, and its default is 1.
         guard let told = standing.traits else { return traits[id] = MemberTraits(learnersMax: 1, wantsVote: false) }
-        guard standing.number == id else { return }
+        guard standing.number == id else {
+            // The process of a member that has lost its data still has its flags.
+            if standing.cluster == nil, traits[id] == nil { traits[id] = told }
+            return
+        }
         traits.merge(standing.heard) { own, _ in own }
         traits[id] = told
     }
