@@ -69,7 +69,7 @@ struct ComparisonTests {
             #expect(round(answer, answer).mismatch == code && round(answer).mismatch == code && round(answer, same).mismatch == nil)
             #expect(round(answer, answer).keys == .agreed && round(answer, answer).users == .agreed)
         }
-        #expect(round(other { $0.mark.users = 2 }, nil).mismatch == .dataUndecided && round(nil, nil).mismatch == nil)
+        #expect(round(other { $0.mark.users = 2 }, nil).users == .undecided(differing: [2]) && round(nil, nil).mismatch == nil)
     }
 
     @Test("hashes are needed only if other releases leave no majority")
@@ -78,6 +78,21 @@ struct ComparisonTests {
         #expect(round(older, older).needsHashes && round(other { $0.rows = 2 }, older).needsHashes)
         #expect(!round(same, older).needsHashes && !round(nil, .refused(.unknown)).needsHashes)
         #expect(round(empty, empty).hasOnlyCopy && !round(empty, nil).hasOnlyCopy && !round(empty, isVoter: false).hasOnlyCopy)
+    }
+
+    @Test("voters without a database leave the verdict to the rest, if these are unanimous")
+    func abstentions() {
+        let empty = DigestAnswer.refused(.noDatabase)
+        #expect(round(same, empty, empty, empty).hasOnlyCopy)
+        #expect(!round(other { $0.rows = 2 }, empty, empty, empty).hasOnlyCopy && !round(same, nil, empty, empty).hasOnlyCopy)
+    }
+
+    @Test("a differing password is not confirmed while a silent voter could outvote it")
+    func passwords() {
+        let (second, third) = (other { $0.mark.passwords = 2 }, other { $0.mark.passwords = 3 })
+        #expect(!round(second, nil).arePasswordsJudged && !round(second, .refused(.later)).arePasswordsJudged)
+        #expect(round(same, nil).arePasswordsJudged && round(second, third).arePasswordsJudged)
+        #expect(round(second, .refused(.unsupported)).arePasswordsJudged)
     }
 
     @Test("an alarm needs the answer of every voter")

@@ -95,7 +95,7 @@ final class DataComparison {
     }
 
     /// - Parameter wasRepaired: see `StaleAlarms.find`.
-    func tick(wasRepaired: Bool) {
+    func tick(wasRepaired: Bool, hasLostLeader: Bool) {
         // Only a dispute during this leadership counts. The rival may have resigned since, because it knows of its own damage.
         if !member.isLeader { member.observe(.rival(nil)) }
         guard let interval = member.settings.comparisonInterval else { return }
@@ -109,7 +109,9 @@ final class DataComparison {
         // A repair decides about a damaged database, and its file cannot be hashed.
         guard member.condition.allows(.copyFile) else { return round == nil ? () : end() }
         guard round == nil else { return now >= begun + Self.roundTime ? end() : ask(connected) }
-        guard connected.count + (voters.contains(localID) ? 1 : 0) > voters.count / 2, member.raftStatus.lead != 0,
+        // A damaged voter may be unable to campaign until it has a copy, which only a confirmed member gives.
+        guard connected.count + (voters.contains(localID) ? 1 : 0) > voters.count / 2,
+            member.raftStatus.lead != 0 || hasLostLeader && !member.condition.isConfirmed,
             !member.replica.isInstalling, schedule?.begin(now: now) == true
         else { return }
         judgedAlarms = staleAlarms
@@ -225,7 +227,9 @@ final class DataComparison {
         // Passwords that a confirmed checksum covers were written like this, and the member cannot do better.
         let hasWrongUsers: Bool = users.isOutvoted || passwords.isOutvoted && !member.condition.hasConfirmedUsers
         let isAgreed: Bool = keys == .agreed && users == .agreed && !hasWrongUsers
-        confirm(rowsThrough: keys == .agreed || round.hasOnlyCopy ? mark.revision : 0, users: isAgreed || round.hasOnlyCopy)
+        confirm(
+            rowsThrough: keys == .agreed || round.hasOnlyCopy ? mark.revision : 0,
+            users: isAgreed && round.arePasswordsJudged || round.hasOnlyCopy && !hasWrongUsers)
         if hasWrongUsers || keys.isOutvoted {
             let revision: Int64 = hasWrongUsers ? MemberCorruption.users.revision : mark.revision
             let majority: Verdict? = [users, keys, passwords].first(where: \.isOutvoted)

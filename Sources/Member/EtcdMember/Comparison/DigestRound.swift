@@ -16,8 +16,11 @@ struct DigestRound: Sendable {
 
     /// Whether only hashes can bring a majority together.
     var needsHashes: Bool { keys.isUndecided && answers.values.contains(.refused(.unsupported)) }
-    /// Whether no other voter has data that could confirm this member's.
-    var hasOnlyCopy: Bool { voters.contains(localID) && others.allSatisfy { answers[$0] == .refused(.noDatabase) } }
+    /// Whether all other voters either have this member's data, or can say nothing until they get a copy. No majority could ever agree
+    /// then, so nobody would give one.
+    var hasOnlyCopy: Bool {
+        voters.contains(localID) && others.allSatisfy { answers[$0] == .refused(.noDatabase) || digests[$0].map(hasSameData) == true }
+    }
 
     /// Rows after different compactions cannot be compared. Go etcd 3.5 can lose a compaction in a crash, and the next one mends that.
     var keys: Verdict {
@@ -34,10 +37,14 @@ struct DigestRound: Sendable {
     var showsSameHistory: Bool { revisions == .agreed || verdict(\.earlierRevision) == .agreed }
     var users: Verdict { verdict(\.mark.users) }
     var passwords: Verdict { verdict(\.mark.passwords) }
+    /// Whether no further answer could outvote this member's passwords. Those of etcd 3.4 differ on every member.
+    var arePasswordsJudged: Bool {
+        !passwords.isUndecided
+            || others.allSatisfy { digests[$0] != nil || answers[$0] == .refused(.unsupported) || answers[$0] == .refused(.noDatabase) }
+    }
 
-    /// The most severe difference that does not make this member corrupt.
+    /// The most severe difference beside equal keys and users.
     var mismatch: Finding.Code? {
-        if [keys, users].contains(where: { $0.isUndecided && !$0.opponents.isEmpty }) { return .dataUndecided }
         let parts: [(Finding.Code, Verdict)] = [
             (.membersDiffer, verdict(\.mark.members)), (.passwordsDiffer, passwords), (.leasesDiffer, verdict(\.mark.leases)),
         ]
@@ -45,10 +52,12 @@ struct DigestRound: Sendable {
     }
 
     /// Whether every voter has this member's keys and users, and nobody knows of damage.
-    var areAllEqual: Bool {
-        all { $0.isSound && $0.rows == own?.rows && $0.mark.revision == own?.mark.revision && $0.mark.users == own?.mark.users }
-    }
+    var areAllEqual: Bool { all { $0.isSound && hasSameData($0) } }
     var haveAllRoom: Bool { all(\.hasRoom) }
+
+    private func hasSameData(_ other: DataDigest) -> Bool {
+        other.rows == own?.rows && other.mark.revision == own?.mark.revision && other.mark.users == own?.mark.users
+    }
 
     private func all(_ holds: (DataDigest) -> Bool) -> Bool {
         own.map(holds) == true && others.allSatisfy { digests[$0].map(holds) == true }

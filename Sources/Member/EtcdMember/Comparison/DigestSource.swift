@@ -37,8 +37,9 @@ package enum DigestAnswer: Sendable, Equatable {
     package enum Refusal: String, Sendable {
         /// The member has not applied the entry yet.
         case later
-        /// It no longer knows the state after that entry, or will not reach it.
+        /// It no longer knows the state after that entry, or waits for a copy.
         case unknown
+        /// It has no database, or one that cannot reach that entry.
         case noDatabase = "no-database"
         /// The member is one of Go etcd, or of an earlier release.
         case unsupported
@@ -69,7 +70,7 @@ final class DigestSource {
         let index: LogIndex = request.index
         guard member.condition.allows(.showState) else { return .noDatabase }
         if index > member.appliedIndex || member.replica.isConfigurationBehind && index == member.appliedIndex {
-            return member.condition.allows(.apply) ? .later : .unknown
+            return member.condition.allows(.apply) ? .later : member.condition.awaitsCopy ? .unknown : .noDatabase
         }
         let view: StoreView = member.view
         // A later compaction may have removed rows of that state.

@@ -57,7 +57,7 @@ extension MemberServices {
 extension Member {
     /// Called with every tick.
     mutating func controlDamage() {
-        services.damage.comparison.tick(wasRepaired: services.damage.repair.isRecent)
+        services.damage.comparison.tick(wasRepaired: services.damage.repair.isRecent, hasLostLeader: services.hasLostLeader)
         followCondition()
         finishPublishing()
         services.damage.repair.tick()
