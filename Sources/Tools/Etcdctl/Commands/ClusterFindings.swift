@@ -46,6 +46,10 @@ struct ClusterFindings {
                 // A login needs a quorum, and a member with sound users.
                 case let page? where page.isOfMember:
                     Finding(.statusRefused, cause: "it runs, but refuses its status (\(failure))")
+                // Only a process that runs can show a certificate, so nobody must take it for lost.
+                case _ where failure.contains("x509: certificate has expired"): Finding(.certificateExpired, cause: failure)
+                case _ where failure.contains("x509: "):
+                    Finding(.statusRefused, cause: "it runs, but its certificate is refused (\(failure))")
                 default: Finding(.memberSilent, cause: "it does not respond (\(failure))", report.circumstances(among: reports))
                 }
             found.append(FindingReport(finding))

@@ -36,7 +36,8 @@ extension MemberReport {
         let voters: [MemberReport] = reports.filter { !$0.member.isLearner && $0.member.id != member.id }
         let others: Circumstances.Others = Circumstances.Others(
             voters.map { ($0.failure == nil, $0.code != nil) }, isSilentVoter: failure != nil && !member.isLearner)
-        var circumstances: Circumstances = Circumstances(name: name, id: member.id, peerURLs: member.peerUrls, others: others)
+        var circumstances: Circumstances = Circumstances(
+            name: member.name.isEmpty ? "NAME" : name, id: member.id, peerURLs: member.peerUrls, others: others)
         // Any learner may be one, and must not come back as a voter.
         circumstances.isReadReplica = member.isLearner
         return circumstances

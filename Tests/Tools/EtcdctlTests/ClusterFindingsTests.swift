@@ -1,0 +1,34 @@
+// What `check cluster` advises for a member that does not tell its status.
+
+import EtcdCondition
+import EtcdMessages
+import SwiftProtobuf
+import Testing
+
+@testable import Etcdctl
+
+@Suite("Findings of a cluster")
+struct ClusterFindingsTests {
+    private func finding(name: String = "m3", isLearner: Bool = false, failure: String) -> FindingReport? {
+        let sound = (1...2).map { id in
+            var report = MemberReport(.with { ($0.id, $0.name) = (UInt64(id), "m\(id)") })
+            report.status.leader = 1
+            return report
+        }
+        var third = MemberReport(.with { ($0.id, $0.name, $0.isLearner) = (3, name, isLearner) })
+        third.failure = failure
+        return ClusterFindings(sound + [third]).entries.first?.report
+    }
+
+    @Test("a member that shows a certificate runs, and is not replaced")
+    func certificates() {
+        #expect(finding(failure: "connection refused")?.commands == ["etcdctl member replace m3 --peer-urls=URL"])
+        #expect(finding(failure: "tls: x509: certificate has expired or is not yet valid")?.code == "certificate-expired")
+        #expect(finding(failure: "tls: x509: certificate signed by unknown authority")?.code == "status-refused")
+    }
+
+    @Test("a learner that has never started is not named after its ID")
+    func unnamed() {
+        #expect(finding(name: "", isLearner: true, failure: "")?.commands.last == "etcdctl member add NAME --learner --peer-urls=URL")
+    }
+}
