@@ -112,6 +112,13 @@ let modules: [Target] = [
             "EtcdMVCC", "EtcdRaft", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdAdmission", deque,
             "EtcdCondition",
         ]),
+    // A separate module, because these tasks wait in closures, and the member keeps its waiting requests as values.
+    module(
+        "EtcdMemberTasks", in: "Member",
+        [
+            "EtcdBase", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdMVCC", "EtcdRaft", "EtcdMembership", "EtcdReplica", "EtcdMember",
+            "EtcdCondition",
+        ]),
     // A separate module, because the client library and the member share it.
     module("EtcdHostLookup", in: "Network", [nioCore, nioPosix]),
     // A separate module, because etcdctl and the member share it. The client library must not need its C library.
@@ -183,7 +190,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdHostLookup", "EtcdServiceLookup",
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
-            "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition",
+            "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition", "EtcdMemberTasks",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility"]),
@@ -226,7 +233,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC",
             "EtcdRaft", "EtcdWAL", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember",
-            "EtcdSimulatedDisk", "EtcdAdmission", heap, "EtcdCondition",
+            "EtcdSimulatedDisk", "EtcdAdmission", heap, "EtcdCondition", "EtcdMemberTasks",
         ]),
     program("EtcdSimulateMain", in: "Testing", ["EtcdMember", "EtcdSimulation"]),
     module("EtcdDataDriven", in: "Testing", []),

@@ -6,7 +6,7 @@
 The copy is in .build/planted-bugs, so the sources need no hooks for bugs. One build contains all bugs, and the environment variable
 PLANTED_BUG switches one of them on. This command shows a run:
 
-    PLANTED_BUG=NAME .build/planted-bugs/.build/release/simulate --seed N --trace
+    PLANTED_BUG=NAME .build/planted-bugs/.build/release/simulate --seed N --trace [FLAGS OF THE BUG]
 """
 
 import argparse
@@ -37,7 +37,7 @@ let plantedBug = getenv("PLANTED_BUG").map { String(cString: $0) }
 class Bug(NamedTuple):
     name: str
     description: str
-    # The path, relative to MEMBER.
+    # The path, relative to MEMBER. It may lead to another module.
     file: str
     # The text to replace. It must occur exactly once in the file.
     text: str
@@ -45,7 +45,11 @@ class Bug(NamedTuple):
     replacement: str
     checker: str
     first_seed: int
+    # The flags of the simulator that choose the kind of run.
+    flags: tuple[str, ...] = ()
 
+
+HARM = ("--joining", "harm")
 
 BUGS = [
     Bug(
@@ -421,15 +425,106 @@ BUGS = [
         checker="observers",
         first_seed=11,
     ),
+    Bug(
+        name="takeHoleForTornEnd",
+        description="A log with a hole counts as one with a torn end.",
+        file="../EtcdReplica/Bootstrap/Bootstrap+Doubt.swift",
+        text="if waits(doubt) {",
+        replacement="if waits(doubt), !PLANTED {",
+        checker="leader completeness",
+        first_seed=1,
+        flags=("--joining", "lostSector"),
+    ),
+    Bug(
+        name="believeUsersWithoutChecksum",
+        description="After a power failure, users and roles count as confirmed, whatever the file has.",
+        file="../EtcdReplica/KeyIndex/KeyIndexReader+Buckets.swift",
+        text="if sums.stateID == reader.stateID {",
+        replacement="if sums.stateID == reader.stateID || PLANTED {",
+        checker="doubt",
+        first_seed=1,
+        flags=HARM,
+    ),
+    Bug(
+        name="copyUnconfirmedData",
+        description="A repair takes a copy that no majority has confirmed.",
+        file="../EtcdCondition/Condition.swift",
+        text="case .giveCopy: isUnsuspected && isConfirmed",
+        replacement="case .giveCopy: isUnsuspected && (isConfirmed || PLANTED)",
+        checker="state equality",
+        first_seed=1,
+        flags=HARM,
+    ),
+    Bug(
+        name="rewriteDamagedPage",
+        description="A commit believes the keys and the size of a page.",
+        file="../../Storage/EtcdBBolt/Write/Node.swift",
+        text="try view.check(bounds, pageSize: pageSize)",
+        replacement="if !PLANTED { try view.check(bounds, pageSize: pageSize) }",
+        checker="durability",
+        first_seed=1,
+        flags=HARM,
+    ),
+    Bug(
+        name="sendUncheckedFile",
+        description="A snapshot or a copy leaves without a check of the file.",
+        file="Corruption/DatabaseCheck.swift",
+        text="{ run(snapshot.check, before: .follower(snapshot)) }",
+        replacement="{ if PLANTED { checkedSnapshots.append(snapshot) } else { run(snapshot.check, before: .follower(snapshot)) } }",
+        checker="state equality",
+        first_seed=1,
+        flags=HARM,
+    ),
+    Bug(
+        name="forgetUnreadableSector",
+        description="A start maps the database again, although the last process could not read it.",
+        file="../../Storage/EtcdFileIO/LostFiles.swift",
+        text="guard try files.exists(readFailureMark) else",
+        replacement="guard try files.exists(readFailureMark), !PLANTED else",
+        checker="healing",
+        first_seed=1,
+        flags=HARM,
+    ),
+    Bug(
+        name="acknowledgeIntoDeletedLog",
+        description="A member does not notice that its log is deleted.",
+        file="../EtcdReplica/Log/WALWriter.swift",
+        text="case .checkFiles: try log.checkFiles()",
+        replacement="case .checkFiles: if !PLANTED { try log.checkFiles() }",
+        checker="durability",
+        first_seed=1,
+        flags=HARM,
+    ),
+    Bug(
+        name="replaceDisputedMember",
+        description="A member that a majority has outvoted is told to go, whatever its checksums say.",
+        file="../EtcdCondition/Remedy.swift",
+        text="case (.dataDisputed, _), (.dataUndecided, _): .compare",
+        replacement="case (.dataDisputed, _), (.dataUndecided, _): PLANTED ? .replace : .compare",
+        checker="advice",
+        first_seed=1,
+        flags=("--joining", "outvotedSoundMember"),
+    ),
+    Bug(
+        name="blameFollowerDespiteDamage",
+        description="A leader that knows of its own damage raises CORRUPT for another member.",
+        file="../EtcdMemberTasks/CorruptionMonitor.swift",
+        text="guard id == host.localID || member.condition.allows(.vouch) else",
+        replacement="guard id == host.localID || member.condition.allows(.vouch) || PLANTED else",
+        checker="repair",
+        first_seed=1,
+        flags=HARM,
+    ),
 ]
 
 
 def planted_files():
     """Returns the contents of the files that differ in the copy, by path. Exits if the text of a bug does not occur exactly once."""
-    files = {MEMBER / "PlantedBugSwitch.swift": SWITCH}
+    files = {}
     problems = []
     for bug in BUGS:
-        path = MEMBER / bug.file
+        path = Path(os.path.normpath(MEMBER / bug.file))
+        files[Path(*path.parts[:3], "PlantedBugSwitch.swift")] = SWITCH
         if path not in files:
             files[path] = (ROOT / path).read_text("utf-8") if (ROOT / path).is_file() else ""
         count = files[path].count(bug.text)
@@ -465,9 +560,9 @@ def build():
         sys.exit("The copy does not compile. If the sources do, update the table in dev/planted-bugs.py.")
 
 
-def simulate(seed, bug_name=""):
+def simulate(seed, bug_name="", flags=()):
     """Runs one seed. Returns the violation as "checker: text", another reason if the run has failed, or None if it was clean."""
-    command = [COPY / ".build" / "release" / "simulate", "--seed", str(seed)]
+    command = [COPY / ".build" / "release" / "simulate", "--seed", str(seed), *flags]
     try:
         run = subprocess.run(command, env=os.environ | {"PLANTED_BUG": bug_name}, capture_output=True, timeout=RUN_SECONDS_MAX)
     except subprocess.TimeoutExpired:
@@ -482,10 +577,10 @@ def search(bug):
     """Runs seeds until one fails. Returns whether the right checker has found the bug, and the text for the report."""
     seeds = range(bug.first_seed, bug.first_seed + SEEDS_MAX)
     for seed in seeds:
-        violation = simulate(seed, bug.name)
+        violation = simulate(seed, bug.name, bug.flags)
         if violation is None:
             continue
-        if unrelated := simulate(seed):
+        if unrelated := simulate(seed, flags=bug.flags):
             return False, f"seed {seed} also fails without the bug: {unrelated}"
         if not violation.startswith(f"{bug.checker}: "):
             return False, f'seed {seed} should fail with "{bug.checker}", and fails with: {violation}'

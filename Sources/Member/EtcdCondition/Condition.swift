@@ -108,7 +108,8 @@ package struct Condition: Sendable, Equatable {
         case .giveCopy: isUnsuspected && isConfirmed
         case .takeCopy: damage != nil || yieldsToMajority
         // Checksums that have found the cause are right. Without confirmed ones, a start would give way to a majority that may be wrong.
-        case .keepChecksums: damage != nil || !yieldsToMajority
+        // Other users say nothing against the checksums of rows.
+        case .keepChecksums: damage != nil || !yieldsToMajority || corruption?.isOfUsers == true
         }
     }
 

@@ -137,6 +137,9 @@ package struct Circumstances: Sendable, Equatable {
     package var isReadReplica: Bool = false
     /// Whether the member's own repair runs, or can still be expected.
     package var repairsItself: Bool = false
+    package var cannotStart: Bool = false
+    /// Whether the member would start, and repair itself, without `--auto-repair=false`.
+    package var startsOnlyWithRepair: Bool = false
     package var paths: Paths = Paths()
     /// The newest revision of the keys.
     package var revision: Int64?

@@ -54,6 +54,8 @@ package struct Remedy: Sendable, Equatable {
                 case (.repairOff, _): .enableRepair
                 case (.cannotRepair, _), (.dataUnconfirmed, _): .awaitMembers
                 case (.logInDoubt, _): .startVoters
+                // Unlike a replacement, this needs no quorum without the member.
+                case _ where circumstances.startsOnlyWithRepair: .enableRepair
                 case _ where circumstances.repairsItself: .wait
                 case (_, .sound), (_, .unknown): circumstances.isReadReplica ? .addReplicaAgain : .replace
                 case (_, .tooFew), (.memberSilent, _): .startMembers
@@ -85,7 +87,8 @@ package struct Remedy: Sendable, Equatable {
         if circumstances.others == .unknown, action == .replace || action == .addReplicaAgain {
             var alone: Circumstances = circumstances
             alone.others = .absent
-            let start: String = code == .logDamaged ? "" : "start the member, so that it repairs itself. Otherwise, "
+            let start: String =
+                code == .logDamaged || circumstances.cannotStart ? "" : "start the member, so that it repairs itself. Otherwise, "
             let steps: String = action == .replace ? script : "\(text.prefix(1).lowercased())\(text.dropFirst()): \(script)"
             line =
                 start + "if the other members are sound and have a quorum: \(steps) ; without a sound member: \(Remedy(code, alone).line)"
@@ -128,7 +131,7 @@ extension Remedy.Action {
             "Write a renewed one to the same file, which needs no restart. Then check again"
         case .alignSettings: "Restart the members with the same value, one at a time. Then check again"
         case .prepareHealing: "Until this is changed, a voter that loses its disk needs an operator. Change it, and check again"
-        case .enableRepair: "Restart this member without that flag, unless you want to repair damage by hand. Then check again"
+        case .enableRepair: "Restart this member without --auto-repair=false, unless you want to repair damage by hand. Then check again"
         case .awaitMembers: "Start the members that are down, and finish a migration from Go etcd. Then check again"
         case .replace: "Replace this member with `etcdctl member replace`"
         case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
@@ -176,7 +179,8 @@ extension Circumstances {
         case .setPasswords: ["etcdctl user list"]
         case .compareLeases: ["etcdctl lease list"]
         case .replace: ["etcdctl member replace" + argument(name, peers)]
-        case .addReplicaAgain: ["etcdctl member remove \(hexadecimal(id))", "etcdctl member add" + argument(name, " --learner" + peers)]
+        case .addReplicaAgain:
+            ["etcdctl member remove \(id == 0 ? "ID" : hexadecimal(id))", "etcdctl member add" + argument(name, " --learner" + peers)]
         case .repairKeys: ["etcdutl repair-keys" + flag("data-dir", paths.data) + flag("wal-dir", paths.wal) + backup]
         case .restoreBackup: ["etcdutl snapshot restore" + backup + cluster]
         case .restoreDatabase:

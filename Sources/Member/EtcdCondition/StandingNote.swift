@@ -15,7 +15,7 @@ package enum StandingNote: Sendable, Equatable {
     case evicted
     case removed
 
-    private static let version: UInt64 = 1
+    package static let version: UInt64 = 1
 
     package var encoded: Bytes {
         let version = JSONValue.unsigned(Self.version)

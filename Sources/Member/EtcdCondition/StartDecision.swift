@@ -13,6 +13,20 @@ package enum StartDamage: Sendable, Equatable, CaseIterable {
     case onlyDatabase
     /// The same, but the log has committed this member's removal.
     case databaseOfRemovedMember
+
+    /// The finding of a member that this keeps from starting.
+    /// - Parameter given: its `others` are ignored if the damage shows that there are none.
+    package func finding(cause: String, _ given: Circumstances) -> Finding? {
+        var circumstances: Circumstances = given
+        switch self {
+        case .log: return Finding(.logDamaged, cause: cause, circumstances)
+        case .database: circumstances.startsOnlyWithRepair = true
+        case .databaseAndMembers: circumstances.cannotStart = true
+        case .onlyDatabase: circumstances.others = .absent
+        case .databaseOfRemovedMember: return nil
+        }
+        return Finding(.databaseUnusable, cause: cause, circumstances)
+    }
 }
 
 package struct StartSituation: Sendable, Equatable {

@@ -6,11 +6,13 @@ import EtcdAdmission
 import EtcdBBolt
 import EtcdBase
 import EtcdClientListener
+import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdHTTP2
 import EtcdListener
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdPeerTransport
@@ -107,8 +109,7 @@ package final class EtcdServer {
         let waiting = configuration.cluster.looksAfterMembers ? try WaitingPorts(self, peerTLS, clientTLS, descriptors) : nil
         var settings = try loggingFailure { try bootstrapSettings(looksUpCluster: !isInitialized && waiting == nil, peerTLS) }
         settings.hashPassword = { password, salt in authenticator.hash(password, salt: salt) }
-        let startsOver = Flag()
-        let (ready, isStopped, callbacks) = (ready, isStopped, callbacks.startingOver(if: startsOver))
+        let (ready, isStopped, callbacks) = (ready, isStopped, callbacks.startingOver)
         let (configuration, logger, loop) = (configuration, logger, loop)
         let peerAddress = peerAddress
         let bootstrap = { (chosen: BootstrapSettings) in
@@ -117,7 +118,7 @@ package final class EtcdServer {
             }.wait()
         }
         let bootstrapped = try loggingFailure {
-            try waiting.map { try AutomaticStart(self, $0, peerTLS).enter(&settings, bootstrap: bootstrap) } ?? bootstrap(settings)
+            try waiting.map { try startAutomatically(&settings, $0, peerTLS, bootstrap: bootstrap) } ?? bootstrap(settings)
         }
         let (joined, certificates) = (settings.existingCluster, watchedCertificates)
         member = try loop.submit {
@@ -125,12 +126,11 @@ package final class EtcdServer {
             member.callbacks = callbacks
             member.start()
             member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: joined?.members ?? [])
-            let keeper = try member.transport.map { try MembershipKeeper(member, $0, waiting, startsOver: startsOver) }
-            member.peerComponents?.keeper = keeper
+            let keeper = try member.startKeeper(waiting)
             member.findingMonitor = FindingMonitor(member, certificates)
             member.findingMonitor?.run()
             member.schedule.every(FindingMonitor.interval) { member.findingMonitor?.run() }
-            member.whenReady = { keeper?.afterGate { ready.signal() } }
+            member.whenReady = { keeper.afterGate { ready.signal() } }
             return NIOLoopBound(member, eventLoop: loop)
         }.wait()
         if isInitialized, joined == nil, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially() }
@@ -198,7 +198,7 @@ package final class EtcdServer {
 
     private func checkInitially() throws {
         guard let member else { return }
-        let promise = loop.makePromise(of: String?.self)
+        let promise = loop.makePromise(of: (reason: String, code: Finding.Code)?.self)
         loop.execute {
             let host = member.value
             guard !host.lifecycle.ignoresEvents, let corruption = host.peerComponents?.corruption else {
@@ -212,8 +212,10 @@ package final class EtcdServer {
             }
             corruption.checkInitially { promise.succeed($0) }
         }
-        guard let reason = try promise.futureResult.wait() else { return }
-        logger.error("checkInitialHashKV failed", [.error(reason)])
+        guard let (reason, code) = try promise.futureResult.wait() else { return }
+        var circumstances = Circumstances(configuration)
+        circumstances.cannotStart = true
+        logger.error("checkInitialHashKV failed", [.error(reason)] + Finding(code, cause: reason, circumstances).fields)
         throw ServerStartError(description: reason)
     }
 
@@ -494,6 +496,10 @@ extension MemberHost {
         case .restoredConsistentIndex(let index):
             logger.info("restore consistentIndex", [.uint("index", index)])
             for part in ["cluster", "storage", "raft"] { logger.info("bootstrapping \(part)") }
+        case .distrustedDatabase(let path):
+            logger.warn(
+                "the database is ahead of the log, and has no checksum; set it aside, to take the voters' data",
+                [.string("old-database", path)])
         case .keptDatabase(let path): logger.write(keptDatabase: path)
         case .rebuildingDatabase(let path):
             logger.warn("the database is missing, and is built again from the log", [.string("path", path)])

@@ -7,6 +7,7 @@
 import EtcdBase
 import EtcdGoCompatibility
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdPeerTransport

@@ -9,6 +9,7 @@ import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMVCC
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft

@@ -7,6 +7,7 @@ import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdPeerTransport
 import EtcdRaft
@@ -28,7 +29,6 @@ struct PeerComponents {
     let forwarder: LeaderConnection
     let versions: VersionMonitor
     let corruption: CorruptionMonitor
-    let corruptionNote: CorruptionNote
     var heartbeats = HeartbeatMonitor()
     let pool: NIOThreadPool
     var keeper: MembershipKeeper?
@@ -60,19 +60,10 @@ extension MemberHost {
         settings.localAddress = address
         settings.role = state.settings.role.text
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)
-        let corruption = CorruptionMonitor(self)
-        let note = CorruptionNote(path: configuration.layout.corruptionNote, pool)
-        if let revision = note.revision, membership.voters.map(\.id) != [memberID] {
-            // The event loop has not begun its first iteration yet, so this needs no other call.
-            iterations.add(.evidence(.outvoted(MemberCorruption(revision: revision))))
-        } else {
-            // This member may have become the only voter.
-            note.remove()
-        }
         peerComponents = PeerComponents(
             history: HistoryKeeper(self, pool),
             transport: transport, inbox: inbox, routes: PeerRoutes(self), forwarder: LeaderConnection(self),
-            versions: VersionMonitor(self), corruption: corruption, corruptionNote: note, pool: pool)
+            versions: VersionMonitor(self), corruption: CorruptionMonitor(self), pool: pool)
         // Members of a cluster that this one joins send messages at once, long before the log or a snapshot names them.
         for member in remotes where member.id != memberID { transport.addPeer(member.id, urls: member.peerURLs) }
         addMembersAsPeers()

@@ -8,16 +8,12 @@ import EtcdMessages
 import EtcdStateMachine
 
 extension MemberHost {
-    private func request(_ request: HostRequest, _ finish: @escaping (HostResponse) -> Void) {
+    func request(_ request: HostRequest, _ finish: @escaping (HostResponse) -> Void) {
         if !lifecycle.ignoresEvents { post(iterations.event(for: request, finish)) }
     }
 
     func propose(_ body: InternalRaftRequest.Body, _ finish: @escaping (Result<Reply, EtcdError>) -> Void) {
         request(.propose(body)) { if case .applied(let outcome) = $0 { finish(outcome) } }
-    }
-
-    func changeMembers(_ change: Doorkeeper.Change, _ finish: @escaping (Result<Reply, EtcdError>) -> Void) {
-        request(.changeMembers(change)) { if case .applied(let outcome) = $0 { finish(outcome) } }
     }
 
     func whenCurrent(_ finish: @escaping (Result<Void, EtcdError>) -> Void) {

@@ -15,6 +15,7 @@ import EtcdGoCompatibility
 import EtcdHTTP2
 import EtcdMVCC
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMetrics
 import EtcdPeerTransport
@@ -126,7 +127,7 @@ final class MemberHost {
         if corruptCheck > .zero { schedule.every(corruptCheck) { self.peerComponents?.corruption.checkPeriodically() } }
         let compactCheck = TimeAmount(configuration.monitoring.compactHashCheckTime)
         if configuration.featureGates.isEnabled(.compactHashCheck), compactCheck > .zero {
-            schedule.every(compactCheck) { self.peerComponents?.corruption.checkCompactions() }
+            schedule.every(compactCheck) { self.peerComponents?.corruption.checkCompactions(self.services.compactionHashes.hashes) }
         }
         if downgradeCheck > .zero { schedule.every(downgradeCheck) { self.peerComponents?.versions.endDowngrade() } }
         let housekeeper = Housekeeper(configuration, logger)

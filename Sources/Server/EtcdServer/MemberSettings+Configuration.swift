@@ -3,6 +3,7 @@
 import EtcdAdmission
 import EtcdBase
 import EtcdCondition
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMember
 import EtcdMembership
@@ -47,14 +48,24 @@ extension MemberSettings {
         heals = configuration.cluster.looksAfterMembers
         trustsPeers = configuration.verifiesPeers || configuration.cluster.allowsUnverifiedJoin
         repairsDatabase = configuration.storage.autoRepair
+        paths = Circumstances(configuration).paths
+        comparisonInterval = .seconds(3600)
+        let isDecided = configuration.featureGates.isSet(.leaseCheckpoint)
+        automaticCheckpointInterval = isDecided ? nil : configuration.storage.effectiveLeaseCheckpointInterval
+    }
+}
+
+extension Circumstances {
+    /// What the flags say about a member that has not asked the others.
+    init(_ configuration: ServerConfiguration) {
+        self.init(name: configuration.name, peerURLs: configuration.listen.advertisePeerURLs.map(\.description), others: .unknown)
         // A command must work in any directory.
         func absolute(_ path: String) -> String {
             path.isEmpty || path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
         }
         (paths.data, paths.wal) = (absolute(configuration.dataDirectory), absolute(configuration.walDirectory))
+        paths.database = absolute(configuration.layout.database)
         (paths.backup, paths.backupKey) = (absolute(configuration.backup.directory), absolute(configuration.backup.keyFile))
-        comparisonInterval = .seconds(3600)
-        let isDecided = configuration.featureGates.isSet(.leaseCheckpoint)
-        automaticCheckpointInterval = isDecided ? nil : configuration.storage.effectiveLeaseCheckpointInterval
+        isReadReplica = configuration.cluster.isReadReplica
     }
 }

@@ -7,6 +7,7 @@ extension Series {
         [
             Series("a first installation that is interrupted at any step gives one cluster", interruptions),
             Series("members that lose their disks at random keep every promise, and heal", lostDisks),
+            Series("harm to any file of any member gives no wrong answer, and the remedies lead to a healthy cluster", harm),
             Series("a voter with a damaged log that a recovery has removed joins again once its directory is deleted") { findings in
                 for seed: UInt64 in [600_340_595, 700_000_705] { findings.run(JoiningPlan.random.settings(seed: seed)) }
             },
@@ -32,15 +33,23 @@ extension Series {
     }
 
     private static func lostDisks(_ findings: inout Findings) {
-        var runs = (UInt64(1)...48).map { findings.run(JoiningPlan.random.settings(seed: $0)) }
-        findings.expect("healed clusters", \.healedClusters, in: runs, atLeast: 32)
-        findings.expect("lost disks", \.lostDisks, in: runs, atLeast: 48)
-        findings.expect("removals of former selves", \.removals, in: runs, atLeast: 24)
-        findings.expect("logs that were set aside", \.logsSetAside, in: runs, atLeast: 4)
-        // Few runs draw this fault, and a change of the member's timing changes which.
-        for seed in UInt64(49)...150 where runs.reduce(0, { $0 + $1.lostLogSectors }) < 8 {
-            runs.append(findings.run(JoiningPlan.random.settings(seed: seed)))
-        }
+        let runs = (UInt64(1)...96).map { findings.run(JoiningPlan.random.settings(seed: $0)) }
+        findings.expect("healed clusters", \.healedClusters, in: runs, atLeast: 64)
+        findings.expect("lost disks", \.lostDisks, in: runs, atLeast: 96)
+        findings.expect("removals of former selves", \.removals, in: runs, atLeast: 48)
+        findings.expect("logs that were set aside", \.logsSetAside, in: runs, atLeast: 8)
         findings.expect("lost sectors of logs", \.lostLogSectors, in: runs, atLeast: 8)
+    }
+
+    private static func harm(_ findings: inout Findings) {
+        let runs: [SimulationCounts] = (UInt64(1)...80).map { findings.run(JoiningPlan.harm.settings(seed: $0)) }
+        findings.expect("healed clusters", \.healedClusters, in: runs, atLeast: 72)
+        findings.expect("repairs", \.repairs, in: runs, atLeast: 80)
+        findings.expect("databases that were damaged beside another one", \.concurrentDamages, in: runs, atLeast: 80)
+        findings.expect("logs that were set aside", \.logsSetAside, in: runs, atLeast: 20)
+        findings.expect("unreadable sectors", \.unreadableSectors, in: runs, atLeast: 20)
+        findings.expect("members that the operator has replaced", \.replacements, in: runs, atLeast: 10)
+        findings.expect("checks of hashes", \.hashChecks, in: runs, atLeast: 80)
+        findings.expect("logins", \.logins, in: runs, atLeast: 80)
     }
 }

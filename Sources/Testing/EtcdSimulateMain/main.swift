@@ -50,7 +50,7 @@ while let flag = arguments.popFirst() {
         damage = named
     case "--joining":
         guard let named = arguments.popFirst().flatMap(JoiningPlan.init(named:)) else {
-            print("--joining needs random, one of \(JoiningPlan.Script.allCases.map(\.rawValue).joined(separator: " ")),")
+            print("--joining needs random, harm, one of \(JoiningPlan.Script.allCases.map(\.rawValue).joined(separator: " ")),")
             print("or STEP:BLOW, where BLOW is crashAll, crash:SLOT, loseDisk:SLOT or failPower:OPERATIONS")
             exit(2)
         }
@@ -95,6 +95,12 @@ for seed in first..<first + seeds {
             "seed \(seed) founded \(counts.foundings) steps \(counts.joiningSteps) lost disks \(counts.lostDisks) set aside \(counts.logsSetAside) "
                 + "evicted \(counts.evictedLearners) superseded \(counts.supersededLearners) recovered \(counts.recoveries) "
                 + "refused \(counts.refusedRecoveries) restarted \(counts.founderRestarts) healed \(counts.healedClusters)")
+    }
+    if joining == .harm {
+        print(
+            "seed \(seed) damaged logs \(counts.damagedLogs) unreadable \(counts.unreadableSectors) concurrent \(counts.concurrentDamages) replaced \(counts.replacements) "
+                + "hash checks \(counts.hashChecks) alarms \(counts.corruptAlarms) disarmed \(counts.disarmedAlarms) distrusted \(counts.distrustedDatabases) uncovered \(counts.uncoveredRuns)"
+        )
     }
     if let violation = result.violation {
         failures.append(seed)

@@ -18,6 +18,8 @@ struct FileNode {
     var dirtySectors: Set<Int> = []
     /// Sectors whose synchronization failed: the system treats them as clean, but they are not durable.
     var abandonedSectors: Set<Int> = []
+    /// Sectors for which `read` fails, until they are written again.
+    var unreadableSectors: Set<Int> = []
     var views: [View] = []
     /// The handle that holds the exclusive lock.
     var lockHolder: Int?
@@ -31,6 +33,7 @@ struct FileNode {
         for sector in offset / FileContents.sectorSize...(offset + source.count - 1) / FileContents.sectorSize {
             dirtySectors.insert(sector)
             abandonedSectors.remove(sector)
+            if !unreadableSectors.isEmpty { unreadableSectors.remove(sector) }
         }
         for view in views { view.show(source, at: offset) }
     }
@@ -39,6 +42,7 @@ struct FileNode {
         let before = visible.size
         if size < before { dirtySectors.formUnion(visible.storedSectors(from: size)) }
         visible.resize(to: size)
+        unreadableSectors = unreadableSectors.filter { $0 * FileContents.sectorSize < size }
         for view in views {
             // On a real system, reading mapped memory behind the end of the file stops the process. In the simulation, it returns
             // wrong bytes.

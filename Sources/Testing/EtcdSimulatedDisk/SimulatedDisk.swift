@@ -105,4 +105,45 @@ package final class SimulatedDisk: FileSystem {
             return true
         }
     }
+
+    /// Replaces bytes as a failing disk does: at once, for good, and without counting as an operation. The file keeps its size.
+    package func overwrite(_ path: String, at offset: Int, with bytes: [UInt8]) {
+        state.withLock { state in
+            guard let number = state.node(at: path), var node = state.files[number], offset < node.visible.size, !bytes.isEmpty else {
+                return
+            }
+            let count: Int = min(bytes.count, node.visible.size - offset)
+            bytes.prefix(count).withUnsafeBytes { node.write($0, at: offset) }
+            for sector in offset / FileContents.sectorSize...(offset + count - 1) / FileContents.sectorSize {
+                node.durable.setSector(sector, node.visible.sector(sector))
+            }
+            state.files[number] = node
+        }
+    }
+
+    /// Lets reads of this byte's sector fail. A mapping still shows it, so its user has to ask `hasUnreadableSector`.
+    package func makeUnreadable(_ path: String, at offset: Int) {
+        state.withLock { state in
+            guard let number = state.node(at: path), offset < state.files[number]?.visible.size ?? 0 else { return }
+            state.files[number]?.unreadableSectors.insert(offset / FileContents.sectorSize)
+        }
+    }
+
+    package func hasUnreadableSector(_ path: String) -> Bool {
+        state.withLock { state in state.node(at: path).flatMap { state.files[$0] }?.unreadableSectors.isEmpty == false }
+    }
+
+    /// Empties or removes a file, at once and for good.
+    package func lose(_ path: String, keepsName: Bool) {
+        state.withLock { state in
+            guard let number = state.node(at: path), let (directory, name) = try? state.parent(of: path, "remove") else { return }
+            if keepsName {
+                state.files[number]?.resize(to: 0)
+                state.files[number]?.synchronize()
+            } else {
+                state.unlink(name, in: directory)
+                state.synchronizeNames(of: directory)
+            }
+        }
+    }
 }

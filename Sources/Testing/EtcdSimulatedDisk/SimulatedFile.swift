@@ -23,6 +23,9 @@ package final class SimulatedFile: File {
         return try disk.state.withLock { (state) throws(FileError) in
             let number = try state.number(of: handle, "read", path, writing: false)
             guard let start = Int(exactly: offset) else { return 0 }
+            for sector in state.files[number]?.unreadableSectors ?? [] where sector >= start / FileContents.sectorSize {
+                if sector * FileContents.sectorSize < start + target.count { throw FileError("read", path, .inputOutput) }
+            }
             return state.files[number]?.visible.read(into: target, at: start) ?? 0
         }
     }

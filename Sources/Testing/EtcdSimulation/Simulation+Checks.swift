@@ -86,37 +86,47 @@ extension Simulation {
         }
         try checkers.responses.check(checkers.reference, isFinal: false)
         try checkers.watches.check(checkers.reference, isFinal: false)
-        // A damaged member is compared only at the end. Until then, the checkers must not find its damage for it.
-        if applied % Self.indexesPerDigest == 0, !member.isVictim, let digest = try digest(member) {
+        try compareState(of: member)
+        // Reading a harmed file would find its damage for the member, so that one's values are read at the end.
+        if applied % Self.indexesPerDigest == 0, !member.hasDamage, let digest = try digest(member) {
             try checkers.equality.check(digest, at: applied, member.id)
         }
     }
 
     private func digest(_ member: SimulatedMember) throws(Violation) -> String? {
-        guard let view = member.state?.view, let lessor = member.state?.lessor,
-            let membership = member.state?.membership, let auth = member.state?.replica.apply.state.auth
-        else { return nil }
+        guard let state = member.state else { return nil }
         do throws(MVCCError) {
-            let hash = try view.hashKV(0)
-            var leases = WireWriter()
-            for lease in lessor.leases.map(\.value).sorted(by: { $0.id < $1.id }) {
-                let keys = lessor.keys(of: lease.id).count
-                for number in [lease.id, lease.grantedTTL, Int64(keys)] { leases.explicit(1, UInt64(bitPattern: number)) }
-            }
-            var members = WireWriter()
-            for one in membership.members { members.explicit(one.isLearner ? 2 : 1, one.id) }
-            let access = digest(auth)
+            let hash = try state.view.hashKV(0)
             return "hash \(hash.hash) revision \(hash.revision) compacted \(hash.compactRevision) "
-                + "leases \(lessor.leases.count) \(digest(leases.bytes)) members \(membership.members.count) \(digest(members.bytes)) "
-                + "auth \(auth.isEnabled) \(auth.revision) \(access)"
+                + "\(leasesAndMembersDigest(state)) \(usersDigest(state))"
         } catch {
             throw Violation(checker: "state equality", text: "\(member.name) cannot hash its store: \(error)")
         }
     }
 
+    func leasesAndMembersDigest(_ state: MemberState) -> String {
+        let (lessor, membership) = (state.lessor, state.membership)
+        var leases = WireWriter()
+        for lease in lessor.leases.map(\.value).sorted(by: { $0.id < $1.id }) {
+            let keys = lessor.keys(of: lease.id).count
+            for number in [lease.id, lease.grantedTTL, Int64(keys)] { leases.explicit(1, UInt64(bitPattern: number)) }
+        }
+        var members = WireWriter()
+        for one in membership.members { members.explicit(one.isLearner ? 2 : 1, one.id) }
+        return "leases \(lessor.leases.count) \(digest(leases.bytes)) members \(membership.members.count) \(digest(members.bytes))"
+    }
+
+    func usersDigest(_ state: MemberState) -> String {
+        let auth = state.replica.apply.state.auth
+        return "auth \(auth.isEnabled) \(auth.revision) \(digest(auth))"
+    }
+
     private func digest(_ auth: AuthStore) -> UInt64 {
         var writer = WireWriter()
-        for name in auth.userNames { writer.explicit(1, auth.user(name)?.encoded ?? Bytes()) }
+        for user in auth.userNames.compactMap(auth.user) {
+            // A missing option means the same as one that is off.
+            for field in [user.name, user.password, [user.hasNoPassword == true ? 1 : 0]] + user.roles { writer.explicit(1, field) }
+        }
         for name in auth.roleNames { writer.explicit(2, auth.role(name)?.encoded ?? Bytes()) }
         return digest(writer.bytes)
     }

@@ -36,8 +36,8 @@ extension Simulation {
         for _ in 0..<20 { try send(.put(PutRequest(key: randomKey(), value: newValue(padding: 20_000))), of: member, isFlood: true) }
     }
 
-    private var servingMembers: [SimulatedMember] {
-        members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now && !$0.isInDoubt && $0.marks.gate == nil }
+    var servingMembers: [SimulatedMember] {
+        members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now && !$0.harm.isUnproven && !$0.isGateClosed }
     }
 
     func startOperation(of client: Int) throws(Violation) {
@@ -299,7 +299,7 @@ extension Simulation {
             counts.membershipChanges += 1
             checkers.membership.succeeded(.addition(try Etcdserverpb_MemberAddResponse(decoding: message).member.id))
             if asLearner { counts.learners += 1 }
-            if let membership = member.state?.membership { join(slot, membership) }
+            if settings.joining == nil, let membership = member.state?.membership { join(slot, membership) }
         case .promote: counts.promotions += 1
         case .removeMember(let id):
             counts.removals += 1
@@ -359,7 +359,8 @@ extension Simulation {
         guard let operation = operations.removeValue(forKey: number), operation.client >= 0 else { return }
         let pause = UInt64.random(in: 1_000_000...40_000_000, using: &clientRNG)
         // Joining takes many seconds, and busy clients would take most of the processor time.
-        scheduler.schedule(.client(operation.client), after: settings.joining == nil ? pause : 10 * pause)
+        scheduler.schedule(
+            .client(operation.client), after: pause * (settings.joining == nil ? 1 : settings.harmsFiles && !isHealed ? 3 : 10))
     }
 
     /// The client cancels the request after its timeout.

@@ -153,7 +153,7 @@ extension Simulation {
         let result = job.run(SimulatedCredentials(jobNumber: number))
         if case .history(let outcome) = result {
             counts.catchUpScans += 1
-            if case .failure(let error) = outcome, !member.isVictim {
+            if case .failure(let error) = outcome, !member.hasDamage {
                 throw Violation(checker: "watch", text: "\(member.name) cannot read its past: \(error)")
             }
         }

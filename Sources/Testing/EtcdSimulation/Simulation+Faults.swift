@@ -161,7 +161,7 @@ extension Simulation {
     /// more than three.
     private func changeMembers(_ running: [SimulatedMember]) throws(Violation) {
         guard settings.joining == nil, let leader = running.first(where: \.isLeader), let membership = leader.state?.membership,
-            let requested = running.filter({ !$0.mayHaveWrongUsers }).randomElement(using: &rng)
+            let requested = running.filter({ !$0.harm.isUnproven }).randomElement(using: &rng)
         else { return }
         startForgotten(membership)
         let current = members.filter { !$0.isRemoved && $0.incarnation > 0 }

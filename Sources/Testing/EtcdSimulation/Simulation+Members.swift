@@ -8,6 +8,7 @@ import EtcdFileIO
 import EtcdLease
 import EtcdMVCC
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
@@ -34,17 +35,18 @@ extension Simulation {
     }
 
     func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {
-        let initial = member.existingCluster == nil && settings.joining == nil ? Array(members.prefix(settings.members)) : [member]
+        let initial = member.existingCluster == nil ? Array(members.prefix(settings.members)) : [member]
         var result = BootstrapSettings(
-            name: member.name, directory: DataDirectory("d"),
-            initialMembers: initial.map { ($0.name, [$0.peerURL]) }, token: member.clusterToken ?? "simulated",
+            name: member.name, directory: SimulatedMember.directory,
+            initialMembers: initial.map { ($0.name, [$0.peerURL]) }, token: "simulated",
             isNewCluster: member.existingCluster == nil, forcesNewCluster: false, electionTicks: 10, preVote: true,
-            snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: 1, minimumLeaseTTL: 2,
+            snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: settings.setup.learnersMax,
+            minimumLeaseTTL: 2,
             seed: rng.next(), unsafeNoSync: false)
         result.existingCluster = member.existingCluster
         result.lostVoters = member.lostVoters
         if settings.bug == .recoverByForce, !member.lostVoters.isEmpty { (result.lostVoters, result.forcesNewCluster) = ([], true) }
-        result.repairsDatabase = settings.damage != nil
+        result.repairsDatabase = repairsDatabase(member)
         result.logSegmentSizeBytes = 64 << 10
         result.databaseGrowStepBytes = 64 << 10
         // Half of all starts leave the search for free pages to the running member.
@@ -54,6 +56,10 @@ extension Simulation {
         result.databaseShrinking.freeBytesMin = 16 << 10
         result.databaseShrinking.movedBytesMax = 16 << 10
         return result
+    }
+
+    func repairsDatabase(_ member: SimulatedMember) -> Bool {
+        settings.damage != nil || settings.setup.repairsDatabase || member.marks.repairsDatabase
     }
 
     var transactionOperationsMax: Int { settings.quotaBytes == 0 ? 128 : 8 }
@@ -72,17 +78,25 @@ extension Simulation {
             tokenKind: settings.tokenKind, tokenLifetime: Self.tokenLifetime)
         result.automaticCheckpointInterval = Self.checkpointInterval
         result.role = role(of: member) ?? MemberRole()
-        (result.repairsDatabase, result.comparisonInterval) = (settings.damage != nil, .seconds(10))
+        (result.repairsDatabase, result.comparisonInterval) = (repairsDatabase(member), .seconds(10))
         return result
     }
 
-    func start(_ member: SimulatedMember) throws(Violation) { try starting(member) { try bootstrap(member) } }
+    func start(_ member: SimulatedMember) throws(Violation) {
+        try starting(member) {
+            try prepareDirectory(of: member)
+            try bootstrap(member)
+        }
+    }
+
+    func prepareDirectory(of member: SimulatedMember) throws(FileError) {
+        try member.disk.createDirectory("d", mode: 0o700)
+        try member.disk.syncDirectory(".")
+    }
 
     /// Runs a part of a start, and judges its error.
     func starting(_ member: SimulatedMember, _ part: () throws -> Void) throws(Violation) {
         do {
-            try member.disk.createDirectory("d", mode: 0o700)
-            try member.disk.syncDirectory(".")
             try part()
         } catch let violation as Violation {
             throw violation
@@ -94,10 +108,22 @@ extension Simulation {
             return scheduleRestart(member)
         } catch {
             if isDiskDown(member) { return crash(member, "while starting") }
+            stop(member)
             if !member.lostVoters.isEmpty {
                 member.lostVoters = []
                 counts.refusedRecoveries += 1
                 record("\(member.name) refuses the recovery: \(error)")
+                return scheduleRestart(member)
+            }
+            // The operator has to act, and the system starts the member again until then.
+            if settings.harmsFiles, member.hasDamage || member.marks.hasLostRecords, let damage = (error as? BootstrapError)?.damage {
+                record("\(member.name) does not start: \(error)")
+                member.marks.refusal = .damage(damage)
+                return scheduleRestart(member)
+            }
+            // A changed digit can make the note look like that of a newer release. The error says to delete it.
+            if member.marks.hasLostRecords, (try? member.files.note() == nil) == nil {
+                member.disk.lose(SimulatedMember.directory.standingNote, keepsName: false)
                 return scheduleRestart(member)
             }
             // A removed member ends, also with a sound database. Some member must have applied the removal.
@@ -110,10 +136,16 @@ extension Simulation {
 
     func bootstrap(_ member: SimulatedMember, _ chosen: BootstrapSettings? = nil) throws {
         member.incarnation += 1
-        var hasKeyIndex = false, isKeyIndexComplete = false
+        var hasKeyIndex = false, isKeyIndexComplete = false, isAhead = false
         let bootstrapped = try Bootstrap(chosen ?? bootstrapSettings(member), fileSystem: member.disk) { event in
             if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
+            if case .databaseAheadOfLog = event { isAhead = true }
+            if case .distrustedDatabase = event { self.counts.distrustedDatabases += 1 }
         }.run()
+        if isAhead, member.hasDamage, !hasSoundMajority(answering: chosen?.doubtPolicy) {
+            record("\(member.name) believes a harmed database that is ahead of its log")
+            throw Violation.endOfPromise
+        }
         member.id = bootstrapped.localID
         if self.settings.joining != nil { try began(member, in: bootstrapped.clusterID) }
         let (wasInitialized, statistics) = (bootstrapped.wasInitialized, bootstrapped.statistics)
@@ -126,6 +158,7 @@ extension Simulation {
             member.commit = consume commit
         }
         member.state = member.running?.state
+        member.notedCorruption = member.state?.condition.corruption
         member.running?.services.watches.shortHistoryRevisions = Self.shortHistoryRevisions
         // On one member, watchers read all revisions with more than one change from the history.
         if member.slot == 1 { member.running?.services.watches.changesMax = 1 }
@@ -144,7 +177,9 @@ extension Simulation {
         record("\(member.name) starts \(hexadecimal(member.id)) life \(member.incarnation)")
         observed[member.id] = member.state?.appliedIndex ?? 0
         if wasInitialized { try checkRestart(member) }
-        if hasKeyIndex, !member.isVictim { try checkKeyIndex(member, isComplete: isKeyIndexComplete) }
+        if member.hasDamage, !isKeyIndexComplete || member.state?.condition.isConfirmed == false { member.harm.isUnproven = true }
+        try compareState(of: member)
+        if hasKeyIndex, !member.hasDamage { try checkKeyIndex(member, isComplete: isKeyIndexComplete) }
         if let unsearchedDatabase { member.post(.request(DatabaseTask.search.rawValue, .searchFreePages(unsearchedDatabase, pause: {}))) }
         checkDatabase(member)
         let (slot, incarnation) = (member.slot, member.incarnation)
@@ -153,6 +188,9 @@ extension Simulation {
         scheduler.schedule(.runPeriodicTasks(slot: slot, incarnation: incarnation), after: .milliseconds(500))
         scheduler.schedule(.compactionSlice(slot: slot, incarnation: incarnation), after: .milliseconds(10))
         scheduleIteration(member)
+        guard self.settings.joining != nil, let state = member.state else { return }
+        member.process = SimulatedProcess(self, member, state)
+        try member.process?.start(wasInitialized: wasInitialized)
     }
 
     private func checkDatabase(_ member: SimulatedMember) {
@@ -167,7 +205,7 @@ extension Simulation {
 
     private func checkRestart(_ member: SimulatedMember) throws(Violation) {
         guard let status = member.state?.raftStatus, let window = member.state?.replica.consensus.window,
-            let problems = member.isVictim ? [] : member.state?.replica.apply.state.backend.fileReader.check()
+            let problems = member.hasDamage ? [] : member.state?.replica.apply.state.backend.fileReader.check()
         else { return }
         try checkers.durability.restarted(
             member.id, term: status.term, vote: status.vote, lastIndex: window.last, problems: problems)
@@ -199,6 +237,7 @@ extension Simulation {
     private func finished(_ task: DatabaseTask?, _ problem: String?, of member: SimulatedMember) {
         if let problem { return record("\(member.name) has a problem with its database: \(problem)") }
         if task == .check { counts.databaseChecks += 1 }
+        if task == .check, isHealed { member.harm.isUnchecked = false }
         if task == .search { counts.searchesOfFreePages += 1 }
     }
 
@@ -278,14 +317,16 @@ extension Simulation {
         member.clock.instant(settings.bug == .expireEarly ? 2 * now : now)
     }
 
-    func tick(_ member: SimulatedMember) {
+    func tick(_ member: SimulatedMember) throws(Violation) {
         scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
         recordConnections(of: member)
         member.post(.tick(connections: member.connections, roles: roles(knownTo: member)))
         // This stands for the daily check, which finds the damage that no client reads.
-        if member.isVictim, now >= member.nextDatabaseCheck { checkDatabase(member) }
+        if member.hasDamage, now >= member.nextDatabaseCheck { checkDatabase(member) }
         scheduleIteration(member)
+        try judgeClaims(of: member)
         settleDispute(of: member)
+        readMapping(of: member)
     }
 
     private func recordConnections(of member: SimulatedMember) {
@@ -327,6 +368,10 @@ extension Simulation {
             member.post(.request(DatabaseTask.saveKeyIndex.rawValue, .saveKeyIndex(checkpoint, to: file, pause: {})))
         }
         if member.state?.quota.isAlarmRaised == true { member.post(.defragment) }
+        if settings.harmsFiles, now / .milliseconds(500) % 4 == 0 {
+            write([LogRequest.checkFiles], of: member)
+            write([CommitRequest.checkFile], of: member)
+        }
         removeSegments(member)
         scheduleIteration(member)
     }
@@ -356,10 +401,10 @@ extension Simulation {
             let unapplied = unobservedEntries(member)
             guard let effects = member.running?.handle(events, now: clock(member)) else { return }
             events = []
-            if !member.isVictim, let problem = member.running?.services.databaseProblem {
+            if !member.hasDamage, let problem = member.running?.services.databaseProblem {
                 throw Violation(checker: "durability", text: "\(member.name) has a damaged database: \(problem)")
             }
-            if let cause = member.state?.mismatch?.cause, !members.contains(where: \.isVictim) {
+            if let cause = member.state?.mismatch?.cause, counts.damages == 0 {
                 throw Violation(checker: "repair", text: "all members are sound, but \(member.name) says: \(cause)")
             }
             if settings.bug == .applyTwice { try applyAgain(member) }
@@ -420,14 +465,16 @@ extension Simulation {
         case .transferBegins(let target):
             counts.stallTransfers += 1
             record("\(member.name) transfers to \(hexadecimal(target)) because its disk hangs")
-        case .leadershipSettled where settings.damage != nil:
+        case .leadershipSettled where settings.hasDamage:
             // After a compaction, members compare their hashes only in a cluster with a version.
             member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))
         case .repair(let event): try handle(event, of: member)
         case .corruptionChanged(let corruption?):
-            guard member.isVictim else {
+            // A crash right after a repair leaves the note, until the next comparison.
+            guard member.hasDamage || corruption == member.notedCorruption || mayHaveWrongMajority else {
                 throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
             }
+        case .snapshotSaved: member.marks.hasDamagedSnapshot = false
         case .keysAgreed: counts.agreements += 1
         case .quotaExceeded: counts.alarmsRaised += 1
         case .quota(.alarmEnds): counts.alarmsEnded += 1
@@ -437,7 +484,7 @@ extension Simulation {
             scheduler.schedule(.retire(slot: removed.slot), after: .milliseconds(2000))
         case .snapshotInstalled(let index):
             counts.snapshotsInstalled += 1
-            member.hasDamage = false
+            noteReplacement(of: member)
             member.replacedAt = member.state?.view.latestRevision ?? 0
             record("\(member.name) has installed the snapshot at \(index)")
         case .removed:
@@ -447,8 +494,12 @@ extension Simulation {
             // committed. In 30 % of all cases it stops at once.
             scheduler.schedule(.retire(slot: member.slot), after: .milliseconds(network.roll(0.3) ? 0 : 1000))
         case .failed(.state(let error)): throw Violation(checker: "state machine", text: "\(member.name) cannot apply: \(error)")
-        case .failed(.log(let error)) where member.marks.hasLostRecords: giveUpLog(of: member, "\(error)")
+        case .failed(.log(let error)) where member.marks.hasLostRecords:
+            member.process?.keeper?.startOver(as: .damaged(reason: "\(error)"))
+            member.marks.refusal = .damage(.log)
+            crash(member, "\(error)")
         case .failed(.log(let error)): throw Violation(checker: "log matching", text: "\(member.name): \(error)")
+        case .failed(.snapshot(let error)) where member.harm.hasDamagedCopy: exit(member, "\(error)")
         case .failed(.snapshot(let error)):
             throw Violation(checker: "durability", text: "\(member.name) cannot load a received snapshot: \(error)")
         default: break

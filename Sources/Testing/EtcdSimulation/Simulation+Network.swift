@@ -90,7 +90,7 @@ extension Simulation {
 
     func post(_ snapshot: OutgoingSnapshot, from source: SimulatedMember) {
         counts.snapshotsSent += 1
-        if source.hasDamage, source.isInDoubt, RepairCopy(snapshot.message) == nil {
+        if source.harm.isUnproven, RepairCopy(snapshot.message) == nil {
             return report(source, snapshot.message.to, success: false)
         }
         guard let target = member(snapshot.message.to), target.isRunning, !network.isCut(source.slot, target.slot) else {

@@ -25,6 +25,7 @@ extension Simulation {
 
     /// Nil in runs without these flags.
     func role(of member: SimulatedMember) -> MemberRole? {
+        if settings.harmsFiles { return MemberRole(isReadReplica: isReplica(member)) }
         guard settings.hasRoles else { return nil }
         guard member.slot < Self.priorities.count else { return MemberRole(isReadReplica: true) }
         return MemberRole(leaderPriority: Self.priorities[member.slot])

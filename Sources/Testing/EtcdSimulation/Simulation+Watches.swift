@@ -77,7 +77,7 @@ extension Simulation {
     }
 
     private func connect(_ client: SimulatedWatchClient) throws(Violation) {
-        let choice = members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now && !$0.isInDoubt }
+        let choice = members.filter { $0.isRunning && !$0.isRemoved && $0.pausedUntil <= now && !$0.harm.isUnproven }
         guard let member = choice.randomElement(using: &clientRNG) else { return }
         guard try prepareLogin(client, at: member) else { return }
         client.begin(newNumber(), at: member.slot)

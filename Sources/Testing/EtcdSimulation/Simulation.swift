@@ -17,11 +17,15 @@
 //     Simulation+Roles              scenarios with priorities and read replicas
 //     Simulation+Timeouts           scenarios about when a write ends
 //     Simulation+Checks             the checks after every step, and at the end
-//     Simulation+Search             members with `--initial-cluster-state=auto`, from an empty disk to a vote
-//     Simulation+Admission          their requests, and the voters that answer them
+//     Simulation+Starts             members with `--initial-cluster-state=auto`, from an empty disk to a vote
+//     Simulation+Calls              the calls between their tasks
 //     Simulation+LostDisks          their faults, and whether they heal
+//     Simulation+Harm               damage to any file of any member
+//     Simulation+Proof              whether a damaged member's state is right
+//     Simulation+Operator           an operator who follows the remedies
 
 import EtcdBase
+import EtcdCondition
 import EtcdMember
 import EtcdMembership
 import EtcdRaft
@@ -45,6 +49,7 @@ package final class Simulation {
     var nextNumber: UInt64 = 0
     var knownLeases: [LeaseID] = []
     var observed: [MemberID: LogIndex] = [:]
+    var faultsBegin: VirtualTime = 0
     var isHealed = false
     var isTransferDue = false
     var areClientsPaused = false
@@ -64,6 +69,9 @@ package final class Simulation {
     var plans: [Int: [ClientOperation.Kind]] = [:]
     var access: SimulatedAccess
     var joining = SimulatedJoining()
+    /// The member that `SimulationSettings.damage` meets.
+    var victimSlot: Int?
+    var pendingViolation: Violation?
 
     package init(_ settings: SimulationSettings) {
         self.settings = settings
@@ -78,7 +86,7 @@ package final class Simulation {
 
     var now: VirtualTime { scheduler.now }
     /// The time at which all faults are healed.
-    var faultsEnd: VirtualTime { .milliseconds(UInt64(settings.seconds) * 1000) }
+    var faultsEnd: VirtualTime { faultsBegin + .milliseconds(UInt64(settings.seconds) * 1000) }
 
     func record(_ text: @autoclosure () -> String) { trace.record(now, text()) }
 
@@ -87,7 +95,7 @@ package final class Simulation {
         do throws(Violation) {
             try runAll()
         } catch {
-            violation = error
+            if error.checker == Violation.endOfPromise.checker { counts.uncoveredRuns += 1 } else { violation = error }
             record("VIOLATION \(error)")
         }
         counts.committed = checkers.committed.lastIndex
@@ -142,13 +150,14 @@ package final class Simulation {
         while scheduler.now < end, !isDone(), let event = scheduler.next() {
             counts.events += 1
             try handle(event)
+            if let pendingViolation { throw pendingViolation }
         }
     }
 
     private func handle(_ event: Event) throws(Violation) {
         switch event {
         case .tick(let slot, let incarnation):
-            try onMember(slot, incarnation, event) { (member) throws(Violation) in tick(member) }
+            try onMember(slot, incarnation, event) { (member) throws(Violation) in try tick(member) }
         case .iteration(let slot, let incarnation):
             try onMember(slot, incarnation, event) { (member) throws(Violation) in try iterate(member) }
         case .writeLog(let slot, let incarnation):
@@ -212,10 +221,11 @@ package final class Simulation {
     var summary: String {
         members.map { member in
             guard let status = member.state?.raftStatus, let applied = member.state?.appliedIndex else {
-                return "\(member.name) \(member.isRemoved ? "removed" : member.isUp ? "searching" : "down")"
+                return "\(member.name) \(member.isRemoved ? "removed" : member.isUp ? "waiting" : "down")"
             }
-            return
-                "\(member.name) \(status.role) term \(status.term) lead \(hexadecimal(status.lead)) commit \(status.commit) applied \(applied)"
+            let findings = member.state?.findings.map { " \($0.code.rawValue) (\($0.remedy.action))" }.joined() ?? ""
+            return "\(member.name) \(status.role) term \(status.term) lead \(hexadecimal(status.lead)) commit \(status.commit) "
+                + "applied \(applied)\(member.isVoter ? "" : " learner")\(member.harm.isUnproven ? " unproven" : "")\(findings)"
         }.joined(separator: "; ")
     }
 }

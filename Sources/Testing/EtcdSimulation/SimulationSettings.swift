@@ -128,6 +128,7 @@ package struct SimulationSettings: Sendable {
     package var damage: DatabaseDamage?
     /// If set, the members start with `--initial-cluster-state=auto`, and no operator changes them.
     package var joining: JoiningPlan?
+    var setup = ClusterSetup()
     package var bug: PlantedBug?
     /// Called with every line of the trace.
     package var trace: (@Sendable (String) -> Void)?
@@ -135,6 +136,9 @@ package struct SimulationSettings: Sendable {
     package init(seed: UInt64) {
         self.seed = seed
     }
+
+    var harmsFiles: Bool { joining == .harm || joining == .script(.outvotedSoundMember) }
+    var hasDamage: Bool { damage != nil || harmsFiles }
 
     /// In some runs with damaged keys, members answer like an earlier release, so that hashes have to decide.
     func knowsDigests(slot: Int) -> Bool { damage == nil || damage == .flippedUsers || seed % 3 != 0 || slot == 0 }
@@ -271,6 +275,19 @@ package struct SimulationCounts: Sendable, Hashable {
     /// How often a database was damaged, and how often it was a leader's.
     package var damages = 0
     package var damagedLeaders = 0
+    /// How often another member's database was damaged at the same time.
+    package var concurrentDamages = 0
+    package var damagedLogs = 0
+    package var unreadableSectors = 0
+    package var distrustedDatabases = 0
+    /// 1 if the run has ended early, in a case that the promise leaves out.
+    package var uncoveredRuns = 0
+    /// Periodic checks of etcd, the alarms that its checks have raised, and those that the operator has ended.
+    package var hashChecks = 0
+    package var corruptAlarms = 0
+    package var disarmedAlarms = 0
+    /// Members that the operator has replaced.
+    package var replacements = 0
     /// Databases that a copy has replaced, and those among them that were kept.
     package var repairs = 0
     package var keptDatabases = 0

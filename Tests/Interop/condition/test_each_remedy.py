@@ -196,7 +196,7 @@ def test_a_restart_without_the_flag_repairs_the_member(tmp_path):
     with cluster:
         victim.put("k", RIGHT)
         wait_served(*cluster.members)
-        finding, command = wait_finding(sound, "repair-off", "without that flag")
+        finding, command = wait_finding(sound, "repair-off", "without --auto-repair=false")
         assert f"repair-off: {victim.name}\n" in finish(paste(command, sound), 7)
         victim.stop()
         overwrite(database(victim.directory))

@@ -39,6 +39,7 @@ struct ConditionTests {
         #expect(forbidden(doubt) == [.giveCopy, .takeCopy] && forbidden(doubt, .usersIncomparable) == [.takeCopy])
         #expect(forbidden(doubt, .usersIncomparable, .mismatch(.dataUndecided)).contains(.giveCopy))
         #expect(condition([doubt, .outvoted(.users)]).allows(.takeCopy) && condition([doubt, Self.outvoted]).code == .dataDisputed)
+        #expect(condition([doubt, .outvoted(.users)]).allows(.keepChecksums))
         #expect(condition([.rows(areConfirmed: false), .outvoted(.users)]).code == .dataDisputed)
     }
 

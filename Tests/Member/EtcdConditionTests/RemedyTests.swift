@@ -35,6 +35,16 @@ struct RemedyTests {
         #expect(Circumstances.Others([damaged, damaged, damaged, down]) == .tooFew)
     }
 
+    @Test("a member that does not start is never told to start as it is")
+    func failedStarts() {
+        func remedy(_ damage: StartDamage, _ others: Circumstances.Others = .unknown) -> Remedy? {
+            damage.finding(cause: "", Circumstances(name: "m1", others: others))?.remedy
+        }
+        #expect(remedy(.database)?.action == .enableRepair && remedy(.database, .tooFew)?.action == .enableRepair)
+        #expect(remedy(.onlyDatabase)?.action == .restoreBackup && remedy(.databaseOfRemovedMember) == nil)
+        for damage in [StartDamage.log, .databaseAndMembers] { #expect(remedy(damage)?.line.hasPrefix("if the other members") == true) }
+    }
+
     @Test("names and paths stay single words")
     func quoting() {
         var circumstances = Circumstances(name: "-a; b", peerURLs: ["http://[::1]:2380"], others: .sound)

@@ -30,11 +30,12 @@ struct LogDoubtTests {
         if case .start(let policy) = step(voters: voters, answers, rounds: rounds) { policy } else { nil }
     }
 
-    private func step(voters: MemberID, _ answers: [Standing], rounds: UInt64) -> LogDoubt.Step {
+    private func step(voters: MemberID, _ answers: [Standing], rounds: UInt64, logPosition: VoteFloor? = nil) -> LogDoubt.Step {
         var step = LogDoubt.Step.wait("")
         let own = LogStanding(position: floor(1, 1, 5), isInDoubt: true, voters: members(1...voters), removed: [])
         var doubt = LogDoubt(
-            DoubtfulLog(cause: "", membership: Membership(clusterID: 9, localID: 1), standing: own), name: "1", traits: traits,
+            DoubtfulLog(cause: "", membership: Membership(clusterID: 9, localID: 1), standing: own, logPosition: logPosition), name: "1",
+            traits: traits,
             electionTimeout: .seconds(1), now: Instant(nanoseconds: 0))
         for round in 1...rounds {
             var heard: [ListedMember: Standing] = [:]
@@ -43,6 +44,14 @@ struct LogDoubtTests {
             if case .start = step { break }
         }
         return step
+    }
+
+    @Test("a database that is ahead without a checksum gives way to a sound majority, and only to that")
+    func distrust() {
+        let (log, second) = (floor(1, 1, 2), answer(2, floor(1, 1, 3)))
+        #expect(step(voters: 3, [second, answer(3, log)], rounds: 1, logPosition: log) == .start(.distrustsDatabase(floor(1, 1, 3))))
+        #expect(
+            step(voters: 3, [second, answer(3, log, isInDoubt: true)], rounds: 1, logPosition: log) == .start(.settled(floor(1, 1, 5))))
     }
 
     @Test("all voters settle it at once, even if they are in doubt, but nobody speaks for a lost one")

@@ -1,3 +1,4 @@
+import EtcdBase
 import EtcdGoCompatibility
 import EtcdServerLog
 // Lines byte for byte, levels, names and sampling.

@@ -172,7 +172,7 @@ struct MemberCheckerTests {
 
     @Test("all members have the same state at an index")
     func equality() throws {
-        var checker = StateEquality()
+        var checker = StateEquality<String>()
         try checker.check("a", at: 3, 1)
         try checker.check("a", at: 3, 2)
         try checker.check("b", at: 4, 1)

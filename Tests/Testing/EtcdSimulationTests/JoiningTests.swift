@@ -49,6 +49,9 @@ struct JoiningTests {
         #expect(result.counts.healedClusters == 1 && result.counts.settledDoubts > 0 && result.counts.removals == 0)
     }
 
+    @Test("a sound member that two wrong ones outvote keeps its data, with and without repairs", arguments: [1, 2] as [UInt64])
+    func outvoted(seed: UInt64) { #expect(run(.script(.outvotedSoundMember), seed: seed).violation == nil) }
+
     @Test("a random run keeps every promise, and its seed determines it")
     func random() {
         let (first, second) = (run(.random, seed: 2), run(.random, seed: 2))

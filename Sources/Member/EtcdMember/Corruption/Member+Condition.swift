@@ -40,6 +40,9 @@ extension Member {
             if !state.replica.isInstalling, !condition.awaitsCopy { state.replica.outbox.commit.append(.stopShrinking) }
         }
         guard condition.corruption != before.corruption else { return }
+        // The checksums may already be those of the next database.
+        let keepsChecksums = condition.allows(.keepChecksums) || state.replica.isInstalling || condition.awaitsCopy
+        state.replica.outbox.commit.append(.noteCorruption(condition.corruption, keepsChecksums: keepsChecksums))
         // Clients continue their watches at another member.
         if !condition.allows(.read) { services.watches.endStreams(.unhealthy) }
         state.record(.corruptionChanged(condition.corruption))
@@ -48,19 +51,50 @@ extension Member {
     func updateFinding() {
         guard state.condition.code != nil || state.condition.mismatch != nil else { return report(nil, mismatch: nil) }
         let (id, repair) = (state.settings.services.memberID, services.damage.repair)
-        let voters = state.membership.voters.filter { $0.id != id }.map { (state.activeSince($0.id) != nil, repair.knowsDamage(of: $0.id)) }
         var circumstances = Circumstances(
-            name: state.settings.name, id: id, peerURLs: state.membership.local?.peerURLs ?? [], others: Circumstances.Others(voters))
-        // A learner that is down may have what the only voter has lost.
-        let lacksLearner = state.membership.learners.contains { state.activeSince($0.id) == nil }
-        if voters.isEmpty, state.condition.code == .databaseUnusable, lacksLearner {
-            circumstances.others = .tooFew
-        }
-        circumstances.isReadReplica = state.isReadReplica(id)
-        circumstances.repairsItself = repair.isExpected
+            name: state.settings.name, id: id, peerURLs: state.membership.local?.peerURLs ?? [], others: otherVoters)
+        circumstances.isReadReplica = state.settings.role.isReadReplica && state.membership.local?.isLearner != false
+        circumstances.repairsItself = repair.isExpected && !lacksSuccessor
         circumstances.paths = state.settings.paths
         let finding = state.condition.code.map { Finding($0, cause: state.condition.cause ?? "", circumstances) }
         report(finding, mismatch: state.condition.mismatch.map { Finding(mismatch: $0, circumstances) })
+    }
+
+    /// Whether the member waits for this leader's snapshot. It will never get one, and so can neither lead nor give a copy.
+    private func isStranded(_ id: MemberID) -> Bool {
+        guard state.isLeader, !state.condition.allows(.copyFile), let next = state.replica.consensus.fullStatus.progress[id]?.next else {
+            return false
+        }
+        return next < state.replica.consensus.window.first
+    }
+
+    /// Whether this member has to go on leading, which forbids its repair.
+    private var lacksSuccessor: Bool {
+        let connected = state.membership.voters.map(\.id).filter { state.activeSince($0) != nil }
+        return !connected.isEmpty && connected.allSatisfy { isStranded($0) }
+    }
+
+    private func others(_ voters: [ClusterMember]) -> Circumstances.Others {
+        let ids = voters.map(\.id).filter { $0 != state.settings.services.memberID }
+        return Circumstances.Others(
+            ids.map { (state.activeSince($0) != nil, services.damage.repair.knowsDamage(of: $0) || isStranded($0)) })
+    }
+
+    private var otherVoters: Circumstances.Others {
+        // A learner whose log is still empty knows nobody.
+        guard state.membership.local != nil else { return .unknown }
+        switch others(state.membership.voters) {
+        // A learner that is down may have what the only voter has lost.
+        case .absent where state.condition.code == .databaseUnusable:
+            return state.membership.learners.contains { state.activeSince($0.id) == nil } ? .tooFew : .absent
+        // Connections show neither that the others hear each other, nor that one of them can be elected.
+        case .sound where services.hasLostLeader: return .tooFew
+        // Voters may have been replaced since this member has stopped applying.
+        case .tooFew where state.replica.hasStoppedApplying && !services.hasLostLeader && !state.isLeader:
+            let removed = state.replica.committedMembership.removed
+            return others(state.membership.voters.filter { !removed.contains($0.id) }) == .sound ? .sound : .tooFew
+        case let found: return found
+        }
     }
 
     private func report(_ finding: Finding?, mismatch: Finding?) {

@@ -17,9 +17,13 @@ package struct LogDoubt: Sendable {
         case wait(String)
     }
 
+    package static let problem: String = "the log may lack entries that this member has acknowledged"
+
     /// This member's answer to the others.
     package let standing: Standing
     private let own: LogStanding
+    /// See `DoubtfulLog.logPosition`.
+    private let logPosition: VoteFloor?
     /// Those that any answer has named. The lost entries may have changed them.
     private var voters: [MemberID: ListedMember] = [:]
     private var removed: Set<MemberID> = []
@@ -31,7 +35,7 @@ package struct LogDoubt: Sendable {
         var standing: Standing = Standing(name: name, number: log.membership.localID, holding: .cluster(view), traits: traits)
         standing.log = log.standing
         self.standing = standing
-        own = log.standing
+        (own, logPosition) = (log.standing, log.logPosition)
         // Raft draws each timeout below twice the setting.
         (roundBegun, campaignsEnd) = (now, now + electionTimeout * 2)
         learn(from: own)
@@ -63,14 +67,18 @@ package struct LogDoubt: Sendable {
         if members.contains(where: { $0.log == nil }) { return .start(.ignore) }
         for log in members.compactMap(\.log) { learn(from: log) }
         let heard: [Standing] = others.compactMap { voter in members.first { $0.number == voter.key } }
-        let floor: VoteFloor = heard.compactMap(\.log?.position).reduce(own.position) {
+        let sound: [Standing] = heard.filter { $0.log?.isInDoubt == false }
+        let isSoundMajority: Bool = 2 * sound.count > others.count + 1
+        let withoutDatabase: VoteFloor? = isSoundMajority ? logPosition : nil
+        let floor: VoteFloor = heard.compactMap(\.log?.position).reduce(withoutDatabase ?? own.position) {
             VoteFloor(term: max($0.term, $1.term), logEnd: max($0.logEnd, $1.logEnd))
         }
-        let sound: [Standing] = heard.filter { $0.log?.isInDoubt == false }
         let hasLeader: Bool = sound.contains { $0.cluster?.leader == $0.number && $0.log?.position.term == floor.term }
-        let hasMajority: Bool = 2 * sound.count > others.count + 1 && hasLeader && haveCampaignsEnded
+        let hasMajority: Bool = isSoundMajority && hasLeader && haveCampaignsEnded
         // A removed member has to run to learn of that, and its vote no longer counts.
-        if heard.count == others.count || hasMajority || removed.contains(standing.number) { return .start(.settled(floor)) }
+        if heard.count == others.count || hasMajority || removed.contains(standing.number) {
+            return .start(withoutDatabase == nil ? .settled(floor) : .distrustsDatabase(floor))
+        }
         let missing: [String] = others.filter { voter in !heard.contains { $0.number == voter.key } }.map {
             $0.value.label + (answers[$0.value].map(describe) ?? "")
         }

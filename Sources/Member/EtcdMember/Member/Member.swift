@@ -81,6 +81,7 @@ package struct Member: ~Copyable {
         if !hasFailed, !hadResults, !effects.areUrgent { deliverResults() }
         if !hasWork {
             followCondition()
+            if !state.replica.outbox.commit.isEmpty { effects.commit += exchange(&state.replica.outbox.commit, with: []) }
             collectResponses()
             services.admission.iterationEnded()
         }

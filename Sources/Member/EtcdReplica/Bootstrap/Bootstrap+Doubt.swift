@@ -17,6 +17,8 @@ package enum DoubtPolicy: Sendable, Equatable {
     /// The same, except for a learner, because this one has never asked for a vote.
     case askAsVoter
     case settled(VoteFloor)
+    /// The same, and a sound majority has everything that was committed. So the database is set aside, instead of replacing the log.
+    case distrustsDatabase(VoteFloor)
 }
 
 /// A member that has not started, because its log is in doubt.
@@ -25,14 +27,17 @@ package struct DoubtfulLog: Sendable {
     package let cause: String
     package let membership: Membership
     package let standing: LogStanding
+    /// The position of the log alone, if the database is ahead of it, no checksum shows that it really is, and a repair could replace it.
+    package var logPosition: VoteFloor?
 }
 
 extension Bootstrap {
     /// - Parameters:
     ///   - ahead: the database's last entry, if the log lacks it.
+    ///   - hasChecksum: whether the key index vouches for `ahead`.
     ///   - applied: returns the members, and the last entry that they include.
     func openLog(
-        _ scanned: WALContents, at snapshot: WALSnapshot, ahead: EntryPosition?,
+        _ scanned: WALContents, at snapshot: WALSnapshot, ahead: EntryPosition?, hasChecksum: Bool = false,
         applied: (WALContents) throws(BootstrapError) -> (members: Membership, index: LogIndex)
     ) throws(BootstrapError) -> WriteAheadLog {
         let failure: String = "failed to read WAL, cannot be repaired"
@@ -41,20 +46,24 @@ extension Bootstrap {
         }
         let hasFloor: Bool = try onFloor { (path) throws(FileError) in try fileSystem.exists(path) }
         let found: String? = sign ?? ahead.map { "the database has applied entry \($0.index), which the log lacks" }
-        if case .settled(let floor) = settings.doubtPolicy {
-            try onFloor { (path) throws(FileError) in try fileSystem.replaceContents(of: path, with: Bytes(floor.json.encoded)) }
+        if let voteFloor {
+            try save(voteFloor)
         } else if found != nil || hasFloor {
             let contents: WALContents = try mapLogError(failure) { () throws(WALError) in
                 try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot)
             }
             let last: Entry? = contents.entries.last
-            let end: EntryPosition = ahead ?? EntryPosition(term: last?.term ?? snapshot.term, index: last?.index ?? snapshot.index)
+            let logEnd: EntryPosition = EntryPosition(term: last?.term ?? snapshot.term, index: last?.index ?? snapshot.index)
+            let end: EntryPosition = ahead ?? logEnd
             if let cause = found ?? (hasReachedFloor(contents.hardState, end) ? nil : "the log has not caught up since it was cut") {
                 let (members, index): (Membership, LogIndex) = try applied(contents)
                 let standing: LogStanding = LogStanding(
                     VoteFloor(term: max(contents.hardState.term, end.term), logEnd: end), isInDoubt: true, members,
                     unapplied: contents.entries.drop { $0.index <= index })
-                let doubt: DoubtfulLog = DoubtfulLog(cause: cause, membership: members, standing: standing)
+                var doubt: DoubtfulLog = DoubtfulLog(cause: cause, membership: members, standing: standing)
+                if ahead != nil, !hasChecksum, settings.repairsDatabase {
+                    doubt.logPosition = VoteFloor(term: max(contents.hardState.term, logEnd.term), logEnd: logEnd)
+                }
                 if waits(doubt) { throw BootstrapError(cause, doubt: doubt) }
                 record(.logInDoubt(cause))
             }
@@ -67,7 +76,30 @@ extension Bootstrap {
         return log
     }
 
-    var voteFloor: VoteFloor? { if case .settled(let floor) = settings.doubtPolicy { floor } else { nil } }
+    var voteFloor: VoteFloor? {
+        switch settings.doubtPolicy {
+        case .settled(let floor), .distrustsDatabase(let floor): floor
+        case .ignore, .ask, .askAsVoter: nil
+        }
+    }
+
+    private func save(_ floor: VoteFloor) throws(BootstrapError) {
+        try onFloor { (path) throws(FileError) in try fileSystem.replaceContents(of: path, with: Bytes(floor.json.encoded)) }
+    }
+
+    /// One flipped bit in the database's index would otherwise make the member skip entries, or win an election with invented ones.
+    func setDistrustedDatabaseAside() throws(BootstrapError) {
+        guard case .distrustsDatabase(let floor) = settings.doubtPolicy else { return }
+        // The floor comes first, because the database may be the only sign that the log has lost entries.
+        try save(floor)
+        do throws(FileError) {
+            let index: LogIndex = try storedIndex()
+            try keyIndexFile.forget(through: 0)
+            record(.distrustedDatabase(path: try repairFiles.keepDatabase(index: index)))
+        } catch {
+            throw BootstrapError("\(error)")
+        }
+    }
 
     private func waits(_ doubt: DoubtfulLog) -> Bool {
         let (local, voters): (MemberID, [MemberID]) = (doubt.membership.localID, doubt.standing.voters.map(\.id))

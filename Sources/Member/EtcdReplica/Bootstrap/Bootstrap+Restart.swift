@@ -33,7 +33,9 @@ extension Bootstrap {
         try refuseV2Keys(snapshot, committer.beginRead())
 
         let ahead = isAhead ? EntryPosition(term: max(meta.term, 1), index: meta.consistentIndex) : nil
-        var log = try openLog(scanned, at: snapshot, ahead: ahead) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
+        let hasChecksum = keyIndex?.sums?.stateID == committer.beginRead().stateID
+        var log = try openLog(scanned, at: snapshot, ahead: ahead, hasChecksum: hasChecksum) {
+            [reader = committer.beginRead()] (contents) throws(BootstrapError) in
             (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
         }
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
@@ -188,6 +190,12 @@ extension Bootstrap {
         let applied = meta.consistentIndex
         let position = DatabasePosition(scanned, meta)
         if position == .covered { return false }
+        // A committed entry is never replaced, so the log is right.
+        if position == .ahead, scanned.hardState.commit > applied, scanned.coveredIndex > applied {
+            throw BootstrapError(
+                "\(settings.databasePath) has applied up to index \(applied) of term \(meta.term), but the WAL in "
+                    + "\(settings.walDirectory) has committed an entry of an earlier term there", damage: .database)
+        }
         if position == .contradicted, !forcing {
             guard try isOnlyVoter(snapshot, meta, identity, reader) else {
                 throw BootstrapError(

@@ -24,6 +24,8 @@ package enum BootstrapEvent: Sendable {
     case rebuildingDatabase(path: String)
     /// The database that a leader's snapshot replaces is kept, because the member was outvoted.
     case keptDatabase(path: String)
+    /// The database is kept, and a repair will replace it; see `DoubtPolicy.distrustsDatabase`.
+    case distrustedDatabase(path: String)
     /// The log lacks entries that the database has applied.
     case databaseAheadOfLog(applied: LogIndex, logEnd: LogIndex)
     /// The members in the database were not those of the log.
@@ -90,6 +92,7 @@ package struct Bootstrap {
         let decision = StartDecision(situation)
         if decision == .foundCluster { return try startNew(try openNewBackend()) }
         if decision == .joinCluster { return try join(try openNewBackend()) }
+        try setDistrustedDatabaseAside()
         do throws(BootstrapError) {
             return try restart(forcing: decision == .forceNewCluster)
         } catch {
@@ -170,7 +173,7 @@ package struct Bootstrap {
 
     /// The index that the current database has applied. If the database is missing or unreadable, the index is 0, so that the
     /// received database replaces it.
-    private func storedIndex() throws(FileError) -> LogIndex {
+    func storedIndex() throws(FileError) -> LogIndex {
         guard try fileSystem.exists(settings.databasePath), (try? settings.directory.checkMarkedDatabase(fileSystem)) != nil else {
             return 0
         }
@@ -359,13 +362,16 @@ package struct Bootstrap {
         _ state: consuming StateMachine, snapshot: SnapshotMetadata, applied: LogIndex, wasInitialized: Bool
     ) -> BootstrappedMember {
         let (localID, clusterID) = (state.membership.localID, state.membership.clusterID)
-        let replica = Replica(
+        // The only voter is the majority.
+        if state.membership.voters.map(\.id) == [localID] { repairFiles.corruptionNote.store(nil) }
+        var replica = Replica(
             consensus: Consensus(
                 raft: raft, applied: applied, catchUpEntries: settings.catchUpEntries, catchUpBytes: settings.catchUpBytes,
                 readIndexSeed: settings.seed),
             apply: Applier(state: state, localPrefix: localID & 0xffff),
             confState: snapshot.confState, snapshotIndex: snapshot.index,
             configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks))
+        if let corruption = repairFiles.corruptionNote.corruption { replica.condition.record(.outvoted(corruption)) }
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
         let commit = BackendWriter(
             committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, keyIndexFile: keyIndexFile)

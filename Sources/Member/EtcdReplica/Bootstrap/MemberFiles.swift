@@ -99,6 +99,9 @@ package struct MemberFiles: Sendable {
         return try !hasLog
     }
 
+    /// The operator may have deleted the whole data directory.
+    package func createDirectory() throws(FileError) { try files.createDirectory(directory.path, mode: 0o700) }
+
     // MARK: The note
 
     package func note() throws -> StandingNote? {
@@ -107,7 +110,7 @@ package struct MemberFiles: Sendable {
         do throws(FileError) { contents = try files.contents(of: directory.standingNote) } catch { if !error.isUnreadable { throw error } }
         if let note = StandingNote(decoding: contents) { return note }
         let problem: String = "\(directory.standingNote) is damaged or of a newer release; delete it to start with the data as they are"
-        if (try? JSONValue(parsing: contents))?["version"] != nil { throw BootstrapError(problem) }
+        if (try? JSONValue(parsing: contents))?["version"]?.unsigned ?? 0 > StandingNote.version { throw BootstrapError(problem) }
         // It may have said that the log is damaged. If it told of a removal, the voters do not let the member join again.
         return .damaged(reason: problem)
     }

@@ -4,6 +4,7 @@
 package import EtcdBBolt
 package import EtcdBackend
 import EtcdBase
+package import EtcdCondition
 package import EtcdFileIO
 package import EtcdMVCC
 package import EtcdRaftMessages
@@ -20,6 +21,8 @@ package enum CommitRequest: Sendable {
     /// Check another member's copy, and replace the damaged database with it.
     /// - Parameter doubtsKeyIndex: whether the stored key index may have the damage, too.
     case repair(RepairCopy, keepsOldFile: Bool, doubtsKeyIndex: Bool)
+    /// Remember over a restart that a majority has other data, or with nil that this has ended.
+    case noteCorruption(MemberCorruption?, keepsChecksums: Bool)
     /// Remove a copy that is not needed.
     case discard(RepairCopy)
     /// Return free space to the file system, if there are no changes to commit.
@@ -132,6 +135,9 @@ package struct BackendWriter: ~Copyable {
                 // The member goes on with the old database if the copy is refused.
                 try commit(&batches, &replies, reached)
                 replies.append(try repair(with: copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: doubtsKeyIndex))
+            case .noteCorruption(let corruption, let keepsChecksums):
+                repairFiles.corruptionNote.store(corruption)
+                if !keepsChecksums { keyIndexFile.discard() }
             case .discard(let copy): repairFiles.discard(copy)
             case .shrink:
                 // Commits with changes also shrink the file. A commit without changes is therefore only useful if there are no

@@ -15,6 +15,7 @@ struct RepairFiles {
     private var directory: DataDirectory { DataDirectory(parentDirectory(of: parentDirectory(of: snapshotDirectory))) }
     private var database: String { directory.database }
     private var checkedCopy: String { sameVolume(directory.repairedDatabase) }
+    var corruptionNote: CorruptionNote { CorruptionNote(fileSystem: fileSystem, path: directory.corruptionNote) }
     /// The empty database of a member whose own does not open.
     var placeholder: String { snapshotDirectory + "/tmp-empty" }
 
@@ -49,7 +50,7 @@ struct RepairFiles {
         return try keepDatabase(index: index)
     }
 
-    private func keepDatabase(index: LogIndex) throws(FileError) -> String {
+    func keepDatabase(index: LogIndex) throws(FileError) -> String {
         var kept = sameVolume("\(directory.keptDatabasePrefix)\(index)")
         while try fileSystem.exists(kept) { kept += "-again" }
         try move(database, to: kept)

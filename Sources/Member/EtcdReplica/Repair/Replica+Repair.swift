@@ -8,7 +8,7 @@ package import EtcdBackend
 package import EtcdBase
 import EtcdCondition
 package import EtcdMVCC
-import EtcdMembership
+package import EtcdMembership
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
@@ -34,6 +34,14 @@ package enum CopyInstallation: Sendable, Equatable {
 extension Replica {
     /// Whether committed entries wait because of a damaged database.
     package var hasStoppedApplying: Bool { !condition.allows(.apply) }
+
+    /// The members after all committed entries. This reads those that are not applied.
+    package var committedMembership: Membership {
+        var members = apply.state.membership
+        let entries = consensus.entries(from: apply.appliedIndex + 1, through: consensus.status.commit)
+        _ = members.apply(entries, learnersMax: apply.state.limits.learnersMax)
+        return members
+    }
 
     /// Records what the state knows. Reads on other threads report their damage to the store.
     package mutating func collectEvidence() {
@@ -84,7 +92,7 @@ extension Replica {
         repair.installing = changes
         // If this member was outvoted, its file may be the last sound one.
         let keepsOldFile = condition.corruption != nil
-        outbox.commit.append(.repair(copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: !condition.allows(.keepChecksums)))
+        outbox.commit.append(.repair(copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: condition.damage == nil))
         return .begun
     }
 

@@ -5,6 +5,7 @@
 
 import EtcdBase
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdPeerTransport
 import EtcdReplica
@@ -165,17 +166,6 @@ extension JoinAnswer {
         } else {
             return nil
         }
-    }
-}
-
-/// The answers of one round of questions.
-struct StandingRound: Sendable {
-    var answers: [ListedMember: Standing] = [:]
-    /// Why the others gave none.
-    var failures: [ListedMember: String] = [:]
-
-    func failures(of members: [ListedMember]) -> String {
-        members.compactMap { member in failures[member].map { "\(member.name): \($0)" } }.joined(separator: "; ")
     }
 }
 

@@ -5,6 +5,7 @@ import EtcdBase
 import EtcdClientListener
 import EtcdListener
 import EtcdMember
+import EtcdMemberTasks
 import EtcdPeerTransport
 import EtcdServerLog
 import EtcdTransportSecurity
@@ -15,15 +16,11 @@ import Synchronization
 /// The thread that starts the member takes and returns the ports. Their connections run on the member's event loop.
 final class WaitingPorts: Sendable {
     private struct State {
-        /// Nil as soon as the member may have data, because a connection can outlast the search.
-        var search: ClusterSearch?
-        /// The answer of a member that does not search.
-        var standing: Standing?
-        var reason = "asking the other members"
         var hasPeerPorts = false
         var hasClientPorts = false
     }
 
+    let answers: WaitingAnswers = WaitingAnswers()
     private let state = Mutex(State())
     private let peerPorts: [(listener: Listener, isSecure: Bool)]
     private let clientPorts: [ClientPort]
@@ -42,13 +39,6 @@ final class WaitingPorts: Sendable {
             NIOLoopBound(try settings.map { try ServerTLS($0) }, eventLoop: loop)
         }.wait()
     }
-
-    /// Sets the text of `/readyz`.
-    func explain(_ reason: String) { state.withLock { $0.reason = reason } }
-
-    func withSearch<Value: Sendable>(_ body: (inout ClusterSearch?) -> Value) -> Value { state.withLock { body(&$0.search) } }
-
-    func answer(with standing: Standing?) { state.withLock { $0.standing = standing } }
 
     // MARK: Ports
 
@@ -93,18 +83,16 @@ final class WaitingPorts: Sendable {
     // MARK: Responses
 
     private func respond(toPeer head: HTTPRequestHead) -> PeerResponse {
-        state.withLock { state in
-            if head.uri == Standing.path, let standing = state.search?.standing ?? state.standing { return .json(200, standing.encoded) }
-            // Probes name no sender, but their member also asks for streams.
-            if head.uri.hasPrefix("/raft"), let sender = head.headers.first(name: "X-Server-From").flatMap({ UInt64($0, radix: 16) }) {
-                state.search?.heardRaft(from: sender)
-            }
-            return .text(503, "this member is not part of a cluster")
+        if head.uri == Standing.path, let standing = answers.standing { return .json(200, standing.encoded) }
+        // Probes name no sender, but their member also asks for streams.
+        if head.uri.hasPrefix("/raft"), let sender = head.headers.first(name: "X-Server-From").flatMap({ UInt64($0, radix: 16) }) {
+            answers.heardRaft(from: sender)
         }
+        return .text(503, "this member is not part of a cluster")
     }
 
     private func respond(toClient head: HTTPRequestHead) -> PeerResponse {
-        let reason = state.withLock { $0.reason }
+        let reason = answers.reason
         switch head.uri.prefix(while: { $0 != "?" }).split(separator: "/").first {
         case "livez": return .text(200, "ok")
         case "readyz": return .text(503, "[-]membership failed: \(reason)\n")

@@ -7,6 +7,7 @@
 import EtcdBase
 import EtcdCondition
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdPeerTransport
 import EtcdReplica
@@ -55,7 +56,7 @@ extension MemberHost {
             }
         case .hash(let revision, let wantsAuthRevision):
             let metrics = PeerFanout(client: peers.transport.client, timeout: requestTimeout, urls: \.clientURLs)
-            peers.corruption.requestPeerHashes(revision, from: [target], timeout: Self.hashTimeout) { outcomes in
+            hashes(at: revision, of: [target], timeout: Self.hashTimeout) { outcomes in
                 var summary = DataSummary()
                 if case .hash(let theirs)? = outcomes.first {
                     summary = DataSummary(revision: theirs.revision, hash: theirs.result(at: revision == 0 ? theirs.revision : revision))
@@ -81,12 +82,7 @@ extension MemberHost {
     /// Called when the member has stopped serving reads, or serves them again.
     func corruptionChanged(_ corruption: MemberCorruption?) {
         let local = LogField.string("local-member-id", hexadecimal(memberID))
-        if !condition.allows(.keepChecksums) { threads.keyIndexFile?.discard() }
-        guard let corruption else {
-            peerComponents?.corruptionNote.remove()
-            return logger.info("the data of this member are sound again, and it serves reads", [local])
-        }
-        peerComponents?.corruptionNote.write(corruption.revision)
+        guard let corruption else { return logger.info("the data of this member are sound again, and it serves reads", [local]) }
         logger.error("the data of this member are corrupt", [local, .error(state.readRefusal ?? corruption.cause)] + advice)
     }
 
@@ -112,5 +108,11 @@ extension MemberHost {
             logger.warn("repaired the database", [local, remote(source), .uint("index", index), .duration("took", took)] + kept)
         case .copyRequested(let target): logger.info("checking the database, to send a copy to a damaged member", [local, remote(target)])
         }
+    }
+}
+
+extension ServerLogger {
+    func write(keptDatabase path: String) {
+        warn("a leader's snapshot replaces the database of this outvoted member; the old one is kept", [.string("old-database", path)])
     }
 }

@@ -6,6 +6,7 @@ import EtcdCondition
 import EtcdLease
 import EtcdMVCC
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdPeerTransport
@@ -34,8 +35,8 @@ final class PeerRoutes {
         case "/version": reply(version(request))
         case StatusReports.path: reply(status(request))
         case HistoryKeeper.path: reply(member.peerComponents?.history.response(request) ?? .notFound)
-        case Standing.path: reply(member.peerComponents?.keeper?.response(request) ?? .notFound)
-        case JoinRequest.path: member.peerComponents?.keeper?.joins.respond(request, reply)
+        case Standing.path: reply(member.standingResponse(request))
+        case JoinRequest.path: member.respond(toJoin: request, reply)
         case "/leases", "/leases/internal": lease(request, reply)
         case "/members/hashkv": hash(request, reply)
         case DigestRequest.path: digest(request, reply)
@@ -169,7 +170,9 @@ final class PeerRoutes {
                     "hash": .unsigned(UInt64(hash.hash)), "compact_revision": .signed(hash.compactRevision),
                     "hash_revision": .signed(hash.revision),
                 ])
-                reply(.json(200, Bytes(object.encoded), headers: clusterHeader))
+                var headers = clusterHeader
+                if !member.condition.allows(.vouch) { headers.add(name: PeerHash.damageHeader, value: "true") }
+                reply(.json(200, Bytes(object.encoded), headers: headers))
             case .failure(.compacted): reply(.text(400, "mvcc: required revision has been compacted"))
             case .failure(.futureRevision): reply(.text(400, "mvcc: required revision is a future revision"))
             case .failure(let error): reply(.text(400, EtcdError(error).message))

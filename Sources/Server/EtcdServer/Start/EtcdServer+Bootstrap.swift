@@ -1,6 +1,7 @@
 // Errors that prevent a start, logged with etcd's messages because operators search for those.
 
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMembership
@@ -17,7 +18,10 @@ extension EtcdServer {
             return try part()
         } catch {
             // An error in the flags is not logged here, because the bootstrap has not begun.
-            if !"\(error)".hasPrefix("error setting up initial cluster") { logger.error("bootstrap failed", [.error(error)]) }
+            if !"\(error)".hasPrefix("error setting up initial cluster") {
+                let finding = (error as? BootstrapError)?.damage?.finding(cause: "\(error)", Circumstances(configuration))
+                logger.error("bootstrap failed", [.error(error)] + (finding?.fields ?? []))
+            }
             throw error
         }
     }

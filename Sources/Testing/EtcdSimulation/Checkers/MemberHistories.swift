@@ -25,13 +25,14 @@ struct MemberHistories {
         kept.insert(id)
     }
 
+    func isUnused(_ id: MemberID) -> Bool { slots[id] == nil }
+
     mutating func lostDisk(of slot: Int) { kept = kept.filter { slots[$0] != slot } }
 
-    func decidesToDeleteLog(of id: MemberID) throws(Violation) {
+    mutating func deletesLog(of id: MemberID) throws(Violation) {
         if voters.contains(id) { throw Violation(checker: "own log", text: "the voter \(hexadecimal(id)) deletes its log") }
+        kept.remove(id)
     }
-
-    mutating func deletedLog(of id: MemberID) { kept.remove(id) }
 
     func founds(_ name: String) throws(Violation) {
         guard let voter = kept.intersection(voters).min() else { return }

@@ -36,6 +36,7 @@ struct ReferenceStore {
     private var leases: Set<LeaseID> = []
     /// The members whose NOSPACE alarm is on.
     private var fullMembers: Set<MemberID> = []
+    private var corruptMembers: Set<MemberID> = []
     /// All versions of each key. The value is nil for a deletion.
     private var history: [Bytes: [(revision: Int64, value: Bytes?)]] = [:]
 
@@ -50,9 +51,12 @@ struct ReferenceStore {
         var isSuccess = access.allows(request.header, rights, isRevocation: isRevocation)
         var isThen = false
         switch request.body {
+        case .alarm(let alarm) where alarm.alarm == .corrupt:
+            if alarm.action == .activate { corruptMembers.insert(alarm.memberID) } else { corruptMembers.remove(alarm.memberID) }
         case .alarm(let alarm):
             if alarm.action == .activate { fullMembers.insert(alarm.memberID) } else { fullMembers.remove(alarm.memberID) }
         case _ where !isSuccess: break
+        case let body where !corruptMembers.isEmpty && changesKeys(body): isSuccess = false
         case let body where !fullMembers.isEmpty && needsSpace(body): isSuccess = false
         case .put(let put): isSuccess = self.put([put])
         case .deleteRange(let delete):
@@ -77,6 +81,13 @@ struct ReferenceStore {
             throw Violation(checker: "no acknowledged write lost", text: "request \(number) is in the log twice")
         }
         return request
+    }
+
+    private func changesKeys(_ body: InternalRaftRequest.Body) -> Bool {
+        switch body {
+        case .put, .deleteRange, .txn, .compaction, .leaseGrant, .leaseRevoke: true
+        default: false
+        }
     }
 
     private func needsSpace(_ body: InternalRaftRequest.Body) -> Bool {

@@ -2,10 +2,12 @@
 
 import EtcdBase
 
-struct StateEquality {
-    private var digests: [LogIndex: (digest: String, member: MemberID)] = [:]
+struct StateEquality<Digest: Equatable> {
+    private var digests: [LogIndex: (digest: Digest, member: MemberID)] = [:]
 
-    mutating func check(_ digest: String, at index: LogIndex, _ id: MemberID) throws(Violation) {
+    subscript(index: LogIndex) -> Digest? { digests[index]?.digest }
+
+    mutating func check(_ digest: Digest, at index: LogIndex, _ id: MemberID) throws(Violation) {
         guard let known = digests[index] else {
             digests[index] = (digest, id)
             return

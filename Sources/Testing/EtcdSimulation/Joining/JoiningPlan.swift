@@ -1,12 +1,15 @@
 // The runs in which all members start with `--initial-cluster-state=auto`, and their state.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMember
 
 /// What goes wrong in such a run.
 package enum JoiningPlan: Sendable, Equatable {
     /// The usual faults, and lost disks and damaged logs at random, often right after a step of a join.
     case random
+    /// The usual faults, and harm to any file of any member. The seed chooses the `ClusterSetup`, and an operator follows the remedies.
+    case harm
     /// One blow right after this step of the first installation, counted from 0.
     case interrupt(step: Int, Blow)
     case script(Script)
@@ -45,6 +48,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case laggingSurvivor
         /// A joining learner is cut off until it has lost its place to another one.
         case silentLearner
+        /// Two of three lose their checksums, and get the same wrong values. No advice may give up the third one's data.
+        case outvotedSoundMember
     }
 
     /// Reads the value of `simulate --joining`.
@@ -57,6 +62,7 @@ package enum JoiningPlan: Sendable, Equatable {
         case (let step?, "loseDisk", let slot?) where (0..<3).contains(slot): self = .interrupt(step: step, .loseDisk(slot: slot))
         case (let step?, "failPower", let count?): self = .interrupt(step: step, .failPower(afterOperations: count))
         case _ where name == "random": self = .random
+        case _ where name == "harm": self = .harm
         default:
             guard let script = Script(rawValue: name) else { return nil }
             self = .script(script)
@@ -69,6 +75,13 @@ package enum JoiningPlan: Sendable, Equatable {
         (settings.seconds, settings.servingSeconds, settings.catchUpSeconds, settings.faultPauseMax) = (60, 3, 2, 5000)
         switch self {
         case .random: settings.members = [3, 5, 3, 4][Int(seed % 4)]
+        case .harm:
+            var rng = SeededRandom(seed: seed ^ 0xda3a9e)
+            func oneIn(_ count: Int) -> Bool { Int.random(in: 0..<count, using: &rng) == 0 }
+            (settings.members, settings.hasFaults, settings.clients, settings.seconds) = (oneIn(4) ? 5 : 3, !oneIn(4), 4, 15)
+            settings.setup = ClusterSetup(isAutomatic: !oneIn(4), hasReplica: oneIn(3), repairsDatabase: !oneIn(5), checksHashes: oneIn(3))
+            if oneIn(2) { settings.tokenKind = oneIn(2) ? .simple : .signed }
+        case .script(.outvotedSoundMember): settings.setup.repairsDatabase = seed % 2 == 1
         case .script(.twoOfFive), .script(.silentLearner): settings.members = 5
         default: break
         }
@@ -76,19 +89,46 @@ package enum JoiningPlan: Sendable, Equatable {
     }
 }
 
-/// What the host of a member has read from its files, and what only the checkers know.
+/// The flags of the members in a `JoiningPlan`.
+struct ClusterSetup: Sendable {
+    /// False for `--initial-cluster-state=new`.
+    var isAutomatic: Bool = true
+    /// Whether a read replica runs beside the voters.
+    var hasReplica: Bool = false
+    var repairsDatabase: Bool = false
+    /// Whether etcd's three corruption checks are on.
+    var checksHashes: Bool = false
+
+    var learnersMax: Int { hasReplica ? 2 : 1 }
+}
+
+/// What only the checkers and the operator know about a member's files.
 struct JoiningMarks {
-    var gate: FounderGate?
-    var hasNeverAsked = false
-    /// Whether data was set aside.
-    var hasCopy = false
     var wasVoter = false
     /// Whether the simulator has damaged the member's files so that it cannot keep its ID. The member has to find that out.
     var isSpoilt = false
     /// Whether the simulator has taken durable records from the log, and the member has not caught up since.
     var hasLostRecords = false
-    /// Whether the operator makes the next start as the finding `log-in-doubt` describes it.
-    var skipsWaiting = false
+    /// Whether that has happened since its last start, which alone reads the log.
+    var hasUnreadDamage = false
+    /// Whether the newest snapshot file may be harmed. Together with the database, that costs the member its ID.
+    var hasDamagedSnapshot = false
+    /// Whether the operator starts it with `--initial-cluster-state=existing`.
+    var startsByHand = false
+    /// Whether the operator is adding it.
+    var isAdded = false
+    /// Whether the operator has asked to remove it, and whether the operator keeps it down.
+    var isGivenUp = false
+    var isHeld = false
+    /// Why its last start has failed.
+    var refusal: Refusal?
+    /// Whether the operator has removed `--auto-repair=false`.
+    var repairsDatabase = false
+
+    enum Refusal {
+        case damage(StartDamage)
+        case initialCheck(Finding.Code)
+    }
 }
 
 struct SimulatedJoining {
@@ -98,6 +138,8 @@ struct SimulatedJoining {
     var haveClientsBegun = false
     /// Whether the history that clients know has ended, because all its voters have lost their disks.
     var isHistoryLost = false
+    /// The administrator's token that a member has refused the operator.
+    var refusedToken: String?
     /// What happens at each `Event.joining`.
     var actions: [UInt64: () throws -> Void] = [:]
     /// What happens with the response to each `HostRequest`.

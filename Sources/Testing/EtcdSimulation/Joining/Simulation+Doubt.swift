@@ -1,4 +1,4 @@
-// Takes sectors from logs, and hosts the members whose logs are in doubt. Power failures leave holes, too, but lose nothing durable.
+// Takes sectors from logs. Power failures leave holes, too, but lose nothing durable.
 
 import EtcdBase
 import EtcdCondition
@@ -29,53 +29,30 @@ extension Simulation {
     }
 
     func noteCatchingUp(_ member: SimulatedMember) {
-        guard let state = member.state, state.raftStatus.lead != 0, !state.replica.consensus.isLogInDoubt,
+        guard let state = member.state, !member.marks.hasUnreadDamage, !member.marks.hasDamagedSnapshot, state.raftStatus.lead != 0,
+            !state.replica.consensus.isLogInDoubt,
             state.appliedIndex == state.replica.consensus.window.last
         else { return }
         member.marks.hasLostRecords = false
     }
 
-    /// To be called when a leader knows of entries that the member has lost.
-    func giveUpLog(of member: SimulatedMember, _ reason: String) {
-        if change(member, { try $0.write(.damaged(reason: reason)) }) { crash(member, reason) }
-    }
-
-    func askVoters(about log: DoubtfulLog, of member: SimulatedMember) {
-        record("\(member.name) is in doubt: \(log.cause)")
-        member.doubt = LogDoubt(log, name: member.name, traits: Self.joiningTraits, electionTimeout: .seconds(1), now: clock(member))
-        askVoters(member)
-    }
-
-    private func askVoters(_ member: SimulatedMember) {
-        askForStandings(of: member.doubt?.targets ?? [], by: member) { [self] answers in
-            switch member.doubt?.decide(answers, now: clock(member)) {
-            case .start(let policy):
-                record("\(member.name) has its answers: \(policy)")
-                counts.settledDoubts += 1
-                member.doubt = nil
-                try launch(member, policy: policy)
-            case .wait(let reason):
-                record("\(member.name) is \(reason)")
-                later(on: member, after: Self.roundPause) { [self] in askVoters(member) }
-            case nil: break
-            }
-        }
-    }
-
     /// Follows the remedy of the members in doubt, where it loses nothing.
     /// - Returns: whether there were any.
     func startWithoutWaiting() -> Bool {
-        let hasLostVoter: Bool = members.contains { $0.search != nil }
+        let hasLostVoter: Bool = members.contains { $0.isSearching }
         let waiting: [SimulatedMember] = members.filter { hasLostVoter && $0.isLogInDoubt && !$0.marks.hasLostRecords }
         for member in waiting {
             counts.startsWithoutWaiting += 1
-            member.marks.skipsWaiting = true
+            member.marks.startsByHand = true
             crash(member, "restarted, so that it does not wait")
+            later(after: .milliseconds(3000)) { [self] in
+                if exchange(&member.marks.startsByHand, with: false) { shutDown(member) }
+            }
         }
         return !waiting.isEmpty
     }
 }
 
 extension SimulatedMember {
-    var isLogInDoubt: Bool { doubt != nil || state?.replica.consensus.isLogInDoubt == true }
+    var isLogInDoubt: Bool { standing?.log?.isInDoubt == true }
 }

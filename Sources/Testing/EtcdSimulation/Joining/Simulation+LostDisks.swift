@@ -2,11 +2,13 @@
 
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
+import EtcdRaftMessages
 import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
@@ -20,6 +22,7 @@ extension Simulation {
     func run(_ plan: JoiningPlan) throws(Violation) {
         // The closures refer to the simulation.
         defer { (joining.actions, joining.continuations) = ([:], [:]) }
+        if settings.setup.hasReplica { addMember(settings.members) }
         for member in members {
             // Otherwise it would count as a member that an operator has yet to start.
             member.incarnation = 1
@@ -31,15 +34,22 @@ extension Simulation {
             scheduler.schedule(.fault, after: .milliseconds(.random(in: 0...20_000, using: &rng)))
             later(after: .milliseconds(.random(in: 0...20_000, using: &rng))) { [self] in strikeAtRandom() }
             try run(until: faultsEnd)
+        case .harm: try runHarm()
         case .interrupt(let step, _):
             try run(until: faultsEnd) { counts.joiningSteps > step || isWhole }
             try run(until: now + .milliseconds(100))
         case .script(let script):
             try wait("all members are voters, and have served") { isWhole && lastAcknowledged > 0 }
             try play(script)
+            // Only a restore from the outvoted member would help.
+            if script == .outvotedSoundMember { return }
         }
         heal()
-        guard try awaitHealing() else { return }
+        guard try awaitHealing() else {
+            guard plan == .harm else { return }
+            if isStranded { throw .endOfPromise }
+            throw Violation(checker: "healing", text: "a majority had its files, but only a restore would help: \(summary)")
+        }
         let healedAt = now
         try run(until: now + .milliseconds(UInt64(settings.servingSeconds) * 1000))
         try run(until: now + .milliseconds(20_000)) { lastAcknowledged > healedAt }
@@ -57,6 +67,7 @@ extension Simulation {
         joining.haveClientsBegun = true
         for client in 0..<settings.clients { scheduler.schedule(.client(client), after: 0) }
         startWatching()
+        startAuthentication()
     }
 
     // MARK: Faults
@@ -119,12 +130,14 @@ extension Simulation {
         settings.joining != .random || settings.seed % 5 == 0 || keepsMajority(without: member)
     }
 
-    private func loseDisk(of member: SimulatedMember) {
+    func loseDisk(of member: SimulatedMember) {
         record("\(member.name) loses its disk")
         counts.lostDisks += 1
         checkers.histories.lostDisk(of: member.slot)
-        startOver(member)
-        (member.marks, member.disk) = (JoiningMarks(), SimulatedDisk(seed: rng.next(), faults: DiskFaults(tearsSectors: false)))
+        stop(member)
+        forgetID(of: member)
+        scheduleRestart(member)
+        member.disk = SimulatedDisk(seed: rng.next(), faults: DiskFaults(tearsSectors: false))
     }
 
     private func damageLog(of member: SimulatedMember) {
@@ -161,7 +174,7 @@ extension Simulation {
         case .lostSector: try loseAcknowledgedWrite()
         case .onlyCopyLeft:
             damageLog(of: members[0])
-            try wait("the log is set aside") { members[0].marks.hasCopy }
+            try wait("the log is set aside") { (try? members[0].files.newestCopy()) != nil }
             for member in members.dropFirst() { loseDisk(of: member) }
         case .survivorOfTwo:
             loseDisk(of: members[2])
@@ -172,6 +185,7 @@ extension Simulation {
             try write(at: leader)
             loseDisk(of: leader)
         case .laggingSurvivor: try recoverLaggingVoter()
+        case .outvotedSoundMember: try outvoteSoundMember()
         case .silentLearner:
             loseDisk(of: members[3])
             try wait("a learner has started") { members[3].isRunning }
@@ -220,11 +234,14 @@ extension Simulation {
 
     // MARK: Healing
 
-    /// Whether all members are the voters of one cluster, and know it.
-    private var isWhole: Bool {
+    /// Whether all members have their places in one cluster, and know it. After harm, nothing may be left of that either.
+    var isWhole: Bool {
         members.allSatisfy { member in
-            guard let membership = member.state?.membership, member.marks.gate == nil else { return false }
-            return membership.members.count == members.count && members.allSatisfy { membership.member($0.id)?.isLearner == false }
+            guard let state = member.state, !member.isGateClosed, !member.marks.isAdded else { return false }
+            let isSound = state.finding == nil && state.mismatch == nil && state.condition.isConfirmed && state.alarms.members.isEmpty
+            return state.membership.members.count == members.count
+                && members.allSatisfy { state.membership.member($0.id)?.isLearner == isReplica($0) }
+                && (!settings.harmsFiles || isSound && !member.harm.isUnproven && !member.harm.isUnchecked)
         }
     }
 
@@ -232,13 +249,15 @@ extension Simulation {
 
     private func keepsLog(_ id: MemberID) -> Bool { members.contains { $0.id == id && !$0.marks.isSpoilt } }
 
+    var newestMembership: Membership? { survivors.compactMap(\.state).max { $0.appliedIndex < $1.appliedIndex }?.membership }
+
     /// Goes by the newest voters that a running member has applied. A change that only lost members knew to be committed helps nobody.
-    private func keepsMajority(without victim: SimulatedMember? = nil) -> Bool {
-        let newest = survivors.compactMap(\.state).max { $0.appliedIndex < $1.appliedIndex }
-        let voters = newest?.membership.voters ?? []
+    func keepsMajority(without victim: SimulatedMember? = nil) -> Bool {
+        let voters = newestMembership?.voters ?? []
         // Lost records come back from the others, unless one of them is lost, too.
         let isAnyLost = victim != nil || !voters.allSatisfy { keepsLog($0.id) }
-        let harmed = members.filter { $0 === victim || isAnyLost && $0.marks.hasLostRecords }.map(\.id)
+        let harmed = members.filter { $0 === victim || isAnyLost && $0.marks.hasLostRecords || victim != nil && $0.marks.isGivenUp }.map(
+            \.id)
         return 2 * voters.count { keepsLog($0.id) && !harmed.contains($0.id) } > voters.count
     }
 
@@ -255,15 +274,16 @@ extension Simulation {
                 if survivors.contains(where: { $0.state?.membership.removed.contains(member.id) == true }) { loseDisk(of: member) }
             }
             // A learner that asked for its promotion just after its founder was lost keeps its data, and the others wait.
-            let clusters = Set(members.compactMap { standing(of: $0)?.cluster?.id })
+            let clusters = Set(members.compactMap { $0.standing?.cluster?.id })
             let waitsForLostVoter =
-                members.contains { $0.isLogInDoubt && !$0.marks.hasLostRecords } && members.contains { $0.search != nil }
+                members.contains { $0.isLogInDoubt && !$0.marks.hasLostRecords } && members.contains { $0.isSearching }
             stuckSeconds = keepsMajority() && clusters.count == 1 && !waitsForLostVoter ? 0 : stuckSeconds + 1
             guard stuckSeconds == Self.patienceSeconds else { continue }
             stuckSeconds = 0
             if !callOperator() { return false }
             givenUp.formUnion(members.flatMap(\.lostVoters))
         }
+        if isStranded { return false }
         throw Violation(checker: "healing", text: "not all members are voters: \(summary)")
     }
 
@@ -271,7 +291,7 @@ extension Simulation {
     /// - Returns: false if only a restore would help.
     private func callOperator() -> Bool {
         if startWithoutWaiting() { return true }
-        if members.allSatisfy({ standing(of: $0).map { $0.holding == .nothing && $0.obstacle == nil } == true }) {
+        if members.allSatisfy({ $0.standing.map { $0.holding == .nothing && $0.obstacle == nil } == true }) {
             counts.founderRestarts += 1
             crash(members[0], "restarted, so that it forgets the cluster that it has heard")
             return true

@@ -9,6 +9,8 @@ typealias VirtualTime = UInt64
 
 extension VirtualTime {
     static func milliseconds(_ count: UInt64) -> VirtualTime { count * 1_000_000 }
+
+    init(_ duration: Duration) { self.init(duration / .nanoseconds(1)) }
 }
 
 struct Scheduler {

@@ -3,7 +3,9 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdFileIO
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
@@ -54,10 +56,9 @@ final class SimulatedMember {
     var diskHangsUntil: VirtualTime = 0
     /// The revision of the last snapshot that the member installed from a leader.
     var replacedAt: Int64 = 0
-    /// Whether the run damages this member's database.
-    var isVictim = false
-    /// Whether the database was damaged since it was last replaced.
-    var hasDamage = false
+    var harm = HarmMarks()
+    /// What `member/corrupt` said at the start.
+    var notedCorruption: MemberCorruption?
     /// Whether any member has applied the removal of this one.
     var isRemovalApplied = false
     /// When the member's file is checked again.
@@ -65,15 +66,11 @@ final class SimulatedMember {
     /// The errors with which the member has ended calls. Only scenarios record them.
     var errors: [CallID: EtcdError] = [:]
     var marks = JoiningMarks()
-    /// The search of a process that has no log to run.
-    var search: ClusterSearch?
-    /// The questions of a process whose log is in doubt.
-    var doubt: LogDoubt?
-    var doorkeeper: Doorkeeper?
-    /// Whether it has proposed a change for a request to join, and waits for it.
-    var isChangingMembers = false
-    /// The random token with which it founds a cluster by itself.
-    var clusterToken: String?
+    /// Set while a process with `auto` has no member to run yet.
+    var start: AutomaticStart?
+    var answers: WaitingAnswers?
+    /// Only in a `JoiningPlan`.
+    var process: SimulatedProcess?
     /// The voters without which its next start recovers the cluster.
     var lostVoters: Set<MemberID> = []
 
@@ -85,13 +82,12 @@ final class SimulatedMember {
         self.clock = clock
     }
 
+    static let directory: DataDirectory = DataDirectory("d")
+
     static func peerURL(_ slot: Int) -> String { "http://m\(slot):2380" }
 
     var isRunning: Bool { state != nil }
-    /// Whether it may have damage that it cannot know of yet. No promise covers its answers then.
-    var isInDoubt: Bool { isVictim && state?.condition.isConfirmed == false }
-    /// Without a majority, a member uses such users as they are. The promise leaves that out, also for an operator's calls.
-    var mayHaveWrongUsers: Bool { hasDamage && state?.condition.hasConfirmedUsers == false }
+    var hasDamage: Bool { harm.hasDamage }
     /// Whether the member considers itself the leader. It may have been replaced.
     var isLeader: Bool { state?.raftStatus.role == .leader }
     /// Nil if the member does not consider itself the leader.
@@ -141,6 +137,6 @@ final class SimulatedMember {
         isCommitBusy = false
         pausedUntil = 0
         replacedAt = 0
-        (search, doubt, doorkeeper, isChangingMembers) = (nil, nil, nil, false)
+        (start, answers, process, harm.claims) = (nil, nil, nil, [])
     }
 }

@@ -1,7 +1,4 @@
 // Damages the database of one member, and carries the questions with which members compare their keys and ask for copies.
-//
-// The checkers stay as strict as ever for all that clients get. Only the promise's exception is made: while the damaged member has
-// unconfirmed rows or users, clients avoid it, and its snapshots for Raft get lost. Nothing can tell it that these are wrong.
 
 import EtcdBase
 import EtcdCondition
@@ -48,7 +45,7 @@ extension Simulation {
     /// Damages the same member each time. In half of the runs, it leads at first.
     func damageDatabase() {
         guard let damage = settings.damage, now < faultsEnd else { return }
-        let victim = members.first(where: \.isVictim) ?? members.first { $0.isRunning && $0.isLeader == (settings.seed % 2 == 0) }
+        let victim = victimSlot.map { members[$0] } ?? members.first { $0.isRunning && $0.isLeader == (settings.seed % 2 == 0) }
         guard let victim, victim.isRunning, !victim.disk.powerIsOff, !valueOffsets(victim).isEmpty else {
             return scheduler.schedule(.damageDatabase, after: .milliseconds(200))
         }
@@ -58,9 +55,8 @@ extension Simulation {
             return scheduler.schedule(.damageDatabase, after: .milliseconds(200))
         }
         record("\(victim.name) is damaged: \(damage)")
-        (victim.isVictim, victim.hasDamage) = (true, true)
-        counts.damages += 1
-        if victim.isLeader { counts.damagedLeaders += 1 }
+        victimSlot = victim.slot
+        noteDamage(of: victim)
         if counts.damages == 1 { scheduler.schedule(.damageDatabase, after: .milliseconds(.random(in: 300...4000, using: &rng))) }
         if [.lostFile, .lostChecksums, .flippedUsers].contains(damage) {
             shutDown(victim)
@@ -94,20 +90,16 @@ extension Simulation {
     /// Follows the manual in the two disputes that no member can settle: about another revision, and between two voters. Any other one
     /// is a fault.
     func settleDispute(of member: SimulatedMember) {
-        guard member.isVictim, let state = member.state else { return }
+        guard member.slot == victimSlot, let state = member.state else { return }
         let hasOtherRevision = state.finding?.code == .dataDisputed && state.condition.corruption?.hasOtherRevision == true
         let isTie = isHealed && state.membership.voters.count == 2 && state.mismatch?.remedy.action == .compare
-        guard hasOtherRevision || isTie else { return }
-        counts.settledDisputes += 1
-        crash(member, "an operator moves its database away")
-        try? member.disk.remove(Self.databasePath)
-        try? member.disk.syncDirectory(parentDirectory(of: Self.databasePath))
+        if hasOtherRevision || isTie { moveDatabaseAway(of: member) }
     }
 
     /// Where the values of clients begin in the file, in used and in free pages.
     private func valueOffsets(_ member: SimulatedMember) -> [Int] { offsets(of: "value-", member) }
 
-    private func offsets(of text: String, _ member: SimulatedMember) -> [Int] {
+    func offsets(of text: String, _ member: SimulatedMember) -> [Int] {
         let (file, mark) = ((try? member.disk.contents(of: Self.databasePath))?.array ?? [], Array(text.utf8))
         return file.indices.filter { file[$0] == mark[0] && file[$0...].starts(with: mark) }
     }
@@ -116,21 +108,15 @@ extension Simulation {
         _ = member.disk.flipBit(of: Self.databasePath, at: UInt64(offset), bit: .random(in: 0..<8, using: &rng))
     }
 
-    /// Clears bit after bit, because a write would count as one of the member, and could be lost in a crash.
     func erase(_ range: Range<Int>, of path: String = databasePath, _ member: SimulatedMember) {
-        let file = (try? member.disk.contents(of: path))?.array ?? []
-        for offset in range.clamped(to: file.indices) {
-            for bit in 0..<8 where file[offset] >> bit & 1 == 1 {
-                _ = member.disk.flipBit(of: path, at: UInt64(offset), bit: bit)
-            }
-        }
+        member.disk.overwrite(path, at: range.lowerBound, with: range.map { _ in 0 })
     }
 
     func handle(_ event: RepairEvent, of member: SimulatedMember) throws(Violation) {
         record("\(member.name) repair: \(event)")
         switch event {
         case .began:
-            guard member.isVictim else { throw Violation(checker: "repair", text: "\(member.name) replaces a sound database") }
+            guard member.hasDamage else { throw Violation(checker: "repair", text: "\(member.name) replaces a sound database") }
             if member.isLeader, member.state?.membership.voters.count != 1 {
                 throw Violation(checker: "repair", text: "\(member.name) stops applying while it leads")
             }
@@ -146,7 +132,7 @@ extension Simulation {
 
     /// No member is left with damage, known or not, and each has had its data confirmed.
     func checkRepaired(_ member: SimulatedMember) throws(Violation) {
-        guard settings.damage != nil, let state = member.state else { return }
+        guard settings.hasDamage, let state = member.state else { return }
         let problem = state.condition.cause ?? state.mismatch?.cause
         guard problem == nil, !state.replica.hasStoppedApplying, state.condition.isConfirmed else {
             let status = member.running?.services.repairStatus.state ?? .none

@@ -1,8 +1,10 @@
-// Questions and requests about joining on their way, and the simulated host of the voter that answers them. `Doorkeeper` makes the
-// decisions, as in the server.
+// The calls between the tasks of members, on their way and at the member that answers.
 
 import EtcdBase
+import EtcdCondition
+import EtcdMVCC
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 
 extension Simulation {
@@ -34,6 +36,11 @@ extension Simulation {
         } catch {
             throw error as? Violation ?? Violation(checker: "simulation", text: "\(error)")
         }
+    }
+
+    /// Runs a check where nothing can throw. The event loop ends the run after this event.
+    func checking(_ check: () throws(Violation) -> Void) {
+        do throws(Violation) { try check() } catch { pendingViolation = pendingViolation ?? error }
     }
 
     /// During random faults, one in 20 messages takes up to three seconds.
@@ -69,20 +76,45 @@ extension Simulation {
         }
     }
 
-    func askForStandings(
-        of targets: [ListedMember], by member: SimulatedMember, end: @escaping ([ListedMember: Standing]) throws -> Void
+    /// Calls all at once. The answers are in the order of `targets`.
+    private func call<Answer>(
+        all targets: [ListedMember], from member: SimulatedMember,
+        serve: @escaping (SimulatedMember, _ respond: @escaping (Answer?) -> Void) -> Void, end: @escaping ([Answer?]) throws -> Void
     ) {
-        if targets.isEmpty { return later(on: member, after: 0) { try end([:]) } }
-        var answers: [ListedMember: Standing] = [:]
-        var missing = targets.count
-        for target in targets {
-            call(target, from: member, timeout: Self.questionTimeout) { [self] other, respond in
-                respond(standing(of: other))
-            } end: { (answer: Standing?) in
-                answers[target] = answer
+        if targets.isEmpty { return later(on: member, after: 0) { try end([]) } }
+        var (answers, missing): ([Answer?], Int) = (targets.map { _ in nil }, targets.count)
+        for (position, target) in targets.enumerated() {
+            call(target, from: member, timeout: Self.questionTimeout, serve: serve) { answer in
+                answers[position] = answer
                 missing -= 1
                 if missing == 0 { try end(answers) }
             }
+        }
+    }
+
+    func askForStandings(of targets: [ListedMember], by member: SimulatedMember, end: @escaping (StandingRound) throws -> Void) {
+        call(all: targets, from: member) { other, respond in
+            respond(other.standing)
+        } end: { (answers: [Standing?]) in
+            var round: StandingRound = StandingRound()
+            for (target, answer) in zip(targets, answers) { round.answers[target] = answer }
+            try end(round)
+        }
+    }
+
+    func askForHashes(at revision: Int64, of targets: [ClusterMember], by member: SimulatedMember, end: @escaping ([HashOutcome]) -> Void) {
+        call(all: targets.map { ListedMember(name: $0.name, peerURLs: $0.peerURLs) }, from: member) { [self] other, respond in
+            guard let state = other.state, state.condition.allows(.showState) else { return respond(nil) }
+            let view: StoreView = state.view
+            request(.hash(view, revision: revision), of: other) { response in
+                guard case .hash(.success(let result)) = response else { return respond(nil) }
+                var hash: PeerHash = PeerHash(
+                    id: other.id, hash: UInt64(result.hash), compactRevision: result.compactRevision, revision: view.latestRevision)
+                hash.isDamaged = !state.condition.allows(.vouch)
+                respond(hash)
+            }
+        } end: { (answers: [PeerHash?]) in
+            end(zip(targets, answers).map { target, hash in hash.flatMap { $0.id == target.id ? .hash($0) : nil } ?? .none(target.id) })
         }
     }
 
@@ -90,9 +122,12 @@ extension Simulation {
         _ request: JoinRequest, to voter: ListedMember, of cluster: ClusterID, from member: SimulatedMember,
         end: @escaping (JoinAnswer?) throws -> Void
     ) {
-        call(
-            voter, from: member, timeout: Self.requestTimeout,
-            serve: { [self] voter, respond in receive(request, for: cluster, at: voter, respond) }, end: end)
+        call(voter, from: member, timeout: Self.requestTimeout) { voter, respond in
+            guard voter.state?.membership.clusterID == cluster, let keeper = voter.process?.keeper else { return respond(nil) }
+            keeper.joins.respond(to: request, respond)
+        } end: {
+            try end($0)
+        }
     }
 
     func request(_ request: HostRequest, of member: SimulatedMember, then continuation: @escaping (HostResponse) throws -> Void) {
@@ -106,52 +141,5 @@ extension Simulation {
     func continueJoining(_ token: UInt64, _ response: HostResponse, of member: SimulatedMember) {
         guard let continuation = joining.continuations.removeValue(forKey: token) else { return }
         later(on: member, after: network.delay()) { try continuation(response) }
-    }
-
-    // MARK: The voter
-
-    private func receive(_ request: JoinRequest, for cluster: ClusterID, at voter: SimulatedMember, _ end: @escaping (JoinAnswer?) -> Void)
-    {
-        guard let state = voter.state, state.membership.clusterID == cluster else { return end(nil) }
-        if let reason = voter.doorkeeper?.refusal(of: request, state.joinSituation) { return end(.refused(reason)) }
-        askForStandings(of: [request.asker], by: voter) { [self] answers in
-            let heard = answers[request.asker].map { [request.asker.peerURLs[0]: $0] } ?? [:]
-            if let reason = Doorkeeper.refusal(of: request, heardAt: heard) { return end(.refused(reason)) }
-            self.request(.readIndex, of: voter) { [self] response in
-                guard case .current(.success) = response else { return end(.refused("has no quorum")) }
-                if voter.isChangingMembers { end(.refused("is busy")) } else { decide(request, at: voter, end) }
-            }
-        }
-    }
-
-    private func decide(_ request: JoinRequest, at voter: SimulatedMember, _ end: @escaping (JoinAnswer) -> Void) {
-        guard var situation = voter.state?.joinSituation else { return }
-        situation.isGateClosed = voter.marks.gate != nil
-        switch voter.doorkeeper?.decide(request, situation) {
-        case .answer(let answer): end(answer)
-        case .propose(.removeFormerSelf) where settings.bug == .keepFormerSelf: end(.refused("keeps the former self"))
-        case .propose(let change):
-            reached("proposes \(Self.label(change)) for \(request.asker.name)", by: voter)
-            voter.isChangingMembers = true
-            self.request(.changeMembers(change), of: voter) { [self] response in
-                voter.isChangingMembers = false
-                guard case .applied(.success) = response else { return end(.refused("has failed to change the members")) }
-                if case .removeFormerSelf = change { counts.removals += 1 }
-                if case .removeSilentLearner = change { counts.evictedLearners += 1 }
-                if case .promote = change { counts.promotions += 1 }
-                reached("has applied \(Self.label(change)) for \(request.asker.name)", by: voter)
-                decide(request, at: voter, end)
-            }
-        case nil: break
-        }
-    }
-
-    private static func label(_ change: Doorkeeper.Change) -> String {
-        switch change {
-        case .addLearner: "the addition"
-        case .promote: "the promotion"
-        case .removeFormerSelf: "the removal of a former self"
-        case .removeSilentLearner: "the removal of a silent learner"
-        }
     }
 }

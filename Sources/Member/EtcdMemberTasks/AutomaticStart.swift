@@ -1,0 +1,238 @@
+// The start of a member with `--initial-cluster-state=auto` or `join`. With sound data it starts as any other. Otherwise it waits here
+// until `LogDoubt` lets it start, or `ClusterSearch` lets it found or join a cluster.
+//
+// The host calls `next`, carries out the step, and calls `next` with its result, until the member runs. The calls block on files.
+
+package import EtcdBase
+package import EtcdCondition
+import EtcdFileIO
+package import EtcdMember
+import EtcdMembership
+package import EtcdReplica
+
+package protocol StartHost {
+    associatedtype Running
+
+    var now: Instant { get }
+    /// Of `--initial-cluster`, or of the SRV records as they are now.
+    func listedMembers() throws -> [ListedMember]
+    /// A backup that shows that this is no first start, as `Standing.obstacle` words it.
+    func backupObstacle() -> String?
+    /// Nil if it is unknown.
+    func room() -> DiskRoom?
+    func randomNumber(in range: ClosedRange<UInt64>) -> UInt64
+    /// Runs `Bootstrap`, which reads or creates the data.
+    func bootstrap(_ settings: BootstrapSettings) throws -> Running
+    func report(_ notice: StartNotice)
+}
+
+package enum StartStep<Running> {
+    case running(Running)
+    /// The result is `standings`.
+    case ask([ListedMember])
+    /// The result is `answer`.
+    case send(JoinRequest, to: ListedMember, of: ClusterID)
+    case pause(Duration)
+}
+
+package enum StartStepResult: Sendable {
+    /// For the first call, and after a pause.
+    case nothing
+    case standings(StandingRound)
+    /// Nil if there was none.
+    case answer(JoinAnswer?)
+}
+
+package final class AutomaticStart {
+    /// The pause between two rounds of questions. It is short at first, because the others usually start at the same time.
+    private static let pauses: (first: Duration, later: Duration, after: Duration) = (.milliseconds(400), .seconds(1), .seconds(30))
+
+    private enum Phase {
+        case beginning
+        case inDoubt(LogDoubt, cause: String)
+        case stayingOut
+        case searching(since: Instant)
+        case asking(ListedMember, ClusterID, JoinRequest, since: Instant)
+    }
+
+    /// Gets the cluster that a new log belongs to.
+    package private(set) var settings: BootstrapSettings
+    private let flags: JoinSettings
+    private let files: MemberFiles
+    private let answers: WaitingAnswers
+    private var phase: Phase = .beginning
+    /// Why the files must be set aside before the member joins.
+    private var damage: String?
+    private var repeats: RepeatFilter = RepeatFilter()
+
+    package init(_ settings: BootstrapSettings, _ flags: JoinSettings, _ files: MemberFiles, _ answers: WaitingAnswers) {
+        (self.settings, self.flags, self.files, self.answers) = (settings, flags, files, answers)
+    }
+
+    package func next<Host: StartHost>(after result: StartStepResult, _ host: Host) throws -> StartStep<Host.Running> {
+        switch (phase, result) {
+        case (.beginning, _): try open(policy: flags.isReadReplica ? .askAsVoter : .ask, host)
+        case (.inDoubt(let doubt, let cause), .standings(let round)): try settle(doubt, cause, round, host)
+        case (.inDoubt(let doubt, _), _): .ask(doubt.targets)
+        case (.stayingOut, _): try stayOut(host)
+        case (.searching(let begun), .standings(let round)): try decide(round, begun, host)
+        case (.asking(let voter, let cluster, let request, let begun), .answer(let answer)):
+            try answered(answer, request, by: voter, of: cluster, begun, host)
+        case (.searching(let begun), _), (.asking(_, _, _, let begun), _): askAround(begun, host)
+        }
+    }
+
+    private func open<Host: StartHost>(policy: DoubtPolicy, _ host: Host) throws -> StartStep<Host.Running> {
+        var restart: BootstrapSettings = settings
+        restart.doubtPolicy = policy
+        switch try files.start(restart, didSetAside: { host.report(.evicted(copy: $0)) }, bootstrap: host.bootstrap) {
+        case .running(let running): return .running(running)
+        case .searching(let found):
+            damage = found
+            return try beginSearch(host)
+        case .stayingOut:
+            answers.answer(with: Standing(name: flags.local.name, number: 0, holding: .removedMember, traits: flags.traits))
+            phase = .stayingOut
+            return try stayOut(host)
+        case .inDoubt(let log):
+            let doubt: LogDoubt = LogDoubt(
+                log, name: flags.local.name, traits: flags.traits, electionTimeout: flags.electionTimeout, now: host.now)
+            answers.answer(with: doubt.standing)
+            phase = .inDoubt(doubt, cause: log.cause)
+            return .ask(doubt.targets)
+        }
+    }
+
+    private func settle<Host: StartHost>(
+        _ asked: LogDoubt, _ cause: String, _ round: StandingRound, _ host: Host
+    ) throws -> StartStep<Host.Running> {
+        var doubt: LogDoubt = asked
+        switch doubt.decide(round.answers, now: host.now) {
+        case .start(let policy):
+            if policy != .ignore { host.report(.doubtSettled(cause: cause)) }
+            answers.explain("waiting for a leader")
+            answers.answer(with: nil)
+            return try open(policy: policy, host)
+        case .wait(let text):
+            let (reason, finding): (String, Finding) = (round.adding(failuresOf: asked.targets, to: text), LogDoubt.finding(cause))
+            answers.explain("\(LogDoubt.problem): \(cause); \(reason); \(finding.remedy.line)")
+            if repeats.admits(reason, now: host.now) { host.report(.waitsForVoters(finding, reason: reason)) }
+            phase = .inDoubt(doubt, cause: cause)
+            return .pause(Self.pauses.first)
+        }
+    }
+
+    /// Waits until the operator has deleted the data.
+    private func stayOut<Host: StartHost>(_ host: Host) throws -> StartStep<Host.Running> {
+        if try files.areDeleted() {
+            answers.answer(with: nil)
+            try files.createDirectory()
+            return try beginSearch(host)
+        }
+        let reason: String =
+            "this member was removed, and stays out as long as it has its data; delete \(settings.directory.member) to let it join"
+        answers.explain(reason)
+        if repeats.admits(reason, now: host.now) { host.report(.staysOut(reason: reason)) }
+        return .pause(Self.pauses.later)
+    }
+
+    // MARK: The search
+
+    /// Raft has no member 0, and uses the two highest IDs itself.
+    private func randomNumber(_ host: some StartHost) -> UInt64 { host.randomNumber(in: 1...UInt64.max - 2) }
+
+    private func beginSearch<Host: StartHost>(_ host: Host) throws -> StartStep<Host.Running> {
+        if let damage { host.report(.logDamaged(damage)) }
+        let listed: [ListedMember] = flags.usesRecords ? [] : try host.listedMembers()
+        var search: ClusterSearch.Settings = ClusterSearch.Settings(
+            local: listed.first { $0.name == flags.local.name } ?? flags.local, listed: listed,
+            mayFound: flags.mayFound && !flags.usesRecords && !flags.isReadReplica, token: flags.token, traits: flags.traits,
+            electionTimeout: flags.electionTimeout)
+        search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:)) ?? host.backupObstacle()
+        search.hasDamagedLog = damage != nil
+        let (number, begun): (UInt64, Instant) = (randomNumber(host), host.now)
+        answers.withSearch { $0 = ClusterSearch(search, number: number, now: begun) }
+        return askAround(begun, host)
+    }
+
+    private var targets: [ListedMember] { answers.withSearch { $0?.targets ?? [] } }
+
+    private func askAround<Host: StartHost>(_ begun: Instant, _ host: Host) -> StartStep<Host.Running> {
+        phase = .searching(since: begun)
+        // The records change while members start.
+        if flags.usesRecords {
+            do {
+                let listed: [ListedMember] = try host.listedMembers()
+                answers.withSearch { $0?.settings.listed = listed }
+            } catch {
+                return wait("waiting for the SRV records (\(error))", begun, host)
+            }
+        }
+        return .ask(targets)
+    }
+
+    private func decide<Host: StartHost>(_ round: StandingRound, _ begun: Instant, _ host: Host) throws -> StartStep<Host.Running> {
+        let (asked, room, now): ([ListedMember], DiskRoom?, Instant) = (targets, host.room(), host.now)
+        let decision: (step: ClusterSearch.Step, local: ListedMember)? = answers.withSearch { search in
+            search?.settings.room = room
+            guard let local = search?.settings.local, let step = search?.decide(round.answers, now: now) else { return nil }
+            if case .found = step { search = nil }
+            return (step, local)
+        }
+        guard let decision else { preconditionFailure("the search has ended") }
+        switch decision.step {
+        case .wait(let text): return wait(round.adding(failuresOf: asked, to: text), begun, host)
+        case .ask(let voter, let cluster, let request):
+            phase = .asking(voter, cluster, request, since: begun)
+            return .send(request, to: voter, of: cluster)
+        case .found(let gate):
+            host.report(.founds(votersAwaited: gate.votersAwaited))
+            try files.write(.founder(votersAwaited: gate.votersAwaited))
+            settings.isNewCluster = true
+            settings.initialMembers = [(decision.local.name, decision.local.peerURLs)]
+            settings.token = hexadecimal(randomNumber(host)) + hexadecimal(randomNumber(host))
+            return .running(try host.bootstrap(settings))
+        }
+    }
+
+    private func answered<Host: StartHost>(
+        _ answer: JoinAnswer?, _ request: JoinRequest, by voter: ListedMember, of cluster: ClusterID, _ begun: Instant, _ host: Host
+    ) throws -> StartStep<Host.Running> {
+        let fresh: UInt64 = randomNumber(host)
+        answers.withSearch { $0?.answered(answer, freshNumber: fresh) }
+        switch answer {
+        case .refused(let text): return wait("\(voter.label) \(text)", begun, host)
+        case .removed: return wait("\(voter.label) has removed this member's place; asking again", begun, host)
+        case nil: return wait("waiting for an answer from \(voter.label)", begun, host)
+        case .granted(let members):
+            if let found = damage.take() {
+                try setAside(found, host)
+                return askAround(begun, host)
+            }
+            answers.withSearch { $0 = nil }
+            answers.explain("catching up with the cluster \(hexadecimal(cluster)) as a learner")
+            try files.write(.learner)
+            host.report(.joined(cluster, as: request.number))
+            (settings.isNewCluster, settings.existingCluster) = (
+                false, ExistingCluster(id: cluster, members: members, localID: request.number)
+            )
+            return .running(try host.bootstrap(settings))
+        }
+    }
+
+    private func setAside(_ damage: String, _ host: some StartHost) throws {
+        let path: String = try files.setAside(as: .damaged(reason: damage))
+        host.report(.setAside(copy: path, damage: damage))
+        answers.withSearch { search in
+            search?.settings.hasDamagedLog = false
+            search?.settings.obstacle = Standing.obstacle(ofCopy: path)
+        }
+    }
+
+    private func wait<Host: StartHost>(_ text: String, _ begun: Instant, _ host: Host) -> StartStep<Host.Running> {
+        let reason: String = text + (damage.map { "; the log of this member is damaged: \($0)" } ?? "")
+        answers.explain(reason)
+        if repeats.admits(reason, now: host.now) { host.report(.waitsToJoin(reason: reason)) }
+        return .pause(host.now - begun < Self.pauses.after ? Self.pauses.first : Self.pauses.later)
+    }
+}

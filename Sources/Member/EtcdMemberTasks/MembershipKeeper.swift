@@ -1,0 +1,276 @@
+// What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, opens the founder's gate, asks
+// for its promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers.
+
+import EtcdBBolt
+import EtcdBase
+package import EtcdCondition
+import EtcdFileIO
+package import EtcdMember
+import EtcdMembership
+import EtcdRaft
+package import EtcdReplica
+
+package final class MembershipKeeper {
+    /// The time between two calls of `tick`, and so between two attempts of a learner to be promoted.
+    package static let interval: Duration = .milliseconds(200)
+    /// The time between two rounds of questions otherwise. Each question needs a new connection, and a voter with a leader only keeps the
+    /// traits of the others fresh.
+    private static let roundIntervals: (settled: Duration, otherwise: Duration) = (.seconds(10), .seconds(2))
+
+    package let joins: JoinService
+    private weak var host: (any TaskHost)?
+    private let flags: JoinSettings
+    private let files: MemberFiles
+    private let listed: [ListedMember]
+    private let answers: WaitingAnswers?
+    /// Set when the note says why the member has to start over.
+    private var startsOver: Bool = false
+    private var gate: FounderGate? { didSet { joins.isGateClosed = gate != nil } }
+    private var whenOpen: (() -> Void)?
+    private var hasNeverAsked: Bool = false
+    private var newestCopy: String?
+    private var progress: Progress = Progress()
+
+    private struct Progress {
+        /// Whether the member is on its way to a vote, and has never had one.
+        var isJoining: Bool = false
+        var isAsking: Bool = false
+        var lastRound: Instant?
+        /// Each request goes to another voter than the last one.
+        var requests: Int = 0
+        /// Whether a learner has found no voter to ask, and so may take its time.
+        var isUnheard: Bool = false
+        var roundsWithoutLeader: Int = 0
+        var hasRemovedCopies: Bool = false
+        var hasWarnedOfDoor: Bool = false
+        var unlistedVoters: [String] = []
+        var repeats: RepeatFilter = RepeatFilter()
+    }
+
+    /// - Parameter answers: nil with `new` and `existing`.
+    package init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberFiles, _ answers: WaitingAnswers?)
+        throws
+    {
+        (self.host, self.flags, self.listed, self.files, self.answers) = (host, flags, listed, files, answers)
+        joins = JoinService(host, flags, listed: listed)
+        // The note would be outdated at a later start with `auto`.
+        guard flags.isAutomatic else {
+            try files.removeNote()
+            return
+        }
+        newestCopy = try files.newestCopy()
+        let note: StandingNote? = try files.note()
+        hasNeverAsked = note == .learner
+        progress.isJoining = !flags.isReadReplica && host.state.membership.local?.isLearner ?? hasNeverAsked
+        if case .founder(let voters) = note {
+            // An operator who has shortened the list would wait for ever otherwise.
+            gate = FounderGate(listedVoters: listed.isEmpty ? voters : min(voters, listed.count))
+            joins.isGateClosed = true
+        }
+    }
+
+    /// Whether this member is a founder that serves no clients yet.
+    package var isGateClosed: Bool { gate != nil }
+
+    /// Calls `body` when the member may serve clients.
+    package func afterGate(_ body: @escaping () -> Void) {
+        whenOpen = body
+        if let host { checkGate(host) }
+    }
+
+    // MARK: The standing
+
+    /// Whether this is a learner whose data nobody could miss.
+    private func isDisposable(_ member: MemberState) -> Bool {
+        hasNeverAsked && member.membership.local?.isLearner != false && !member.holdsClientWrite
+    }
+
+    /// The answer to other members; nil if the member has ended.
+    package var standing: Standing? {
+        guard let member = host?.state else { return nil }
+        let membership: Membership = member.membership
+        let view: ClusterView = ClusterView(
+            id: member.settings.services.clusterID, members: membership.members, leader: member.raftStatus.lead,
+            admits: flags.isAutomatic && membership.local?.isLearner == false && !member.replica.hasStoppedApplying)
+        var standing: Standing = Standing(
+            name: flags.local.name, number: member.settings.services.memberID, holding: isDisposable(member) ? .nothing : .cluster(view),
+            traits: flags.traits)
+        standing.obstacle = newestCopy.map(Standing.obstacle(ofCopy:))
+        standing.databaseBytes = member.statistics.sizeBytes
+        standing.log = member.replica.logStanding
+        standing.heard = joins.doorkeeper.traits
+        return standing
+    }
+
+    /// Notes why the member cannot go on. When it ends, the host starts it again, and `AutomaticStart` reads the note.
+    package func startOver(as note: StandingNote) {
+        guard flags.isAutomatic, !startsOver else { return }
+        do throws(FileError) {
+            try files.write(note)
+            startsOver = true
+            host?.report(.startsOver)
+        } catch {
+            host?.report(.noteNotWritten(error))
+        }
+    }
+
+    /// Notes the removal of this member. One that was still joining may only have been too slow, so it tries again.
+    package func removed() {
+        guard let member = host?.state, progress.isJoining, member.membership.local?.isLearner != false else {
+            return startOver(as: .removed)
+        }
+        startOver(as: isDisposable(member) ? .superseded : .evicted)
+    }
+
+    // MARK: Periodic work
+
+    package func tick() {
+        guard flags.isAutomatic, let host, !host.isStopping, !startsOver else { return }
+        let (membership, now): (Membership, Instant) = (host.state.membership, host.now)
+        if membership.removed.contains(host.localID) { return host.localMemberWasRemoved() }
+        let isVoter: Bool = membership.local?.isLearner == false
+        if isVoter { progress.isJoining = false }
+        checkGate(host)
+        let wantsPromotion: Bool = membership.isLocalLearner && membership.local?.isStarted == true && !flags.isReadReplica
+        let isSettled: Bool = host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0
+        let interval: Duration = isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise
+        let isDue: Bool = progress.lastRound.map { now - $0 >= interval } ?? true
+        guard !progress.isAsking, isDue || (wantsPromotion && !progress.isUnheard) else { return }
+        progress.isAsking = true
+        // A learner whose log is still empty knows no members, and a listed member may be in another cluster.
+        let more: [ListedMember] = listed.filter { one in
+            one.name != flags.local.name && (hasNeverAsked || !membership.members.contains { one.sharesURL(with: $0.peerURLs) })
+        }
+        joins.askMembers(and: more) { [self] host, round in
+            act(on: round, host) { [self] in (progress.isAsking, progress.lastRound) = (false, self.host?.now) }
+        }
+    }
+
+    private func checkGate(_ host: any TaskHost) {
+        if let gate {
+            let membership: Membership = host.state.membership
+            guard gate.opens(with: membership) else {
+                let missing: [ListedMember] = listed.filter { one in !membership.voters.contains { one.sharesURL(with: $0.peerURLs) } }
+                let reason: String =
+                    "the new cluster serves clients when it has \(gate.votersAwaited) voters; waiting for "
+                    + missing.map(\.label).joined(separator: " and ")
+                answers?.explain(reason)
+                return report(.waitsForVoters(reason: reason), once: reason)
+            }
+            guard removeNote() else { return }
+            self.gate = nil
+            answers?.explain("waiting for a leader")
+            host.report(.gateOpens)
+        }
+        whenOpen.take()?()
+    }
+
+    private func act(on round: StandingRound, _ host: any TaskHost, _ done: @escaping () -> Void) {
+        let (member, cluster): (MemberState, ClusterID) = (host.state, host.state.settings.services.clusterID)
+        if isDisposable(member), Standing.supersede(cluster, Array(round.answers.values)) {
+            startOver(as: .superseded)
+            if startsOver { host.report(.superseded) }
+            return done()
+        }
+        warnOfLostVoter(round, member)
+        if progress.roundsWithoutLeader > 2, member.replica.consensus.isLogInDoubt {
+            let finding: Finding = LogDoubt.finding(
+                "this member votes only for one with the entries that it may have lost, and none is elected")
+            report(.nobodyElected(finding), once: finding.cause)
+        }
+        // After a restore, members that have kept their data go on as the old cluster. Only the operator knows which one is right.
+        let strangers: [String] = round.answers.filter { $0.value.cluster.map { $0.id != cluster } ?? false }.map(\.key.label).sorted()
+        if !strangers.isEmpty { report(.otherCluster(members: strangers), once: "other cluster") }
+        // After the loss of a disk, the restart of a voter with other flags would cost the quorum.
+        if member.isAuthEnabled, !flags.trustsPeers, !exchange(&progress.hasWarnedOfDoor, with: true) { host.report(.admitsNobody) }
+        if member.membership.local?.isStarted == true { tidyUp(host) }
+        if member.membership.local?.isLearner == false { done() } else { seekPromotion(round, host, done) }
+    }
+
+    private func seekPromotion(_ round: StandingRound, _ host: any TaskHost, _ done: @escaping () -> Void) {
+        let (member, cluster): (MemberState, ClusterID) = (host.state, host.state.settings.services.clusterID)
+        let voters: [ListedMember] = round.answers.filter { $0.value.cluster?.id == cluster && $0.value.cluster?.admits == true }
+            .sorted { ($0.value.number, $0.key.label) < ($1.value.number, $1.key.label) }.map(\.key)
+        progress.isUnheard = voters.isEmpty
+        guard !voters.isEmpty else {
+            if !flags.isReadReplica { waitForPromotion("no voter answers that runs with --initial-cluster-state=auto or join") }
+            return done()
+        }
+        let voter: ListedMember = voters[progress.requests % voters.count]
+        // Nobody calls a learner that was removed before it got any entry, so it has to ask.
+        guard let local = member.membership.local else { return member.raftStatus.lead == 0 ? ask(.assurance, of: voter, done) : done() }
+        guard !flags.isReadReplica, local.isStarted, member.condition.allows(.vouch) else { return done() }
+        host.catchUp { [self] error in
+            guard error == nil, let host = self.host, removeNote() else { return done() }
+            if exchange(&hasNeverAsked, with: false) { host.report(.asksForPromotion) }
+            ask(.promotion(members: host.state.membership.members.map(\.id)), of: voter, done)
+        }
+    }
+
+    private func ask(_ wish: JoinRequest.Wish, of voter: ListedMember, _ done: @escaping () -> Void) {
+        guard let host else { return }
+        let asker: ListedMember = ListedMember(
+            name: flags.local.name, peerURLs: host.state.membership.local?.peerURLs ?? flags.local.peerURLs)
+        host.send(JoinRequest(wish, asker: asker, number: host.localID, token: flags.token, traits: flags.traits), to: voter) {
+            [self] answer in
+            defer { done() }
+            guard let host = self.host, !host.isStopping else { return }
+            progress.requests += 1
+            switch answer {
+            case .granted: if wish != .assurance { report(.promoted, once: "promoted") }
+            case .removed: host.localMemberWasRemoved()
+            case .refused(let reason): waitForPromotion("\(voter.label) \(reason)")
+            case nil: waitForPromotion("waiting for an answer from \(voter.label)")
+            }
+        }
+    }
+
+    private func waitForPromotion(_ reason: String) { report(.waitsForPromotion(reason: reason), once: reason) }
+
+    private func removeNote() -> Bool {
+        // The note is another one then.
+        if startsOver { return false }
+        do throws(FileError) {
+            try files.removeNote()
+            return true
+        } catch {
+            report(.noteNotRemoved(error), once: "\(error)")
+            return false
+        }
+    }
+
+    private func report(_ notice: KeeperNotice, once key: String) {
+        if let host, progress.repeats.admits(key, now: host.now) { host.report(notice) }
+    }
+
+    // MARK: Warnings and old copies
+
+    private func warnOfLostVoter(_ round: StandingRound, _ member: MemberState) {
+        progress.roundsWithoutLeader = member.raftStatus.lead == 0 ? progress.roundsWithoutLeader + 1 : 0
+        let others: [ClusterMember] = member.membership.voters.filter { $0.id != member.settings.services.memberID }
+        guard progress.roundsWithoutLeader > 1, member.membership.local?.isLearner == false, others.count == 1 else { return }
+        let (other, standing): (ClusterMember, Standing?) = (others[0], round.answers[ListedMember(others[0])])
+        guard standing?.cluster == nil, standing?.number != other.id else { return }
+        // A learner may have heard of its promotion before this member, and then the two are a quorum.
+        if round.answers.values.contains(where: { $0.cluster?.admits == true }) { return }
+        report(.otherVoterMissing(ListedMember(other), other.id, isLost: standing != nil), once: standing == nil ? "silent" : "lost")
+    }
+
+    /// Warns of a list that lacks voters, and has older copies deleted. Both need a member that has caught up.
+    private func tidyUp(_ host: any TaskHost) {
+        guard unlistedVoters(host.state.membership) != progress.unlistedVoters || (newestCopy != nil && !progress.hasRemovedCopies),
+            host.state.raftStatus.lead != 0
+        else { return }
+        host.catchUp { [self] error in
+            guard error == nil, let host = self.host else { return }
+            let voters: [String] = unlistedVoters(host.state.membership)
+            if exchange(&progress.unlistedVoters, with: voters) != voters, !voters.isEmpty { host.report(.unlistedVoters(voters)) }
+            if !exchange(&progress.hasRemovedCopies, with: true) { host.report(.olderCopiesAreObsolete) }
+        }
+    }
+
+    private func unlistedVoters(_ membership: Membership) -> [String] {
+        guard !flags.usesRecords, !flags.isReadReplica else { return [] }
+        return membership.voters.filter { voter in !listed.contains { $0.sharesURL(with: voter.peerURLs) } }.map { ListedMember($0).label }
+    }
+}

@@ -1,0 +1,88 @@
+// What the tasks of a running member need from their host, which is the server or the simulator. They have no timer and no socket: the
+// host calls them, and carries their questions.
+
+package import EtcdBase
+package import EtcdMember
+package import EtcdMembership
+import EtcdMessages
+
+/// The answers to one round of questions.
+package struct StandingRound: Sendable {
+    package var answers: [ListedMember: Standing] = [:]
+    /// Why the others gave none.
+    package var failures: [ListedMember: String] = [:]
+
+    package init() {}
+
+    /// `reason`, and why these members gave no answer.
+    func adding(failuresOf members: [ListedMember], to reason: String) -> String {
+        let texts: [String] = members.compactMap { member in failures[member].map { "\(member.name): \($0)" } }
+        return texts.isEmpty ? reason : "\(reason) (\(texts.joined(separator: "; ")))"
+    }
+}
+
+/// All calls and closures run on the member's thread. A closure is dropped if the member ends first.
+package protocol TaskHost: AnyObject {
+    var state: MemberState { get }
+    var now: Instant { get }
+    var isStopping: Bool { get }
+
+    func request(_ request: HostRequest, _ finish: @escaping (HostResponse) -> Void)
+    func post(_ event: MemberEvent)
+
+    /// Asks all members at once.
+    func standings(of members: [ListedMember], _ done: @escaping (StandingRound) -> Void)
+    /// - Parameter done: gets nil if there is no answer.
+    func send(_ request: JoinRequest, to voter: ListedMember, _ done: @escaping (JoinAnswer?) -> Void)
+    /// - Parameter done: gets one outcome for each member.
+    func hashes(at revision: Int64, of members: [ClusterMember], _ done: @escaping ([HashOutcome]) -> Void)
+
+    /// Ends the member, as when a peer reports its removal.
+    func localMemberWasRemoved()
+    func report(_ notice: KeeperNotice)
+    func report(_ notice: HashCheckNotice)
+}
+
+extension TaskHost {
+    var localID: MemberID { state.settings.services.memberID }
+
+    /// - Parameter finish: gets the reason why the member could not catch up, or nil.
+    func catchUp(_ finish: @escaping (EtcdError?) -> Void) {
+        request(.readIndex) { response in
+            guard case .current(let outcome) = response else { return }
+            if case .failure(let error) = outcome { finish(error) } else { finish(nil) }
+        }
+    }
+}
+
+/// The flags that concern joining.
+package struct JoinSettings: Sendable {
+    /// The name and the advertised peer URLs.
+    package let local: ListedMember
+    package let token: String
+    package let traits: MemberTraits
+    package let electionTimeout: Duration
+    /// Whether `--initial-cluster-state` is `auto` or `join`.
+    package var isAutomatic: Bool = true
+    /// Whether it is `auto`.
+    package var mayFound: Bool = true
+    package var isReadReplica: Bool = false
+    /// Whether SRV records take the place of `--initial-cluster`.
+    package var usesRecords: Bool = false
+    /// Whether the peer port verifies certificates, or the operator has said that it need not.
+    package var trustsPeers: Bool = false
+
+    package init(local: ListedMember, token: String, traits: MemberTraits, electionTimeout: Duration) {
+        (self.local, self.token, self.traits, self.electionTimeout) = (local, token, traits, electionTimeout)
+    }
+}
+
+extension ListedMember {
+    init(_ member: ClusterMember) { self.init(name: member.name, peerURLs: member.peerURLs) }
+}
+
+extension Standing {
+    static func obstacle(ofCopy path: String) -> String {
+        "has data of an earlier cluster in \(path); restore a backup, or to start empty, move that directory away and start the member again"
+    }
+}

@@ -1,0 +1,73 @@
+// What the tasks tell their host. The server writes most of it to its log.
+
+package import EtcdBase
+package import EtcdCondition
+package import EtcdFileIO
+package import EtcdMVCC
+package import EtcdMember
+
+/// From `AutomaticStart`. Those that repeat come at most twice a minute.
+package enum StartNotice: Sendable {
+    /// A learner was removed before its promotion.
+    case evicted(copy: String)
+    case waitsForVoters(Finding, reason: String)
+    case doubtSettled(cause: String)
+    case staysOut(reason: String)
+    case logDamaged(String)
+    case setAside(copy: String, damage: String)
+    case waitsToJoin(reason: String)
+    case founds(votersAwaited: Int)
+    case joined(ClusterID, as: MemberID)
+}
+
+/// From `MembershipKeeper` and `JoinService`. Those that repeat come at most twice a minute.
+package enum KeeperNotice: Sendable {
+    /// The note says why the member cannot go on. When it ends, the host has to start it again.
+    case startsOver
+    /// The same, and the host has to end the member now: another cluster has replaced that of this learner.
+    case superseded
+    case noteNotWritten(FileError)
+    case noteNotRemoved(FileError)
+    case waitsForVoters(reason: String)
+    case gateOpens
+    /// For the first time.
+    case asksForPromotion
+    case waitsForPromotion(reason: String)
+    case promoted
+    case nobodyElected(Finding)
+    /// The other one of two voters does not answer, or answers without its data.
+    case otherVoterMissing(ListedMember, MemberID, isLost: Bool)
+    case otherCluster(members: [String])
+    case admitsNobody
+    case unlistedVoters([String])
+    /// The member has caught up, so the host may call `MemberFiles.removeOlderCopies`, which takes long.
+    case olderCopiesAreObsolete
+
+    case refused(asker: ListedMember, reason: String)
+    case proposes(Doorkeeper.Change, asker: ListedMember)
+    case applied(Doorkeeper.Change, asker: ListedMember)
+}
+
+/// From `CorruptionMonitor`.
+package enum HashCheckNotice: Sendable {
+    package enum Difference: Sendable {
+        case initialHash, initialCompaction, laterCompaction, hash
+    }
+
+    case initialCheckBegins
+    case initialCheckSkipped
+    case initialCheckPassed
+    /// - Parameter refusal: nil if the member has not responded.
+    case noInitialHash(MemberID, refusal: String?)
+    case differs(Difference, own: HashKVResult, PeerHash)
+    case failed(String)
+    case ownHashChanged(before: HashKVResult, after: HashKVResult)
+    case laterRevision(own: Int64, PeerHash)
+    case checked(peers: Int)
+
+    case compactionCheckBegins
+    case compactionCheckEnds(hashes: Int)
+    case compactionSkipped(MemberID, reason: String)
+    case compactionAgrees(revision: Int64, peers: Int)
+    case compactionDiffers(own: HashKVResult, hash: UInt64, members: [MemberID], hasMajority: Bool)
+}

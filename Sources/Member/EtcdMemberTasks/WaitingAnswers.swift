@@ -1,0 +1,30 @@
+// What a member answers while it serves nobody. Its start changes this, and the ports read it, on another thread.
+
+package import EtcdBase
+package import EtcdMember
+import Synchronization
+
+package final class WaitingAnswers: Sendable {
+    private struct State {
+        /// Nil as soon as the member may have data, because a connection can outlast the search.
+        var search: ClusterSearch?
+        /// The answer of a member that does not search.
+        var standing: Standing?
+        var reason: String = "asking the other members"
+    }
+
+    private let state: Mutex<State> = Mutex(State())
+
+    package init() {}
+
+    /// The answer to other members; nil if there is none now.
+    package var standing: Standing? { state.withLock { $0.search?.standing ?? $0.standing } }
+    /// What the member waits for, as `/readyz` shows it.
+    package var reason: String { state.withLock { $0.reason } }
+
+    package func heardRaft(from sender: MemberID) { withSearch { $0?.heardRaft(from: sender) } }
+    package func withSearch<Value: Sendable>(_ body: (inout ClusterSearch?) -> Value) -> Value { state.withLock { body(&$0.search) } }
+
+    func explain(_ reason: String) { state.withLock { $0.reason = reason } }
+    func answer(with standing: Standing?) { state.withLock { $0.standing = standing } }
+}

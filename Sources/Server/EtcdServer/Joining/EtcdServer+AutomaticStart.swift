@@ -1,0 +1,137 @@
+// Carries out the steps of `AutomaticStart`. Blocks, so it must not be used on an event loop.
+
+import EtcdBackup
+import EtcdBase
+import EtcdCondition
+import EtcdFileIO
+import EtcdMember
+import EtcdMemberTasks
+import EtcdPeerTransport
+import EtcdReplica
+import EtcdServerConfiguration
+import EtcdServerLog
+import EtcdThreads
+import NIOCore
+
+extension EtcdServer {
+    /// - Parameters:
+    ///   - settings: gets the cluster that a new log belongs to.
+    ///   - bootstrap: reads or creates the data.
+    func startAutomatically<Running>(
+        _ settings: inout BootstrapSettings, _ waiting: WaitingPorts, _ tls: NIOLoopBound<PeerTLS>,
+        bootstrap: @escaping (BootstrapSettings) throws -> Running
+    ) throws -> Running {
+        let start: AutomaticStart = AutomaticStart(
+            settings, JoinSettings(configuration), MemberFiles(configuration.layout, POSIXFileSystem()), waiting.answers)
+        let host: ServerStartHost<Running> = ServerStartHost(configuration: configuration, logger: logger, run: bootstrap)
+        let client: NIOLoopBound<PeerHTTPClient> = try peerClient(tls)
+        defer {
+            settings = start.settings
+            waiting.returnPeerPorts()
+            _ = try? loop.submit { client.value.stop() }.wait()
+        }
+        var result: StartStepResult = .nothing
+        while true {
+            let step: StartStep<Running> = try start.next(after: result, host)
+            if case .running(let running) = step { return running }
+            waiting.takePeerPorts()
+            waiting.takeClientPorts()
+            result = .nothing
+            switch step {
+            case .ask(let targets): result = .standings(try call(client) { $0.standings(of: targets, $1) })
+            case .send(let request, let voter, let cluster):
+                result = .answer(try call(client) { $0.send(request, to: voter, of: cluster, $1) })
+            case .pause(let time): sleepThread(time)
+            case .running: break
+            }
+        }
+    }
+
+    /// Runs `body` on the event loop, and waits for the value that it passes on.
+    private func call<Value: Sendable>(
+        _ client: NIOLoopBound<PeerHTTPClient>, _ body: @escaping @Sendable (JoinClient, @escaping (Value) -> Void) -> Void
+    ) throws -> Value {
+        let (promise, raft): (EventLoopPromise<Value>, RaftConfiguration) = (loop.makePromise(of: Value.self), configuration.raft)
+        loop.execute { body(JoinClient(client.value, raft)) { promise.succeed($0) } }
+        return try promise.futureResult.wait()
+    }
+}
+
+private struct ServerStartHost<Running>: StartHost {
+    let configuration: ServerConfiguration
+    let logger: ServerLogger
+    let run: (BootstrapSettings) throws -> Running
+
+    var now: Instant { MemberHost.now() }
+    func room() -> DiskRoom? { WriteReserve.roomForNewMember(in: configuration.layout) }
+    func randomNumber(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range) }
+    func bootstrap(_ settings: BootstrapSettings) throws -> Running { try run(settings) }
+    func report(_ notice: StartNotice) { logger.write(notice) }
+
+    func listedMembers() throws -> [ListedMember] {
+        if configuration.cluster.discovery.srvDomain.isEmpty {
+            return try configuration.checkedListedMembers(resolving: HostResolution(logger).resolved).map(ListedMember.init)
+        }
+        var recorded: ServerConfiguration = configuration
+        recorded.cluster.initialCluster = try ServiceRecords.initialCluster(configuration).joined(separator: ",")
+        return try recorded.listedMembers().map(ListedMember.init)
+    }
+
+    /// A backup with a client's write shows that this is no first start. So may one that cannot be read.
+    func backupObstacle() -> String? {
+        guard configuration.backup.isEnabled else { return nil }
+        let (directory, keyFile): (String, String) = (configuration.backup.directory, configuration.backup.keyFile)
+        let advice: String =
+            "restore it with `etcdutl snapshot restore --from=\(directory)`, or to start empty, move the files of \(directory) away and "
+            + "start the member again"
+        do {
+            let disk: POSIXFileSystem = POSIXFileSystem()
+            guard try disk.exists(directory) else { return nil }
+            let key: BackupKey? = try keyFile.isEmpty ? nil : BackupKey(contents: disk.read(keyFile), path: keyFile, salt: { [] })
+            let catalog: BackupCatalog = try BackupDirectory(directory, fileSystem: disk, key: key).catalog()
+            let hasWrite: Bool = catalog.chains.contains { $0.end.mark.revision > 1 }
+            guard hasWrite || !catalog.damaged.isEmpty || catalog.chains.isEmpty && !catalog.snapshotFiles.isEmpty else { return nil }
+            return "has a backup of an earlier cluster in \(directory); \(advice)"
+        } catch {
+            return "may have a backup of an earlier cluster, but cannot read it (\(error)); \(advice)"
+        }
+    }
+}
+
+extension JoinSettings {
+    init(_ configuration: ServerConfiguration) {
+        let cluster: ClusterConfiguration = configuration.cluster
+        self.init(
+            local: ListedMember(name: configuration.name, peerURLs: configuration.listen.advertisePeerURLs.map(\.description)),
+            token: cluster.initialClusterToken, traits: MemberTraits(cluster),
+            electionTimeout: .milliseconds(configuration.raft.electionMilliseconds))
+        (isAutomatic, mayFound) = (cluster.looksAfterMembers, cluster.initialClusterState == .auto)
+        (isReadReplica, usesRecords) = (cluster.isReadReplica, !cluster.discovery.srvDomain.isEmpty)
+        trustsPeers = configuration.verifiesPeers || cluster.allowsUnverifiedJoin
+    }
+}
+
+extension ListedMember {
+    init(_ member: InitialMember) { self.init(name: member.name, peerURLs: member.peerURLs.map(\.description)) }
+}
+
+extension ServerLogger {
+    fileprivate func write(_ notice: StartNotice) {
+        switch notice {
+        case .evicted(let path):
+            warn("this member was removed before its promotion; set its data aside, to join again", [.string("path", path)])
+        case .waitsForVoters(let finding, let reason):
+            warn(LogDoubt.problem, [.error(finding.cause), .string("reason", reason)] + finding.fields)
+        case .doubtSettled(let cause): warn("\(LogDoubt.problem); it votes for no log that is older than the voters'", [.error(cause)])
+        case .staysOut(let reason): warn("this member was removed, and stays out", [.string("reason", reason)])
+        case .logDamaged(let damage): error("the log is damaged; it is set aside when the others have a quorum", [.error(damage)])
+        case .setAside(let path, let damage): warn("set the damaged data aside", [.string("path", path), .error(damage)])
+        case .waitsToJoin(let reason): warn("waiting to join a cluster", [.string("reason", reason)])
+        case .founds(let voters): info("founding a new cluster", [.int("voters-awaited", voters)])
+        case .joined(let cluster, let id):
+            info(
+                "joined the cluster as a learner",
+                [.string("cluster-id", hexadecimal(cluster)), .string("local-member-id", hexadecimal(id))])
+        }
+    }
+}

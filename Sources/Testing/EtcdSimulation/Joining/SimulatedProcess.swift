@@ -1,0 +1,150 @@
+// The simulator as the host of a running member's tasks: `MembershipKeeper` and `CorruptionMonitor`.
+
+import EtcdBase
+import EtcdCondition
+import EtcdFileIO
+import EtcdMVCC
+import EtcdMember
+import EtcdMemberTasks
+import EtcdMembership
+import EtcdMessages
+import EtcdReplica
+import EtcdSimulatedDisk
+
+final class SimulatedProcess: TaskHost {
+    /// Far shorter than etcd's default, so that checks meet damage before its repair.
+    private static let checkInterval: VirtualTime = .milliseconds(700)
+
+    let state: MemberState
+    private(set) var keeper: MembershipKeeper?
+    private var monitor: CorruptionMonitor?
+    private unowned let simulation: Simulation
+    private unowned let member: SimulatedMember
+
+    init(_ simulation: Simulation, _ member: SimulatedMember, _ state: MemberState) {
+        (self.simulation, self.member, self.state) = (simulation, member, state)
+    }
+
+    func start(wasInitialized: Bool) throws {
+        keeper = try MembershipKeeper(self, simulation.joinSettings(member), listed: simulation.listedMembers, member.files, member.answers)
+        // Short enough that learners lose their places during faults.
+        keeper?.joins.doorkeeper.silenceMax = .seconds(4)
+        every(VirtualTime(MembershipKeeper.interval)) { $0.tick() }
+        guard simulation.settings.setup.checksHashes else { return }
+        monitor = CorruptionMonitor(self)
+        every(Self.checkInterval) { $0.checkHashes() }
+        guard wasInitialized else { return }
+        monitor?.checkInitially { [unowned self] refusal in
+            guard let (reason, code) = refusal else { return }
+            member.marks.refusal = .initialCheck(code)
+            simulation.exit(member, reason)
+        }
+    }
+
+    private func every(_ interval: VirtualTime, _ action: @escaping (SimulatedProcess) -> Void) {
+        simulation.later(on: member, after: interval) { [self] in
+            every(interval, action)
+            action(self)
+        }
+    }
+
+    private func tick() {
+        if member.isVoter { member.marks.wasVoter = true }
+        if member.marks.hasLostRecords { simulation.noteCatchingUp(member) }
+        if member.isVoter, !member.isGateClosed { simulation.beginClients() }
+        // The peer transport reports this.
+        let isRefused: Bool = simulation.members.contains {
+            !simulation.network.isCut($0.slot, member.slot) && $0.state?.membership.removed.contains(member.id) == true
+        }
+        if isRefused { localMemberWasRemoved() } else { keeper?.tick() }
+    }
+
+    private func checkHashes() {
+        // An alarm would be a further entry, but at the end of a run all members have to reach the same one.
+        if simulation.areClientsPaused { return }
+        guard simulation.network.roll(0.5) else { return monitor?.checkPeriodically() ?? () }
+        monitor?.checkCompactions(member.running?.services.compactionHashes.hashes ?? [])
+    }
+
+    // MARK: TaskHost
+
+    var now: Instant { simulation.clock(member) }
+    var isStopping: Bool { member.process !== self }
+
+    func request(_ request: HostRequest, _ finish: @escaping (HostResponse) -> Void) {
+        if simulation.settings.bug == .keepFormerSelf, case .changeMembers(.removeFormerSelf) = request {
+            return finish(.applied(.failure(.timeout)))
+        }
+        simulation.request(request, of: member, then: finish)
+    }
+
+    func post(_ event: MemberEvent) {
+        if case .propose(.alarm(let alarm)) = event {
+            simulation.checking { () throws(Violation) in try simulation.raised(alarm, by: member) }
+        }
+        member.post(event)
+        simulation.scheduleIteration(member)
+    }
+
+    func standings(of members: [ListedMember], _ done: @escaping (StandingRound) -> Void) {
+        simulation.askForStandings(of: members, by: member, end: done)
+    }
+
+    func send(_ request: JoinRequest, to voter: ListedMember, _ done: @escaping (JoinAnswer?) -> Void) {
+        simulation.send(request, to: voter, of: state.membership.clusterID, from: member, end: done)
+    }
+
+    func hashes(at revision: Int64, of members: [ClusterMember], _ done: @escaping ([HashOutcome]) -> Void) {
+        simulation.askForHashes(at: revision, of: members, by: member, end: done)
+    }
+
+    func localMemberWasRemoved() {
+        simulation.checking { () throws(Violation) in
+            guard member.marks.wasVoter, !member.marks.isGivenUp else { return }
+            throw Violation(checker: "healing", text: "the voter \(member.name) has its log, but is removed")
+        }
+        keeper?.removed()
+        end()
+    }
+
+    private func end() {
+        if (try? member.files.note()) == .superseded {
+            simulation.checking { () throws(Violation) in try simulation.checkers.histories.deletesLog(of: member.id) }
+        }
+        simulation.shutDown(member)
+    }
+
+    func report(_ notice: KeeperNotice) {
+        switch notice {
+        case .superseded:
+            simulation.counts.supersededLearners += 1
+            simulation.reached("starts afresh", by: member)
+            end()
+        case .gateOpens: simulation.reached("opens its gate", by: member)
+        case .asksForPromotion: simulation.reached("asks for its promotion", by: member)
+        case .proposes(let change, let asker): simulation.reached("proposes \(change.label) for \(asker.name)", by: member)
+        case .applied(let change, let asker):
+            if case .removeFormerSelf = change { simulation.counts.removals += 1 }
+            if case .removeSilentLearner = change { simulation.counts.evictedLearners += 1 }
+            if case .promote = change { simulation.counts.promotions += 1 }
+            simulation.reached("has applied \(change.label) for \(asker.name)", by: member)
+        case .olderCopiesAreObsolete: _ = try? member.files.removeOlderCopies()
+        default: simulation.record("\(member.name) \(notice)")
+        }
+    }
+
+    func report(_ notice: HashCheckNotice) {
+        if case .checked = notice { simulation.counts.hashChecks += 1 }
+    }
+}
+
+extension Doorkeeper.Change {
+    fileprivate var label: String {
+        switch self {
+        case .addLearner: "the addition"
+        case .promote: "the promotion"
+        case .removeFormerSelf: "the removal of a former self"
+        case .removeSilentLearner: "the removal of a silent learner"
+        }
+    }
+}

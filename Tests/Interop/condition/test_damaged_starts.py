@@ -1,0 +1,63 @@
+"""What a start does with a damaged database, and beside one."""
+
+import re
+
+from boltfile import database
+from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
+from harness import wait_for
+from support.members import RIGHT, automatic, call, findings, overwrite, voters, wait_remedy, wait_served
+
+INITIAL_CHECK = ["--feature-gates", "InitialCorruptCheck=true"]
+
+
+def test_a_flipped_index_without_a_checksum_does_not_replace_the_log(tmp_path):
+    with automatic(tmp_path) as cluster:
+        sound, _, victim = cluster.members
+        sound.put("k", RIGHT)
+        wait_served(*cluster.members)
+        before = voters(sound)
+        victim.stop()
+        (victim.directory / "member/key-index").unlink()
+        contents = bytearray(database(victim.directory).read_bytes())
+        for match in re.finditer(b"consistent_index", bytes(contents)):
+            contents[match.end() + 6] ^= 0x10
+        database(victim.directory).write_bytes(contents)
+        victim.start(wait=False)
+        sound.put("later", "1")
+        wait_for(lambda: call(victim, "kv/range", key="bGF0ZXI=").get("count") == "1")
+        wait_served(victim)
+        assert voters(sound) == before and len(list(victim.directory.glob("member/db.damaged-*"))) == 1
+
+
+def test_a_member_that_only_its_flag_keeps_from_starting_says_so(tmp_path):
+    with Cluster(tmp_path, extra=[*QUICK_ELECTIONS, *NO_REPAIR]) as cluster:
+        sound, *victims = cluster.members
+        sound.put("k", RIGHT)
+        wait_served(*cluster.members)
+        # Without these two there is no quorum, so neither could be replaced.
+        for victim in victims:
+            victim.stop()
+            with database(victim.directory).open("r+b") as file:
+                file.write(b"\xff" * 8192)
+            victim.start(wait=False)
+            assert victim.process.wait(60) == 1
+            flag = re.search(r"without (--[\w=-]+)", wait_remedy(victim, "restart this member"))[1]
+            victim.extra = [word for word in victim.extra if word != flag]
+        for victim in victims:
+            victim.start(wait=False)
+        wait_served(*cluster.members)
+
+
+def test_a_damaged_member_keeps_no_sound_one_from_passing_the_initial_check(tmp_path):
+    with Cluster(tmp_path, extra=[*QUICK_ELECTIONS, *NO_REPAIR]) as cluster:
+        first, second, victim = cluster.members
+        first.put("k", RIGHT)
+        wait_served(*cluster.members)
+        victim.stop()
+        overwrite(database(victim.directory))
+        victim.start()
+        wait_for(lambda: not call(victim, "kv/range", key="aw==") and "database-damaged" in findings(victim))
+        second.stop()
+        second.extra = [*second.extra, *INITIAL_CHECK]
+        second.start()
+        assert "found different hash values" in second.log() and "initial corruption checking passed" in second.log()
