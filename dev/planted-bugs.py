@@ -442,7 +442,7 @@ BUGS = [
         text="if sums.stateID == reader.stateID {",
         replacement="if sums.stateID == reader.stateID || PLANTED {",
         checker="doubt",
-        first_seed=1,
+        first_seed=158,
         flags=HARM,
     ),
     Bug(
@@ -452,7 +452,7 @@ BUGS = [
         text="case .giveCopy: isUnsuspected && isConfirmed",
         replacement="case .giveCopy: isUnsuspected && (isConfirmed || PLANTED)",
         checker="state equality",
-        first_seed=1,
+        first_seed=179,
         flags=HARM,
     ),
     Bug(
@@ -463,7 +463,7 @@ BUGS = [
         replacement="if !PLANTED { try view.check(bounds, pageSize: pageSize) }",
         checker="durability",
         first_seed=1,
-        flags=HARM,
+        flags=("--joining", "damagedBranch"),
     ),
     Bug(
         name="sendUncheckedFile",
@@ -473,7 +473,7 @@ BUGS = [
         replacement="{ if PLANTED { checkedSnapshots.append(snapshot) } else { run(snapshot.check, before: .follower(snapshot)) } }",
         checker="state equality",
         first_seed=1,
-        flags=HARM,
+        flags=("--joining", "damagedLeader"),
     ),
     Bug(
         name="forgetUnreadableSector",
@@ -482,7 +482,7 @@ BUGS = [
         text="guard try files.exists(readFailureMark) else",
         replacement="guard try files.exists(readFailureMark), !PLANTED else",
         checker="healing",
-        first_seed=1,
+        first_seed=104,
         flags=HARM,
     ),
     Bug(
@@ -493,7 +493,7 @@ BUGS = [
         replacement="case .checkFiles: if !PLANTED { try log.checkFiles() }",
         checker="durability",
         first_seed=1,
-        flags=HARM,
+        flags=("--joining", "deletedLog"),
     ),
     Bug(
         name="replaceDisputedMember",
@@ -508,12 +508,12 @@ BUGS = [
     Bug(
         name="blameFollowerDespiteDamage",
         description="A leader that knows of its own damage raises CORRUPT for another member.",
-        file="../EtcdMemberTasks/CorruptionMonitor.swift",
-        text="guard id == host.localID || member.condition.allows(.vouch) else",
-        replacement="guard id == host.localID || member.condition.allows(.vouch) || PLANTED else",
+        file="../EtcdCondition/Condition.swift",
+        text="case .vouch: damage == nil &&",
+        replacement="case .vouch: (damage == nil || PLANTED) &&",
         checker="repair",
         first_seed=1,
-        flags=HARM,
+        flags=("--joining", "damagedLeader"),
     ),
 ]
 

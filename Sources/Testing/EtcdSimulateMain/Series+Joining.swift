@@ -8,6 +8,12 @@ extension Series {
             Series("a first installation that is interrupted at any step gives one cluster", interruptions),
             Series("members that lose their disks at random keep every promise, and heal", lostDisks),
             Series("harm to any file of any member gives no wrong answer, and the remedies lead to a healthy cluster", harm),
+            Series("commits do not make a damaged branch page worse") { findings in
+                for seed in UInt64(1)...20 { findings.run(JoiningPlan.script(.damagedBranch).settings(seed: seed)) }
+            },
+            Series("a damaged leader sends no snapshot, and blames nobody") { findings in
+                for seed in UInt64(1)...10 { findings.run(JoiningPlan.script(.damagedLeader).settings(seed: seed)) }
+            },
             Series("a voter with a damaged log that a recovery has removed joins again once its directory is deleted") { findings in
                 for seed: UInt64 in [600_340_595, 700_000_705] { findings.run(JoiningPlan.random.settings(seed: seed)) }
             },

@@ -137,7 +137,9 @@ package struct SimulationSettings: Sendable {
         self.seed = seed
     }
 
-    var harmsFiles: Bool { joining == .harm || joining == .script(.outvotedSoundMember) }
+    var harmsFiles: Bool {
+        [.harm, .script(.outvotedSoundMember), .script(.damagedBranch), .script(.deletedLog), .script(.damagedLeader)].contains(joining)
+    }
     var hasDamage: Bool { damage != nil || harmsFiles }
 
     /// In some runs with damaged keys, members answer like an earlier release, so that hashes have to decide.

@@ -36,7 +36,6 @@ struct QueryInTransit {
 
 extension Simulation {
     private static let databasePath = "d/member/snap/db"
-    private static let pageBytes = 4096
     /// The tokens of requests for copies are above those of the simulator's other requests.
     private static let firstQueryToken: UInt64 = 1 << 32
 

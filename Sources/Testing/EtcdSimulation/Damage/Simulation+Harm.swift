@@ -38,7 +38,7 @@ extension Violation {
 }
 
 extension Simulation {
-    private static let pageBytes: Int = 4096
+    static let pageBytes: Int = 4096
 
     private static let settingNames: [String] = [
         "authEnabled", "authRevision", "consistent_index", "term", "finishedCompactRev", "scheduledCompactRev",
@@ -67,24 +67,6 @@ extension Simulation {
         try run(until: faultsEnd)
         // Only a start reads the log.
         for member in members where member.marks.hasUnreadDamage && member.isRunning { shutDown(member) }
-    }
-
-    func outvoteSoundMember() throws(Violation) {
-        try run(until: now + .milliseconds(3000))
-        let sound: SimulatedMember = members[0]
-        for member in members.dropFirst() {
-            shutDown(member)
-            noteDamage(of: member)
-            member.disk.lose(SimulatedMember.directory.keyIndex, keepsName: false)
-            for offset in offsets(of: "value-", member) {
-                _ = member.disk.flipBit(of: SimulatedMember.directory.database, at: UInt64(offset), bit: 0)
-            }
-        }
-        // No later write may hide the wrong values.
-        areClientsPaused = true
-        try operate()
-        try run(until: now + .milliseconds(30_000))
-        try require("the sound member is disputed, and has its data", sound.state?.finding?.code == .dataDisputed && counts.repairs == 0)
     }
 
     private func harmAtRandom() {
@@ -151,7 +133,7 @@ extension Simulation {
         }
     }
 
-    private func expectStop(of member: SimulatedMember) {
+    func expectStop(of member: SimulatedMember) {
         later(on: member, after: .milliseconds(3000)) {
             throw Violation(checker: "durability", text: "\(member.name) goes on acknowledging entries, but its log is deleted")
         }

@@ -50,6 +50,12 @@ package enum JoiningPlan: Sendable, Equatable {
         case silentLearner
         /// Two of three lose their checksums, and get the same wrong values. No advice may give up the third one's data.
         case outvotedSoundMember
+        /// A bit flips in a key of a branch page, and the member cannot repair itself. Its commits must not make that worse.
+        case damagedBranch
+        /// The log of a running member is deleted.
+        case deletedLog
+        /// The leader's values change just as a new member needs its snapshot, and as it compares hashes.
+        case damagedLeader
     }
 
     /// Reads the value of `simulate --joining`.
@@ -82,6 +88,8 @@ package enum JoiningPlan: Sendable, Equatable {
             settings.setup = ClusterSetup(isAutomatic: !oneIn(4), hasReplica: oneIn(3), repairsDatabase: !oneIn(5), checksHashes: oneIn(3))
             if oneIn(2) { settings.tokenKind = oneIn(2) ? .simple : .signed }
         case .script(.outvotedSoundMember): settings.setup.repairsDatabase = seed % 2 == 1
+        case .script(.damagedBranch): settings.clients = 5
+        case .script(.damagedLeader): (settings.clients, settings.setup) = (5, ClusterSetup(repairsDatabase: true, checksHashes: true))
         case .script(.twoOfFive), .script(.silentLearner): settings.members = 5
         default: break
         }

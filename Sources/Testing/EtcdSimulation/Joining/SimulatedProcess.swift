@@ -17,7 +17,7 @@ final class SimulatedProcess: TaskHost {
 
     let state: MemberState
     private(set) var keeper: MembershipKeeper?
-    private var monitor: CorruptionMonitor?
+    private(set) var monitor: CorruptionMonitor?
     private unowned let simulation: Simulation
     private unowned let member: SimulatedMember
 

@@ -41,8 +41,8 @@ extension Simulation {
         case .script(let script):
             try wait("all members are voters, and have served") { isWhole && lastAcknowledged > 0 }
             try play(script)
-            // Only a restore from the outvoted member would help.
-            if script == .outvotedSoundMember { return }
+            // These end with damage that only an operator could mend.
+            if script == .outvotedSoundMember || script == .damagedBranch { return }
         }
         heal()
         guard try awaitHealing() else {
@@ -186,6 +186,9 @@ extension Simulation {
             loseDisk(of: leader)
         case .laggingSurvivor: try recoverLaggingVoter()
         case .outvotedSoundMember: try outvoteSoundMember()
+        case .damagedBranch: try damageBranch()
+        case .damagedLeader: try damageLeader()
+        case .deletedLog: try deleteLog()
         case .silentLearner:
             loseDisk(of: members[3])
             try wait("a learner has started") { members[3].isRunning }
