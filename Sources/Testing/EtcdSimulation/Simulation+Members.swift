@@ -119,8 +119,11 @@ extension Simulation {
             if settings.harmsFiles, member.hasDamage || member.marks.hasLostRecords, let damage = (error as? BootstrapError)?.damage {
                 record("\(member.name) does not start: \(error)")
                 member.marks.refusal = .damage(damage)
+                if damage == .log, !member.marks.hasLostRecords { joining.hasDatabaseCostLog = true }
                 return scheduleRestart(member)
             }
+            // Nothing tells a changed storage version from a real one.
+            if member.hasDamage, "\(error)".hasPrefix("cannot open \(SimulatedMember.directory.database): it") { throw .endOfPromise }
             // A changed digit can make the note look like that of a newer release. The error says to delete it.
             if member.marks.hasLostRecords, (try? member.files.note() == nil) == nil {
                 member.disk.lose(SimulatedMember.directory.standingNote, keepsName: false)
@@ -140,7 +143,11 @@ extension Simulation {
         let bootstrapped = try Bootstrap(chosen ?? bootstrapSettings(member), fileSystem: member.disk) { event in
             if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
             if case .databaseAheadOfLog = event { isAhead = true }
-            if case .distrustedDatabase = event { self.counts.distrustedDatabases += 1 }
+            if case .distrustedDatabase = event {
+                self.counts.distrustedDatabases += 1
+                // After the loss of its last entries, a member gives up a sound database, too.
+                if member.marks.hasLostRecords { member.harm.hasDamage = true }
+            }
         }.run()
         if isAhead, member.hasDamage, !hasSoundMajority(answering: chosen?.doubtPolicy) {
             record("\(member.name) believes a harmed database that is ahead of its log")

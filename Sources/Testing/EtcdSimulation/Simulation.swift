@@ -31,6 +31,7 @@ import EtcdMembership
 import EtcdRaft
 import EtcdReplica
 import EtcdSimulatedDisk
+import EtcdStateMachine
 
 /// One run.
 package final class Simulation {
@@ -226,6 +227,8 @@ package final class Simulation {
             let findings = member.state?.findings.map { " \($0.code.rawValue) (\($0.remedy.action))" }.joined() ?? ""
             return "\(member.name) \(status.role) term \(status.term) lead \(hexadecimal(status.lead)) commit \(status.commit) "
                 + "applied \(applied)\(member.isVoter ? "" : " learner")\(member.harm.isUnproven ? " unproven" : "")\(findings)"
+                + (member.harm.isUnchecked ? " unchecked" : "") + " of \(member.state?.membership.members.count ?? 0)"
+                + (member.state?.alarms.members.isEmpty == false ? " alarm" : "")
         }.joined(separator: "; ")
     }
 }

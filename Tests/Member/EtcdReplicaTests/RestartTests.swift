@@ -4,6 +4,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership
@@ -257,6 +258,37 @@ struct RestartConfigurationTests {
         try directory.write()
         _ = try StartedMember(directory.disk, campaigns: false).stop()
         #expect(try WriteAheadLog.validSnapshots(directory.disk, "d/member/wal").last?.index == 153)
+    }
+
+    @Test("a database with another term than a committed entry is damaged, and does not replace the log")
+    func flippedTerm() throws {
+        var directory = WrittenDirectory()
+        for id in MemberID(1)...3 { directory.logAddition(id) }
+        directory.members = [1, 2].map { WrittenDirectory.member($0) }
+        (directory.applied, directory.appliedTerm) = (2, 5)
+        let error = #expect(throws: BootstrapError.self) { _ = try directory.start() }
+        #expect(error?.damage == .database)
+    }
+
+    @Test("a database with keys and without a log is set aside, even if it has lost its index")
+    func usedDatabase() throws {
+        let (disk, layout) = (SimulatedDisk(seed: 1), DataDirectory("d"))
+        try disk.createDirectory(layout.snapshots, mode: 0o700)
+        let settings = BootstrapSettings(
+            name: "m1", directory: layout, initialMembers: [], token: "", isNewCluster: false, forcesNewCluster: false, electionTicks: 10,
+            preVote: true, snapshotCount: 100, catchUpEntries: 10, quotaBytes: 0, learnersMax: 1, minimumLeaseTTL: 2, seed: 1,
+            unsafeNoSync: false)
+        for hasKeys in [false, true] {
+            let database = try Database.open(layout.database, fileSystem: disk, options: DatabaseOptions())
+            let transaction = try database.beginWrite()
+            let bucket = try transaction.createBucketIfMissing(Bucket.key.name)
+            if hasKeys { try bucket.put("a", "b") }
+            try transaction.commit()
+            database.close()
+            guard case .searching(let damage) = try MemberFiles(layout, disk).start(settings, didSetAside: { _ in }, bootstrap: { _ in })
+            else { return #expect(Bool(false), "the member does not search") }
+            #expect((damage != nil) == hasKeys)
+        }
     }
 
     @Test("a configuration change that was refused when it was applied has no effect")

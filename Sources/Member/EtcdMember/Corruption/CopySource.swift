@@ -20,7 +20,7 @@ final class CopySource {
     func answer(_ request: CopyRequest) -> CopyAnswer {
         let localID = member.settings.services.memberID
         guard request.from != localID, member.membership.member(request.from) != nil else { return .stranger }
-        guard member.condition.allows(.giveCopy) else { return member.condition.isUnsuspected ? .unconfirmed : .damaged }
+        guard member.condition.allows(.giveCopy) else { return member.condition.allows(.vouch) ? .unconfirmed : .damaged }
         guard let indexMin = request.indexMin else { return .ready }
         let isSending = member.replica.isSending(to: request.from)
         // A member that has got its copy asks no more.

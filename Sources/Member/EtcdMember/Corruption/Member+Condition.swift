@@ -62,7 +62,9 @@ extension Member {
 
     /// Whether the member waits for this leader's snapshot. It will never get one, and so can neither lead nor give a copy.
     private func isStranded(_ id: MemberID) -> Bool {
-        guard state.isLeader, !state.condition.allows(.copyFile), let next = state.replica.consensus.fullStatus.progress[id]?.next else {
+        guard state.isLeader, !state.condition.allows(.copyFile), state.activeSince(id) != nil,
+            let next = state.replica.consensus.fullStatus.progress[id]?.next
+        else {
             return false
         }
         return next < state.replica.consensus.window.first

@@ -93,6 +93,7 @@ extension Bootstrap {
         // The floor comes first, because the database may be the only sign that the log has lost entries.
         try save(floor)
         do throws(FileError) {
+            guard try fileSystem.exists(settings.databasePath) else { return }
             let index: LogIndex = try storedIndex()
             try keyIndexFile.forget(through: 0)
             record(.distrustedDatabase(path: try repairFiles.keepDatabase(index: index)))

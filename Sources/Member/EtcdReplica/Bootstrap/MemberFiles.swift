@@ -74,7 +74,11 @@ package struct MemberFiles: Sendable {
     private var hasUsedDatabase: Bool {
         get throws(FileError) {
             guard try files.exists(directory.database) else { return false }
-            if let index = storedConsistentIndex { return index != 0 }
+            // Damage can hide the index, and a new member must not begin with what is left.
+            let isUsed: Bool? = readDatabase { reader in
+                try StoredMeta(reader).consistentIndex != 0 || !reader.check().isEmpty || reader.hasKeys
+            }
+            if let isUsed { return isUsed }
             guard let file = try? files.open(directory.database, .read) else { return true }
             defer { file.close() }
             return (try? Database.isUninitialized(file, file.size(), DatabaseOptions())) != true
@@ -82,14 +86,16 @@ package struct MemberFiles: Sendable {
     }
 
     /// Nil if the database cannot be read.
-    package var storedConsistentIndex: UInt64? {
+    package var storedConsistentIndex: UInt64? { readDatabase { try StoredMeta($0).consistentIndex } }
+
+    private func readDatabase<Value>(_ body: (ReadTransaction) throws -> Value) -> Value? {
         var options = DatabaseOptions()
         options.readOnly = true
         guard (try? directory.checkMarkedDatabase(files)) != nil,
             let database = try? Database.open(directory.database, fileSystem: files, options: options)
         else { return nil }
         defer { database.close() }
-        return (try? StoredMeta(database.beginRead()))?.consistentIndex
+        return try? body(database.beginRead())
     }
 
     /// Whether the operator has deleted the data. A mount point can only be emptied.
@@ -135,4 +141,13 @@ package struct MemberFiles: Sendable {
 
     package func newestCopy() throws(FileError) -> String? { try directory.newestCopy(files) }
     package func removeOlderCopies() throws(FileError) -> [String] { try directory.removeOlderCopies(files) }
+}
+
+extension ReadTransaction {
+    fileprivate var hasKeys: Bool {
+        get throws(BBoltError) {
+            var cursor = try bucket(Bucket.key.name)?.cursor()
+            return try cursor?.first() == true
+        }
+    }
 }

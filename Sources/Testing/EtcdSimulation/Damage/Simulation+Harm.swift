@@ -205,6 +205,11 @@ extension Simulation {
     /// Whether most voters have loaded damage that no checksum covered. They may confirm each other, and outvote a sound member.
     var mayHaveWrongMajority: Bool { 2 * members.count { $0.harm.isUnproven && $0.isVoter } > newestMembership?.voters.count ?? .max }
 
+    var needsBackup: Bool {
+        let voters: [SimulatedMember] = members.filter { newestMembership?.member($0.id)?.isLearner == false }
+        return isStranded || joining.hasDatabaseCostLog && 2 * voters.count(where: \.isRunning) <= voters.count
+    }
+
     /// Whether every sound voter needs a snapshot, which no damaged member sends. Only a backup helps then.
     var isStranded: Bool {
         let voters: [SimulatedMember] = members.filter {

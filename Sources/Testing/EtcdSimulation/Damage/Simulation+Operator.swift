@@ -46,13 +46,11 @@ extension Simulation {
         switch finding.remedy.action {
         case .replace, .addReplicaAgain: return try replace(member, for: finding)
         case .compare, .compareMembers, .compareLeases, .setPasswords:
-            // A person can tell whose data are right.
-            guard member.harm.isWrong, !member.marks.isGivenUp else {
-                return member.marks.isGivenUp ? try replace(member, for: finding) : false
-            }
-            guard repairsDatabase(member) else { return try replace(member, for: finding) }
-            try checkGivingUp(member, for: finding)
-            moveDatabaseAway(of: member)
+            // A person can tell whose data are right. In the scripts, the operator gets no further than that.
+            guard settings.joining == .harm, let wrong = ([member] + members).first(where: \.harm.isWrong) else { return false }
+            guard repairsDatabase(wrong), !wrong.marks.isGivenUp else { return try replace(wrong, for: finding) }
+            try checkGivingUp(wrong, for: finding)
+            moveDatabaseAway(of: wrong)
             return true
         case .repairKeys, .repairOthers, .restoreBackup, .restoreDatabase:
             guard hasSoundVoter(besides: member), !isStranded else { return false }
@@ -78,6 +76,7 @@ extension Simulation {
 
     func moveDatabaseAway(of member: SimulatedMember) {
         counts.settledDisputes += 1
+        member.harm.isWrong = false
         crash(member, "an operator moves its database away")
         member.disk.lose(SimulatedMember.directory.database, keepsName: false)
     }
@@ -121,7 +120,7 @@ extension Simulation {
             loseDisk(of: member)
             (member.marks.isAdded, member.marks.isHeld) = (true, true)
         }
-        guard member.marks.isAdded, !member.marks.isGivenUp else { return }
+        guard member.marks.isAdded else { return }
         guard let new = membership.members.first(where: { $0.peerURLs == [member.peerURL] }),
             checkers.histories.isUnused(new.id) || new.id == member.id
         else {

@@ -25,7 +25,8 @@ extension Simulation {
             leasesAndMembers: leasesAndMembersDigest(state))
         if member.harm.hasDamagedCopy, !state.condition.isConfirmed { member.harm.isUnproven = true }
         guard member.harm.isUnproven else { return try checkers.summaries.check(summary, at: index, member.id) }
-        member.harm.claims.append((index, summary, state.condition.isConfirmed && state.condition.isUnsuspected))
+        member.harm.claims.append(
+            (index, summary, state.condition.isConfirmed && state.condition.isUnsuspected && state.condition.mismatch == nil))
     }
 
     /// Ends the exception for a member whose state has proved right. One with a wrong state must know that it may be wrong.

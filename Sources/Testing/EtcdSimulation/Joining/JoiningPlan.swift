@@ -146,6 +146,8 @@ struct SimulatedJoining {
     var haveClientsBegun = false
     /// Whether the history that clients know has ended, because all its voters have lost their disks.
     var isHistoryLost = false
+    /// Whether a member with a sound log has given it up, because the position in its harmed database contradicts it.
+    var hasDatabaseCostLog = false
     /// The administrator's token that a member has refused the operator.
     var refusedToken: String?
     /// What happens at each `Event.joining`.

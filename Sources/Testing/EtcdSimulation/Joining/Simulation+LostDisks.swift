@@ -47,7 +47,7 @@ extension Simulation {
         heal()
         guard try awaitHealing() else {
             guard plan == .harm else { return }
-            if isStranded { throw .endOfPromise }
+            if needsBackup { throw .endOfPromise }
             throw Violation(checker: "healing", text: "a majority had its files, but only a restore would help: \(summary)")
         }
         let healedAt = now
@@ -286,7 +286,7 @@ extension Simulation {
             if !callOperator() { return false }
             givenUp.formUnion(members.flatMap(\.lostVoters))
         }
-        if isStranded { return false }
+        if needsBackup { return false }
         throw Violation(checker: "healing", text: "not all members are voters: \(summary)")
     }
 

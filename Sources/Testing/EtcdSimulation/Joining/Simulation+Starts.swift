@@ -76,6 +76,7 @@ extension Simulation {
             guard member.marks.isSpoilt || member.marks.hasLostRecords || member.hasDamage else {
                 throw Violation(checker: "healing", text: "\(member.name) gives up sound files: \(damage)")
             }
+            if !member.marks.isSpoilt, !member.marks.hasLostRecords { joining.hasDatabaseCostLog = true }
             member.marks.isSpoilt = true
         case .staysOut:
             guard member.marks.isGivenUp else {
