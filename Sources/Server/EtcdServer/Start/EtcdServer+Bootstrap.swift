@@ -19,7 +19,9 @@ extension EtcdServer {
         } catch {
             // An error in the flags is not logged here, because the bootstrap has not begun.
             if !"\(error)".hasPrefix("error setting up initial cluster") {
-                let finding = (error as? BootstrapError)?.damage?.finding(cause: "\(error)", Circumstances(configuration))
+                // With force, the operator wants these data, and the remedies would take others.
+                let damage = configuration.cluster.forceNewCluster ? nil : (error as? BootstrapError)?.damage
+                let finding = damage?.finding(cause: "\(error)", Circumstances(configuration))
                 logger.error("bootstrap failed", [.error(error)] + (finding?.fields ?? []))
             }
             throw error
