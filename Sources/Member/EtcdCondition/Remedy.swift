@@ -137,7 +137,9 @@ extension Remedy.Action {
         case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
         case .repairKeys: "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`"
         case .repairOthers: "The other voters are damaged, too: follow their findings first. If no database opens, restore a backup"
-        case .restoreBackup: "Stop all members, restore a backup as a cluster of one, and start this member on the new directory"
+        case .restoreBackup:
+            "First move member/snap/db away and start this member, which builds it again if its log is complete. If it refuses, stop all "
+                + "members, restore a backup as a cluster of one, and start this member on the new directory"
         case .restoreDatabase: "Stop all members, restore the database as a cluster of one, and start this member on the new directory"
         }
     }

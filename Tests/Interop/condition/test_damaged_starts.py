@@ -61,3 +61,17 @@ def test_a_damaged_member_keeps_no_sound_one_from_passing_the_initial_check(tmp_
         second.extra = [*second.extra, *INITIAL_CHECK]
         second.start()
         assert "found different hash values" in second.log() and "initial corruption checking passed" in second.log()
+
+
+def test_the_only_member_is_first_told_what_loses_nothing(tmp_path):
+    with Cluster(tmp_path, ("ours",), QUICK_ELECTIONS) as cluster:
+        (member,) = cluster.members
+        member.put("k", RIGHT)
+        member.stop()
+        database(member.directory).write_bytes(b"x" * 32768)
+        member.start(wait=False)
+        assert member.process.wait(60) == 1
+        path = re.match(r"first move (\S+) away", wait_remedy(member, "restore a backup"))[1]
+        (member.directory / path).rename(tmp_path / "damaged.db")
+        member.start()
+        wait_served(member)

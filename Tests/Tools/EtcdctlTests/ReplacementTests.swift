@@ -80,7 +80,7 @@ struct ReplacementTests {
         all[2].status.errors = ["memberID:2  alarm:CORRUPT", "memberID:3 alarm:NOSPACE "]
         #expect(Set(KnownDamage(all).reasons.keys) == [1, 2])
         #expect(objection(all) == nil)
-        #expect(objection([all[0]])?.hasSuffix("Restore a backup") == true)
+        #expect(objection([all[0]])?.contains("Restore a backup only if etcdutl repair-keys") == true)
     }
 
     @Test("a member's own status shows its damage, and no other trouble counts as damage")
@@ -91,6 +91,14 @@ struct ReplacementTests {
         #expect(reason("alarm:CORRUPT ")?.hasSuffix("can mean any member") == true)
         #expect(reason("the database file is damaged: page 4")?.hasPrefix("member a reports damage") == true)
         #expect(reason("its keys at revision 4 differ from those of a majority") != nil)
+    }
+
+    @Test("no voter is removed first while the learner of another replacement has not started")
+    func oneAtATime() {
+        let voters = (1...3).map { member($0, "m\($0)", "http://m\($0)") }
+        let (waiting, replica) = (member(9, "", "http://new", isLearner: true), member(8, "r", "http://r", isLearner: true))
+        #expect(MemberReplacement.obstacle(toRemoving: voters[0], voters + [waiting])?.hasSuffix("etcdctl member remove 9") == true)
+        #expect(MemberReplacement.obstacle(toRemoving: voters[0], voters + [replica]) == nil)
     }
 
     @Test("only an even number of voters has a free place")

@@ -69,10 +69,20 @@ struct MemberReplacement {
         guard !damaged.isEmpty else { return nil }
         let reasons = damaged.compactMap { damage.reasons[$0.member.id] }.joined(separator: "; ")
         let sound = Self.soundVoters(damage, reports)
-        if sound.isEmpty { return "\(reasons). No sound member responds from which the new one could get its data. Restore a backup" }
+        if sound.isEmpty {
+            return "\(reasons). No sound member responds from which the new one could get its data. Restore a backup only if "
+                + "etcdutl repair-keys cannot mend one, because that loses no write"
+        }
         // A sound copy is not given up while others are damaged.
         guard sound.contains(where: { $0.member.id == old?.id }) else { return nil }
         return "\(reasons). Replace the damaged members first, because the new member could get their data"
+    }
+
+    /// Why a voter must not be removed before its successor is added; nil if it may. The cluster may have no place for a second learner.
+    static func obstacle(toRemoving old: Etcdserverpb_Member, _ members: [Etcdserverpb_Member]) -> String? {
+        guard !old.isLearner, let waiting = members.first(where: { $0.isLearner && $0.name.isEmpty }) else { return nil }
+        return "the learner \(hex(waiting.id)) at \(waiting.peerUrls.joined(separator: ",")) has not started yet. Nothing was removed. "
+            + "Replace one member at a time: finish that replacement, or run etcdctl member remove \(hex(waiting.id))"
     }
 
     /// The voters that respond and have no known damage.
@@ -198,6 +208,7 @@ enum ReplaceCommand {
         try await avoidDamage(damage, reports, replacement, old: member, context)
         await avoid(member, members, context)
         if let reason {
+            if let obstacle = MemberReplacement.obstacle(toRemoving: member, members) { throw CommandExit(ExitCode.error, obstacle) }
             Terminal.out("\(reason). It is removed first, because the new member takes its address.\n")
             await RemovalNote(name: replacement.name).write(context)
             try await remove(member, context)
@@ -337,6 +348,7 @@ enum ReplaceCommand {
             }
             guard let old, wasAway, error.message == EtcdError.unhealthy.message else { throw failed(error) }
             try await checkOthers(than: old, members, context)
+            if let obstacle = MemberReplacement.obstacle(toRemoving: old, members) { throw CommandExit(ExitCode.error, obstacle) }
             Terminal.out("Member \(hex(old.id)) does not respond. It is removed first.\n")
             await RemovalNote(name: replacement.name).write(context)
             // Tries the removal only once. If it were repeated until all members are connected, the cluster would even permit the
