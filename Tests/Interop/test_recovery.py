@@ -260,7 +260,11 @@ def test_a_removal_by_the_command_is_told_from_a_wrong_name(tmp_path):
         harness.wait_for(lambda: "damaged" in str(cluster.status(old, timeout=30).get("errors")), 120)
         # A cluster takes only one learner, so this one interrupts the command after the removal.
         cluster.lead(other)
-        cluster.add("ours", learner=True, start=False)
+        waiting = cluster.add("ours", learner=True, start=False)
+        refused = command(other, *words)
+        assert "Removed member" not in refused.stdout and "has not started yet. Nothing was removed" in refused.stderr
+        waiting.start()
+        harness.wait_for(lambda: all(one.get("name") for one in other.post("/v3/cluster/member/list", {})[1]["members"]))
         stopped = command(other, *words)
         assert "Removed member" in stopped.stdout and "too many learner" in stopped.stderr, stopped.stdout + stopped.stderr
         learner, = (one for one in other.post("/v3/cluster/member/list", {})[1]["members"] if one.get("isLearner"))
