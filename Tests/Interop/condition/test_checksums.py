@@ -42,6 +42,24 @@ def test_after_a_power_failure_only_the_log_explains_that_authentication_is_off(
             wait_served(member.start())
 
 
+def test_after_a_power_failure_only_the_log_explains_a_compaction(tmp_path):
+    with Member(tmp_path / "m") as member:
+        for _ in range(8):
+            member.put("k", RIGHT)
+        etcdctl(member, "compaction", "--physical", "2")
+        commit(member, "the-first")
+        index = member.directory / "member/key-index"
+        size = index.stat().st_size
+        commit(member, "the-second")
+        member.kill()
+        os.truncate(index, size)
+        overwrite(database(member.directory), "scheduledCompactRev" + "\0" * 7 + "\2", "scheduledCompactRev" + "\0" * 7 + "\6")
+        member.start(wait=False)
+        assert member.process.wait(30) == 1 and "the log has no such compaction" in member.log_tail()
+        database(member.directory).unlink()
+        assert RIGHT in etcdctl(member.start(), "get", "k", "--rev=3").stdout
+
+
 def test_a_damaged_meta_page_blesses_no_value(tmp_path):
     with Member(tmp_path / "m") as member:
         member.put("k", RIGHT)

@@ -45,6 +45,7 @@ extension Bootstrap {
         do throws(BBoltError) {
             let holdsUsers = try keyIndex?.checkUnchangedBuckets(committer.beginRead(), scanned, in: settings.walDirectory, fileSystem)
             if holdsUsers == false { state.store.doubtUsers() }
+            try keyIndex?.checkCompaction(committer.beginRead(), in: settings.walDirectory, fileSystem)
         } catch {
             throw backendError(error)
         }

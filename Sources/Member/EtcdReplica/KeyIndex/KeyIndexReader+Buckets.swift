@@ -5,6 +5,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdFileIO
+import EtcdMVCC
 import EtcdMessages
 import EtcdRaftMessages
 import EtcdWAL
@@ -33,9 +34,34 @@ extension KeyIndexReader {
         // Even equal sums say nothing then: damage may have undone the change.
         return explained.isDisjoint(with: Bucket.authentication)
     }
+
+    /// Throws if the database names a compaction that nobody has asked for. The start would go on with it, and remove sound rows. One
+    /// changed revision makes the scheduled and the finished one differ, so the log is read only then.
+    func checkCompaction(_ reader: ReadTransaction, in walDirectory: String, _ fileSystem: any FileSystem) throws(BBoltError) {
+        let meta: StoredMeta = try StoredMeta(reader)
+        let (revision, applied): (Int64, LogIndex) = (
+            max(meta.scheduledCompactRevision, meta.finishedCompactRevision), meta.consistentIndex
+        )
+        guard meta.scheduledCompactRevision != meta.finishedCompactRevision, sums?.stateID != reader.stateID,
+            let known = compaction, known.revision < revision, known.applied <= applied,
+            let later = try? WriteAheadLog.inspect(fileSystem, walDirectory, after: known.applied).entries.prefix(while: {
+                $0.index <= applied
+            }),
+            later.count == applied - known.applied, later.last?.term ?? meta.term == meta.term,
+            !later.contains(where: { $0.mayCompact(at: revision) })
+        else { return }
+        throw .changed(path: reader.path, reason: "it is compacted at revision \(revision), but the log has no such compaction")
+    }
 }
 
 extension Entry {
+    fileprivate func mayCompact(at revision: Int64) -> Bool {
+        guard type == .normal, !data.isEmpty else { return false }
+        // Another release may have understood it.
+        guard let request = try? InternalRaftRequest(decoding: data) else { return true }
+        return if case .compaction(let compaction) = request.body { compaction.revision == revision } else { false }
+    }
+
     /// Those of users, roles and leases that this entry may change.
     fileprivate var changedBuckets: [Bucket] {
         guard type == .normal, !data.isEmpty else { return [] }

@@ -50,6 +50,12 @@ final class KeyIndexReader {
 
     var freePages: FreePages? { first.freePages }
 
+    /// The applied index and the compact revision of the state before the journal; nil if the file is damaged.
+    var compaction: (applied: LogIndex, revision: Int64)? {
+        var position = start
+        return position.read(file, isJournal: false).flatMap(Store.compactRevision(inIndex:)).map { (first.applied, $0) }
+    }
+
     /// Fills an empty store from the file, and from newer rows of the database.
     /// - Parameters:
     ///   - log: the member's whole log, with the checksum of the entry at `lastRequest`; nil if it cannot be read.

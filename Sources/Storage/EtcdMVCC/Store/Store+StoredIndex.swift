@@ -88,6 +88,9 @@ extension Store {
         return unchanged + rewound.leases
     }
 
+    /// - Parameter block: the first one of `encodeIndex`.
+    package static func compactRevision(inIndex block: Bytes) -> Int64? { block.withUnsafeBytes { IndexSummary($0) }?.compactRevision }
+
     /// Whether both stores have the same revisions of the same keys, apart from those that unfinished compactions will remove. For
     /// tests and the simulator.
     package func hasSameKeys(as other: borrowing Store) -> Bool {
