@@ -18,6 +18,7 @@ import test_tls
 from cluster import NO_REPAIR, Cluster, retry
 from harness import b64
 from processes import Faults
+from support.members import overwrite
 from test_cluster_care import corrupt
 
 CTL, UTL = os.environ.get("CTL_UNDER_TEST", ""), os.environ.get("UTL_UNDER_TEST", "")
@@ -258,23 +259,36 @@ def test_a_removal_by_the_command_is_told_from_a_wrong_name(tmp_path):
         old.environment = {"ETCD_AUTO_REPAIR": "false"}
         old.start()
         harness.wait_for(lambda: "damaged" in str(cluster.status(old, timeout=30).get("errors")), 120)
-        # A cluster takes only one learner, so this one interrupts the command after the removal.
         cluster.lead(other)
-        waiting = cluster.add("ours", learner=True, start=False)
-        refused = command(other, *words)
-        assert "Removed member" not in refused.stdout and "has not started yet. Nothing was removed" in refused.stderr
-        waiting.start()
-        harness.wait_for(lambda: all(one.get("name") for one in other.post("/v3/cluster/member/list", {})[1]["members"]))
-        stopped = command(other, *words)
-        assert "Removed member" in stopped.stdout and "too many learner" in stopped.stderr, stopped.stdout + stopped.stderr
-        learner, = (one for one in other.post("/v3/cluster/member/list", {})[1]["members"] if one.get("isLearner"))
-        assert other.post("/v3/cluster/member/remove", {"ID": learner["ID"]})[0] == 200
+        with subprocess.Popen([CTL, "--endpoints", other.endpoint, *words], stdout=subprocess.PIPE, text=True) as stopped:
+            assert any(line.startswith("Removed member") for line in stopped.stdout)
+            stopped.kill()
+        old.process.wait(60)
 
         check_wrong_name()
         with subprocess.Popen([CTL, "--endpoints", other.endpoint, *words], stdout=subprocess.PIPE, text=True) as repeated:
             assert any(line.startswith("ETCD_NAME") for line in repeated.stdout)
             repeated.kill()
         assert "leases" not in other.post("/v3/lease/leases", {})[1]
+
+
+def test_a_go_leader_survives_a_replacement_at_the_same_address(tmp_path):
+    """The old member refuses messages for the new one with status 403, which Go etcd takes for its own removal."""
+    with Cluster(tmp_path, ("ours", "go")) as cluster:
+        old, other = cluster.members
+        other.put("k", "sound-value")
+        cluster.wait_equal()
+        old.stop()
+        overwrite(boltfile.database(old.directory))
+        old.start()
+        harness.wait_for(lambda: "damaged" in str(cluster.status(old, timeout=30).get("errors")), 120)
+        cluster.lead(other)
+        words = [CTL, "--endpoints", other.endpoint, "member", "replace", old.name, f"--peer-urls={old.peer_url}"]
+        with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as replacement:
+            assert any(line.startswith("Added learner") for line in replacement.stdout)
+            replacement.kill()
+        assert old.process.poll() is not None and "mismatch member" not in old.log()
+        other.put("later", "v")
 
 
 @pytest.mark.parametrize("kind", ["ours", "go"])

@@ -88,13 +88,14 @@ def findings(member):
     return [line.split('"')[1] for line in lines if line.startswith("etcd_server_finding{") and line.endswith(" 1")]
 
 
-def paste(advice, at):
+def paste(advice, at, folder=None):
     """Begins to run the command at the end of the advice in a shell whose etcdctl talks to the member `at`."""
-    command = re.search(r"(?:^|: |and run )(etcd[cu]tl .*)", advice)[1]
+    command = re.search(r"(?:^|: |and run )((?:etcd[cu]tl|cp) .*)", advice)[1]
     path = f"{Path(harness.OURS).parent}:{os.environ['PATH']}"
     environment = {**harness.clean_environment(), "PATH": path, "ETCDCTL_ENDPOINTS": at.endpoint}
     return subprocess.Popen(
-        ["timeout", "90", "sh", "-c", command], env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        ["timeout", "90", "sh", "-c", command], env=environment, cwd=folder, text=True, stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT)
 
 
 def finish(process, code=0):

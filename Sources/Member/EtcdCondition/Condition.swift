@@ -48,6 +48,8 @@ package struct Condition: Sendable, Equatable {
     package private(set) var hasConfirmedRows: Bool = false
     package private(set) var hasConfirmedUsers: Bool = false
     package private(set) var awaitsCopy: Bool = false
+    /// Whether only the open file still has the database.
+    package private(set) var isUnlinked: Bool = false
     private var usability: Usability = .writable
     private var hasMissedEntry: Bool = false
     private var areUsersIncomparable: Bool = false
@@ -61,6 +63,9 @@ package struct Condition: Sendable, Equatable {
         case .damaged(let problem): found(problem, .writable)
         case .unloadable(let problem): found(problem, .nothing)
         case .unwritable(let problem): found(problem, .readable)
+        case .unlinked(let problem):
+            found(problem, .readable)
+            isUnlinked = true
         case .unappliable(let index, let problem):
             found(problem, .readable)
             unappliableIndex = unappliableIndex ?? index

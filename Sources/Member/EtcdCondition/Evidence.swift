@@ -33,6 +33,8 @@ package enum Evidence: Sendable, Equatable {
     case unloadable(String)
     /// A commit has met a damaged page, so the database accepts no more changes.
     case unwritable(String)
+    /// The same, because the open file is no longer in the data directory, and cannot be written back.
+    case unlinked(String)
     /// A damaged row decides the effect of this entry.
     case unappliable(LogIndex, String)
     /// Whether no row has a checksum that was made from the file and that no majority has confirmed since.

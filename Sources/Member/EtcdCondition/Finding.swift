@@ -1,7 +1,5 @@
 // A problem of a member or its cluster, as the log, the status page and the tools show it.
 
-package import EtcdBase
-
 package struct Finding: Sendable, Equatable {
     /// The raw values are in logs, on the wire and in the manual, and never change.
     package enum Code: String, Sendable, CaseIterable {
@@ -87,67 +85,5 @@ package struct Finding: Sendable, Equatable {
             }
         let doubt: String = code == .dataUndecided ? ", and no majority shows which are right" : ""
         self.init(code, cause: "its \(part) differ from those of other members\(doubt)", circumstances)
-    }
-}
-
-/// What decides about the remedy for a member, and what its commands need. Unknown values appear as placeholders in capitals.
-package struct Circumstances: Sendable, Equatable {
-    /// What the other voters could do for the member.
-    package enum Others: Sendable, CaseIterable {
-        /// The member is the only voter.
-        case absent
-        /// Nobody has asked them.
-        case unknown
-        /// Too few respond to remove the member, or to go on without it.
-        case tooFew
-        /// All are known to be damaged.
-        case damaged
-        case sound
-
-        /// - Parameters:
-        ///   - voters: the other voters.
-        ///   - isSilentVoter: whether the member counts for the quorum that has to remove it, but does not take part.
-        package init(_ voters: [(responds: Bool, isDamaged: Bool)], isSilentVoter: Bool = false) {
-            let hasQuorum: Bool = 2 * voters.count(where: \.responds) > voters.count + (isSilentVoter ? 1 : 0)
-            if voters.isEmpty {
-                self = .absent
-            } else if voters.allSatisfy(\.isDamaged) {
-                self = .damaged
-            } else {
-                self = hasQuorum && voters.contains { $0.responds && !$0.isDamaged } ? .sound : .tooFew
-            }
-        }
-    }
-
-    /// The paths on the member's machine. Empty ones are not set.
-    package struct Paths: Sendable, Equatable {
-        package var data: String = "DIRECTORY"
-        package var database: String = "DATABASE"
-        package var wal: String = ""
-        package var backup: String = ""
-        package var backupKey: String = ""
-
-        package init() {}
-    }
-
-    package var name: String
-    package var id: MemberID
-    package var peerURLs: [String]
-    package var others: Others
-    package var isReadReplica: Bool = false
-    /// Whether the member's own repair runs, or can still be expected.
-    package var repairsItself: Bool = false
-    package var cannotStart: Bool = false
-    /// Whether the member would start, and repair itself, without `--auto-repair=false`.
-    package var startsOnlyWithRepair: Bool = false
-    package var paths: Paths = Paths()
-    /// The newest revision of the keys.
-    package var revision: Int64?
-
-    package init(name: String, id: MemberID = 0, peerURLs: [String] = [], others: Others) {
-        self.name = name
-        self.id = id
-        self.peerURLs = peerURLs
-        self.others = others
     }
 }

@@ -5,6 +5,8 @@ package import EtcdBase
 package struct FindingReport: Sendable, Equatable {
     /// The field of a `Status` request that asks for all findings, and that of the response which has each as JSON.
     package static let statusField: Int = 1006
+    /// The field of that response which has the member's `--max-learners` as text.
+    package static let learnersMaxField: Int = 1007
 
     package var code: String
     package var isCritical: Bool

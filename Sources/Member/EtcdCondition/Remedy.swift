@@ -25,12 +25,17 @@ package struct Remedy: Sendable, Equatable {
         case enableRepair
         /// The finding ends when enough members of this release run.
         case awaitMembers
+        case startNewMember
+        /// A replacement would remove the member, and then fail.
+        case makePlace
         case replace
         /// `member replace` would give a read replica a vote.
         case addReplicaAgain
+        case saveOpenFile
         case repairKeys
         /// Damaged databases may still have newer writes than any backup.
         case repairOthers
+        case rebuildDatabase
         case restoreBackup
         /// Make a new cluster of the member's database.
         case restoreDatabase
@@ -54,16 +59,18 @@ package struct Remedy: Sendable, Equatable {
                 case (.repairOff, _): .enableRepair
                 case (.cannotRepair, _), (.dataUnconfirmed, _): .awaitMembers
                 case (.logInDoubt, _): .startVoters
+                case _ where circumstances.process == .neverStarted: .startNewMember
                 // Unlike a replacement, this needs no quorum without the member.
-                case _ where circumstances.startsOnlyWithRepair: .enableRepair
+                case _ where circumstances.process == .needsRepair: .enableRepair
                 case _ where circumstances.repairsItself: .wait
-                case (_, .sound), (_, .unknown): circumstances.isReadReplica ? .addReplicaAgain : .replace
+                case (_, .sound), (_, .unknown):
+                    circumstances.isReadReplica ? .addReplicaAgain : circumstances.hasLearnerPlace ? .replace : .makePlace
                 case (_, .tooFew), (.memberSilent, _): .startMembers
                 case (.dataDiffer, _): .compare
-                case (.databaseDamaged, _): .repairKeys
+                case (.databaseDamaged, _): circumstances.process == .holdsUnlinkedDatabase ? .saveOpenFile : .repairKeys
                 case (_, .damaged): .repairOthers
-                case (.databaseUnusable, _): .restoreBackup
-                case (.logDamaged, _): .restoreDatabase
+                case (.databaseUnusable, _): .rebuildDatabase
+                case (.logDamaged, _): circumstances.hasDatabase ? .restoreDatabase : .restoreBackup
                 }
         }
     }
@@ -80,38 +87,62 @@ package struct Remedy: Sendable, Equatable {
 
     package init(_ code: Finding.Code, _ circumstances: Circumstances) {
         action = Action(code, circumstances)
-        text = code == .memberSilent && action != .startMembers ? "Start it again. If it is lost for good, replace it" : action.text
+        text =
+            switch (code, action) {
+            case (.memberSilent, .replace), (.memberSilent, .addReplicaAgain): "Start it again. If it is lost for good, replace it"
+            case (.memberSilent, .makePlace): "Start it again. Only if it is lost for good: " + action.text.uncapitalized
+            default: action.text
+            }
         commands = circumstances.commands(for: action, code)
         loss = action.loss
         let script: String = commands.joined(separator: " && ")
         if circumstances.others == .unknown, action == .replace || action == .addReplicaAgain {
             var alone: Circumstances = circumstances
             alone.others = .absent
-            let start: String =
-                code == .logDamaged || circumstances.cannotStart ? "" : "start the member, so that it repairs itself. Otherwise, "
-            let steps: String = action == .replace ? script : "\(text.prefix(1).lowercased())\(text.dropFirst()): \(script)"
-            line =
-                start + "if the other members are sound and have a quorum: \(steps) ; without a sound member: \(Remedy(code, alone).line)"
+            let mayRepair: Bool = code != .logDamaged && circumstances.process == .stopped
+            let start: String = mayRepair ? "start the member, so that it repairs itself. Otherwise, " : ""
+            let steps: String = action == .replace ? script : "\(text.uncapitalized): \(script)"
+            // A running member is about to learn how the others are.
+            let otherwise: String = circumstances.process == .running ? "" : " ; without a sound member: \(Remedy(code, alone).line)"
+            line = start + "if the other members are sound and have a quorum: \(steps)" + otherwise
         } else if action == .replace, code != .memberSilent {
             // The command says the rest.
             line = script
         } else if action == .repairKeys {
-            line = "stop the member, and run " + script
+            line = (circumstances.process == .running ? "stop the member, and run " : "") + script
         } else {
             line =
-                text.prefix(1).lowercased() + text.dropFirst() + (loss.map { ". This may lose \($0)" } ?? "")
+                text.uncapitalized + (loss.map { ". This may lose \($0)" } ?? "")
                 + (script.isEmpty ? "" : ": " + script)
         }
     }
+
+    /// For a command that is about to give up a member with this finding.
+    /// - Returns: what to do instead; nil if the table advises the same, or would if the member did not repair itself.
+    package static func instead(ofGivingUp code: Finding.Code, _ given: Circumstances) -> Remedy? {
+        var circumstances: Circumstances = given
+        circumstances.repairsItself = false
+        let remedy: Remedy = Remedy(code, circumstances)
+        return circumstances.others == .sound && [.replace, .addReplicaAgain].contains(remedy.action) ? nil : remedy
+    }
+}
+
+extension String {
+    fileprivate var uncapitalized: String { prefix(1).lowercased() + dropFirst() }
 }
 
 extension Remedy.Action {
     private static let disputes: String = "Documentation/Operations/Repair.md#disputed-data"
+    private static let lostMajority: String = "Documentation/Operations/Recovery.md#a-lost-majority"
+    /// The only way without a backup that loses nothing.
+    package static let rebuilding: String =
+        "move member/snap/db away and start this member, which builds it again if its log is complete"
 
     package var text: String {
         switch self {
         case .wait: "No command is needed: this member repairs itself"
-        case .startMembers: "Start the members that are down, and remove none until then"
+        case .startMembers:
+            "Start the members that are down, and remove none until then. If a majority has lost its data, see \(Self.lostMajority)"
         case .startVoters:
             "Start the other voters, and keep this member's data. Only if one of them has lost its data for good, start this member once "
                 + "with --initial-cluster-state=existing"
@@ -133,26 +164,35 @@ extension Remedy.Action {
         case .prepareHealing: "Until this is changed, a voter that loses its disk needs an operator. Change it, and check again"
         case .enableRepair: "Restart this member without --auto-repair=false, unless you want to repair damage by hand. Then check again"
         case .awaitMembers: "Start the members that are down, and finish a migration from Go etcd. Then check again"
+        case .startNewMember:
+            "Start it with the settings that were printed when it was added. If `etcdctl member replace` was interrupted, repeat that command"
+        case .makePlace:
+            "Make a place for the learner that replaces this member: finish a replacement that has begun, remove a learner, or raise "
+                + "--max-learners on all members. Then check again"
+        case .saveOpenFile:
+            "Do not stop this member yet, because only its process still has the database. Save that, stop the member, move saved.db to "
+                + "member/snap/db, and start it"
         case .replace: "Replace this member with `etcdctl member replace`"
         case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
         case .repairKeys: "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`"
         case .repairOthers: "The other voters are damaged, too: follow their findings first. If no database opens, restore a backup"
-        case .restoreBackup:
-            "First move member/snap/db away and start this member, which builds it again if its log is complete. If it refuses, stop all "
-                + "members, restore a backup as a cluster of one, and start this member on the new directory"
-        case .restoreDatabase: "Stop all members, restore the database as a cluster of one, and start this member on the new directory"
+        case .rebuildDatabase: "First \(Self.rebuilding). If it refuses, " + Self.restoreBackup.text.uncapitalized
+        case .restoreBackup: "Stop all members, restore a backup as a cluster of one, and start this member on the new directory"
+        case .restoreDatabase:
+            "Unless the cause names another way, stop all members, restore the database as a cluster of one, and start this member on "
+                + "the new directory"
         }
     }
 
     fileprivate var loss: String? {
         switch self {
         case .startVoters: "the writes that only these two members had"
-        case .restoreBackup: "the writes after the backup"
+        case .rebuildDatabase, .restoreBackup: "the writes after the backup"
         case .restoreDatabase: "the last writes, which only the log had"
         case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
-            .renewCertificate, .alignSettings,
-            .prepareHealing, .enableRepair, .awaitMembers, .replace, .addReplicaAgain, .repairKeys, .repairOthers:
+            .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
+            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers:
             nil
         }
     }
@@ -178,13 +218,15 @@ extension Circumstances {
         case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers: ["etcdctl check cluster"]
         case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
         case .compareMembers: ["etcdctl member list --consistency=s -w table"]
+        case .startNewMember, .makePlace: ["etcdctl member list -w table"]
+        case .saveOpenFile: ["cp \"$(find \(paths.process)/fd -lname '*/db (deleted)' -print -quit)\" saved.db"]
         case .setPasswords: ["etcdctl user list"]
         case .compareLeases: ["etcdctl lease list"]
         case .replace: ["etcdctl member replace" + argument(name, peers)]
         case .addReplicaAgain:
             ["etcdctl member remove \(id == 0 ? "ID" : hexadecimal(id))", "etcdctl member add" + argument(name, " --learner" + peers)]
         case .repairKeys: ["etcdutl repair-keys" + flag("data-dir", paths.data) + flag("wal-dir", paths.wal) + backup]
-        case .restoreBackup: ["etcdutl snapshot restore" + backup + cluster]
+        case .rebuildDatabase, .restoreBackup: ["etcdutl snapshot restore" + backup + cluster]
         case .restoreDatabase:
             [
                 "etcdutl snapshot restore"

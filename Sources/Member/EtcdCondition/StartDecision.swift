@@ -18,10 +18,11 @@ package enum StartDamage: Sendable, Equatable, CaseIterable {
     /// - Parameter given: its `others` are ignored if the damage shows that there are none.
     package func finding(cause: String, _ given: Circumstances) -> Finding? {
         var circumstances: Circumstances = given
+        circumstances.process = .cannotStart
         switch self {
         case .log: return Finding(.logDamaged, cause: cause, circumstances)
-        case .database: circumstances.startsOnlyWithRepair = true
-        case .databaseAndMembers: circumstances.cannotStart = true
+        case .database: if given.others != .absent { circumstances.process = .needsRepair }
+        case .databaseAndMembers: break
         case .onlyDatabase: circumstances.others = .absent
         case .databaseOfRemovedMember: return nil
         }

@@ -18,6 +18,8 @@ package protocol StartHost {
     func listedMembers() throws -> [ListedMember]
     /// A backup that shows that this is no first start, as `Standing.obstacle` words it.
     func backupObstacle() -> String?
+    /// What the flags say about the member.
+    var circumstances: Circumstances { get }
     /// Nil if it is unknown.
     func room() -> DiskRoom?
     func randomNumber(in range: ClosedRange<UInt64>) -> UInt64
@@ -63,6 +65,8 @@ package final class AutomaticStart {
     private var phase: Phase = .beginning
     /// Why the files must be set aside before the member joins.
     private var damage: String?
+    /// See `MemberFiles.storedMemberCount`. It is read only beside `damage`.
+    private var storedMemberCount: Int?
     private var repeats: RepeatFilter = RepeatFilter()
 
     package init(_ settings: BootstrapSettings, _ flags: JoinSettings, _ files: MemberFiles, _ answers: WaitingAnswers) {
@@ -142,7 +146,10 @@ package final class AutomaticStart {
     private func randomNumber(_ host: some StartHost) -> UInt64 { host.randomNumber(in: 1...UInt64.max - 2) }
 
     private func beginSearch<Host: StartHost>(_ host: Host) throws -> StartStep<Host.Running> {
-        if let damage { host.report(.logDamaged(damage)) }
+        if let damage {
+            host.report(.logDamaged(damage))
+            storedMemberCount = files.storedMemberCount
+        }
         let listed: [ListedMember] = flags.usesRecords ? [] : try host.listedMembers()
         var search: ClusterSearch.Settings = ClusterSearch.Settings(
             local: listed.first { $0.name == flags.local.name } ?? flags.local, listed: listed,
@@ -150,6 +157,7 @@ package final class AutomaticStart {
             electionTimeout: flags.electionTimeout)
         search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:)) ?? host.backupObstacle()
         search.hasDamagedLog = damage != nil
+        search.wasJoining = try !flags.isReadReplica && files.note() == .learner
         let (number, begun): (UInt64, Instant) = (randomNumber(host), host.now)
         answers.withSearch { $0 = ClusterSearch(search, number: number, now: begun) }
         return askAround(begun, host)
@@ -185,6 +193,9 @@ package final class AutomaticStart {
         case .ask(let voter, let cluster, let request):
             phase = .asking(voter, cluster, request, since: begun)
             return .send(request, to: voter, of: cluster)
+        case .setAside:
+            if let found = damage.take() { try setAside(found, host) }
+            return askAround(begun, host)
         case .found(let gate):
             host.report(.founds(votersAwaited: gate.votersAwaited))
             try files.write(.founder(votersAwaited: gate.votersAwaited))
@@ -229,10 +240,23 @@ package final class AutomaticStart {
         }
     }
 
+    /// The finding of a member with a damaged log that nobody will ever admit. It goes on waiting all the same, because only an operator
+    /// can know that no member has joined that its files and its list lack.
+    private func findingOfOnlyMember(since begun: Instant, _ host: some StartHost) -> Finding? {
+        guard let damage, storedMemberCount.map({ $0 == 1 }) ?? targets.isEmpty,
+            host.now - begun >= flags.electionTimeout * ClusterSearch.listeningTimeouts, answers.withSearch({ $0?.hasHeardOthers }) == false
+        else { return nil }
+        var circumstances: Circumstances = host.circumstances
+        (circumstances.others, circumstances.hasDatabase) = (.absent, storedMemberCount != nil)
+        return StartDamage.log.finding(cause: damage, circumstances)
+    }
+
     private func wait<Host: StartHost>(_ text: String, _ begun: Instant, _ host: Host) -> StartStep<Host.Running> {
         let reason: String = text + (damage.map { "; the log of this member is damaged: \($0)" } ?? "")
-        answers.explain(reason)
-        if repeats.admits(reason, now: host.now) { host.report(.waitsToJoin(reason: reason)) }
+        let finding: Finding? = findingOfOnlyMember(since: begun, host)
+        let advised: String = reason + (finding.map { ". It has no other member. \($0.remedy.text)" } ?? "")
+        answers.explain(advised)
+        if repeats.admits(advised, now: host.now) { host.report(.waitsToJoin(reason: reason, finding: finding)) }
         return .pause(host.now - begun < Self.pauses.after ? Self.pauses.first : Self.pauses.later)
     }
 }

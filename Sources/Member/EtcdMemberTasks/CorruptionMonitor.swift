@@ -33,6 +33,20 @@ package enum HashOutcome: Sendable {
     case none(MemberID)
 }
 
+/// Why the initial check keeps a member from starting.
+package struct InitialRefusal: Sendable {
+    package let reason: String
+    let code: Finding.Code
+    /// Whether the member would start, and repair itself, without `--auto-repair=false`.
+    let needsRepair: Bool
+
+    package func finding(_ given: Circumstances) -> Finding {
+        var circumstances: Circumstances = given
+        circumstances.process = needsRepair ? .needsRepair : .cannotStart
+        return Finding(code, cause: reason, circumstances)
+    }
+}
+
 package final class CorruptionMonitor {
     private unowned let host: any TaskHost
     private var isChecking: Bool = false
@@ -48,13 +62,17 @@ package final class CorruptionMonitor {
 
     /// Compares this member's keys with those of the others, before it takes part in the cluster.
     /// - Parameter done: gets the reason why this member must not start, or nil.
-    package func checkInitially(_ done: @escaping ((reason: String, code: Finding.Code)?) -> Void) {
-        // A peer with another hash may be the one that is wrong.
-        func refuse(_ reason: String) { done(("\(hexadecimal(host.localID)) \(reason)", member.condition.code ?? .dataDisputed)) }
+    package func checkInitially(_ done: @escaping (InitialRefusal?) -> Void) {
+        // The checksums keep known damage from clients, and only a member that runs can be repaired.
+        var isRepairable: Bool { !member.condition.allows(.copyFile) && member.membership.members.count > 1 }
+        func refuse(_ reason: String) {
+            // A peer with another hash may be the one that is wrong.
+            let code: Finding.Code = member.condition.code ?? .dataDisputed
+            done(InitialRefusal(reason: "\(hexadecimal(host.localID)) \(reason)", code: code, needsRepair: isRepairable))
+        }
         host.report(.initialCheckBegins)
         hashLocally { [self] own in
-            // The checksums keep known damage from clients, and only a member that runs can be repaired.
-            if !member.condition.allows(.copyFile), member.settings.repairsDatabase, member.membership.members.count > 1 {
+            if isRepairable, member.settings.repairsDatabase {
                 host.report(.initialCheckSkipped)
                 return done(nil)
             }

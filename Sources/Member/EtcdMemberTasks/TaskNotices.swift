@@ -15,7 +15,8 @@ package enum StartNotice: Sendable {
     case staysOut(reason: String)
     case logDamaged(String)
     case setAside(copy: String, damage: String)
-    case waitsToJoin(reason: String)
+    /// - Parameter finding: nil unless the wait needs an operator.
+    case waitsToJoin(reason: String, finding: Finding?)
     case founds(votersAwaited: Int)
     case joined(ClusterID, as: MemberID)
 }

@@ -25,6 +25,6 @@ package final class WaitingAnswers: Sendable {
     package func heardRaft(from sender: MemberID) { withSearch { $0?.heardRaft(from: sender) } }
     package func withSearch<Value: Sendable>(_ body: (inout ClusterSearch?) -> Value) -> Value { state.withLock { body(&$0.search) } }
 
-    func explain(_ reason: String) { state.withLock { $0.reason = reason } }
+    package func explain(_ reason: String) { state.withLock { $0.reason = reason } }
     func answer(with standing: Standing?) { state.withLock { $0.standing = standing } }
 }

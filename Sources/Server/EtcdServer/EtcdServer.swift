@@ -33,6 +33,8 @@ package struct ServerStartError: Error, CustomStringConvertible {
     package let description: String
     /// The message of the log line with which the process ends.
     package var message = "discovery failed"
+    /// Further fields of that line, which is often the only one that an operator sees.
+    package var fields: [LogField] = []
 }
 
 package final class EtcdServer {
@@ -106,7 +108,8 @@ package final class EtcdServer {
         } catch {
             throw ServerStartError(description: "\(error)")
         }
-        let waiting = configuration.cluster.looksAfterMembers ? try WaitingPorts(self, peerTLS, clientTLS, descriptors) : nil
+        let waitingPorts = try WaitingPorts(self, peerTLS, clientTLS, descriptors)
+        let waiting = configuration.cluster.looksAfterMembers ? waitingPorts : nil
         var settings = try loggingFailure { try bootstrapSettings(looksUpCluster: !isInitialized && waiting == nil, peerTLS) }
         settings.hashPassword = { password, salt in authenticator.hash(password, salt: salt) }
         let (ready, isStopped, callbacks) = (ready, isStopped, callbacks.startingOver)
@@ -152,17 +155,18 @@ package final class EtcdServer {
             ports: clientPorts, connections: try ClientConnections(try startClientLoops(), clientTLS, logger),
             descriptors: descriptors, configuration: configuration, logger: logger, whenServing: callbacks.serving)
         // `WaitingPorts` answers until the member serves clients, because only it can say what the member waits for.
-        let waitingClients = waiting?.hasClientPorts == true ? waiting : nil
-        if waitingClients == nil { service.serveMetrics() }
+        let hasWaited = waitingPorts.hasClientPorts
+        if !hasWaited { service.serveMetrics() }
         // No later step can fail. Otherwise the process could end while `--backup-command` runs.
-        _ = try loop.submit { [member] in try member?.value.startBackups() }.wait()
+        _ = try loop.submit { [member] in
+            member?.value.whileStuck = waitingPorts.explain(_:)
+            try member?.value.startBackups()
+        }.wait()
         startThread {
             ready.wait()
             if isStopped.isSet { return }
-            if let waitingClients {
-                waitingClients.returnClientPorts()
-                service.serveMetrics()
-            }
+            waitingPorts.returnClientPorts()
+            if hasWaited { service.serveMetrics() }
             service.begin()
         }
     }
@@ -198,7 +202,7 @@ package final class EtcdServer {
 
     private func checkInitially() throws {
         guard let member else { return }
-        let promise = loop.makePromise(of: (reason: String, code: Finding.Code)?.self)
+        let promise = loop.makePromise(of: InitialRefusal?.self)
         loop.execute {
             let host = member.value
             guard !host.lifecycle.ignoresEvents, let corruption = host.peerComponents?.corruption else {
@@ -212,11 +216,9 @@ package final class EtcdServer {
             }
             corruption.checkInitially { promise.succeed($0) }
         }
-        guard let (reason, code) = try promise.futureResult.wait() else { return }
-        var circumstances = Circumstances(configuration)
-        circumstances.cannotStart = true
-        logger.error("checkInitialHashKV failed", [.error(reason)] + Finding(code, cause: reason, circumstances).fields)
-        throw ServerStartError(description: reason)
+        guard let finding = try promise.futureResult.wait()?.finding(Circumstances(configuration)) else { return }
+        logger.error("checkInitialHashKV failed", [.error(finding.cause)] + finding.fields)
+        throw ServerStartError(description: finding.cause, fields: finding.fields)
     }
 
     /// Finishes the calls in progress, makes all data durable and closes the files.

@@ -112,6 +112,12 @@ extension MemberHost {
     /// member's state, even if the majority of the cluster is lost for good.
     /// A member that applies nothing would never see itself published either.
     func serveWithoutLeader() {
+        // During a repair, clients only wait a little. After that, tools must not take the member for lost.
+        if whenReady != nil, !condition.allows(.showState), let finding = state.finding,
+            services.hasLostLeader || ![.wait, .startMembers].contains(finding.remedy.action)
+        {
+            whileStuck?("\(finding.code.rawValue): \(finding.cause). \(finding.remedy.text)")
+        }
         guard let whenReady, services.hasLostLeader || !condition.allows(.apply) && !condition.awaitsCopy,
             membership.clusterVersion != nil, condition.allows(.showState)
         else { return }

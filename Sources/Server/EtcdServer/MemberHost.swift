@@ -46,6 +46,8 @@ final class MemberHost {
     var clientLoops: ClientLoops?
     var peerComponents: PeerComponents?
     var whenReady: (() -> Void)?
+    /// Gets the reason, again and again, while the member is not ready and has no database.
+    var whileStuck: ((String) -> Void)?
     var callbacks = ServerCallbacks()
     var backup: BackupThread?
     var upkeep: DatabaseUpkeep?
@@ -307,7 +309,7 @@ final class MemberHost {
     /// Drops the references with which this object and others keep each other in memory. To be called after `finishStop`, if the
     /// process goes on.
     func release() {
-        (clientLoops, peerComponents, backup, upkeep, findingMonitor, whenReady) = (nil, nil, nil, nil, nil, nil)
+        (clientLoops, peerComponents, backup, upkeep, findingMonitor, whenReady, whileStuck) = (nil, nil, nil, nil, nil, nil, nil)
         callbacks = ServerCallbacks()
     }
 

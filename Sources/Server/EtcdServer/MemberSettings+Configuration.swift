@@ -66,6 +66,7 @@ extension Circumstances {
         (paths.data, paths.wal) = (absolute(configuration.dataDirectory), absolute(configuration.walDirectory))
         paths.database = absolute(configuration.layout.database)
         (paths.backup, paths.backupKey) = (absolute(configuration.backup.directory), absolute(configuration.backup.keyFile))
+        paths.process = "/proc/\(ProcessInfo.processInfo.processIdentifier)"
         isReadReplica = configuration.cluster.isReadReplica
     }
 }

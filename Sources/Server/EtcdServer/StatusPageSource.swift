@@ -79,6 +79,7 @@ final class StatusPageSource {
         (data.leader, data.term) = (raft.basic.lead, raft.basic.term)
         data.members = host.membership.members.map { member($0, raft) }
         data.alarms = host.alarms.members
+        data.learnersMax = host.state.learnersMax
         data.revision = host.view.latestRevision
         data.stalledFor = host.stalledFor
         data.queues = queues

@@ -82,8 +82,12 @@ extension StatusPageData {
 
     // MARK: Alarms
 
-    /// The commands that free space in all members.
-    private var freeingSpace: [String] { ["etcdctl compaction --physical \(revision)", "etcdctl defrag --cluster"] }
+    private var freeingSpace: (text: String, commands: [String]) {
+        var circumstances = Circumstances(name: "", others: .unknown)
+        circumstances.revision = revision
+        let remedy = Remedy(.noSpaceAlarm, circumstances)
+        return ("\(remedy.text). The commands lose \(remedy.loss ?? "nothing").", remedy.commands)
+    }
 
     private func raised(_ alarm: AlarmType) -> [String] {
         alarms.filter { $0.alarm == alarm }.map { raised in
@@ -98,17 +102,16 @@ extension StatusPageData {
             found.append(
                 StatusFinding(
                     severity: .critical, title: "The cluster refuses writes: the quota is reached",
-                    text: "The alarm NOSPACE is on for \(list(full)). Delete old revisions, and return the free space to the disk. "
-                        + "Then end the alarm, unless it has ended by itself.",
-                    commands: freeingSpace + ["etcdctl alarm disarm"]))
+                    text: "The alarm NOSPACE is on for \(list(full)). \(freeingSpace.text) Then end the alarm, unless it has ended by "
+                        + "itself.",
+                    commands: freeingSpace.commands + ["etcdctl alarm disarm"]))
         }
         let corrupt = raised(.corrupt)
         if !corrupt.isEmpty {
             found.append(
                 StatusFinding(
                     severity: .critical, title: "The cluster refuses writes: data are corrupt",
-                    text: "The alarm CORRUPT is on for \(list(corrupt)). It may name the wrong member, so compare the hashes, and follow "
-                        + "what the members report. End the alarm when all hashes are equal.",
+                    text: "The alarm CORRUPT is on for \(list(corrupt)). It may name the wrong member. \(Remedy.Action.judgeAlarm.text).",
                     commands: Remedy(.corruptAlarm, Circumstances(name: "", others: .unknown)).commands + ["etcdctl alarm disarm"]))
         }
         return found
@@ -136,9 +139,8 @@ extension StatusPageData {
             found.append(
                 StatusFinding(
                     severity: .critical, title: "\(member.name) refuses ordinary writes",
-                    text: "Only the reserve of its quota is left, for deletes and compactions. Delete old revisions, and return "
-                        + "the free space to the disk.",
-                    commands: freeingSpace))
+                    text: "Only the reserve of its quota is left, for deletes and compactions. \(freeingSpace.text)",
+                    commands: freeingSpace.commands))
         }
         let problems = errors.filter { $0 != QuotaMonitor.refusalText }
         guard let report = member.report, !problems.isEmpty else { return found }
@@ -185,9 +187,8 @@ extension StatusPageData {
         return [
             StatusFinding(
                 severity: .warning, title: "The quota is nearly reached on \(list(near.map(\.name)))",
-                text: "\(Int(fullest)) % are used. At 100 %, the cluster refuses writes. Delete old revisions and return the free "
-                    + "space to the disk, or restart the members with a larger --quota-backend-bytes.",
-                commands: freeingSpace)
+                text: "\(Int(fullest)) % are used. At 100 %, the cluster refuses writes. \(freeingSpace.text)",
+                commands: freeingSpace.commands)
         ]
     }
 
@@ -204,7 +205,7 @@ extension StatusPageData {
             default: "The cluster works, even if \(quorum.spare) more fail."
             }
         let replacements = lost.map { remedy(.memberSilent, $0) }.filter { $0.action != .startMembers }
-        let advice = replacements.isEmpty ? Remedy.Action.startMembers.text : "If a member is lost for good, replace it"
+        let advice = replacements.first?.text ?? Remedy.Action.startMembers.text
         return [
             StatusFinding(
                 severity: .warning, title: "\(list(lost.map(\.name))) \(lost.count == 1 ? "does" : "do") not respond",
@@ -216,10 +217,9 @@ extension StatusPageData {
     private var progressFindings: [StatusFinding] {
         members.compactMap { member in
             if !member.member.isStarted {
+                let remedy = remedy(.memberSilent, member)
                 return StatusFinding(
-                    severity: .notice, title: "\(member.name) has not started yet",
-                    text: "It was added to the cluster. Start it with the settings that the command for adding it has printed.",
-                    commands: ["etcdctl member list -w table"])
+                    severity: .notice, title: "\(member.name) has not started yet", text: "\(remedy.text).", commands: remedy.commands)
             }
             if let behind = member.entriesBehind, behind > Self.entriesBehindMax, member.contact != .unreachable {
                 return StatusFinding(
@@ -242,6 +242,9 @@ extension StatusPageData {
             isSilentVoter: shown.contact == .unreachable && !shown.member.isLearner)
         var circumstances = Circumstances(name: shown.name, id: shown.member.id, peerURLs: shown.member.peerURLs, others: others)
         circumstances.isReadReplica = shown.isReadReplica
+        if !shown.member.isStarted { circumstances.process = .neverStarted }
+        let learners = members.map(\.member).filter { $0.isLearner && $0.id != shown.member.id }
+        circumstances.hasLearnerPlace = Circumstances.hasLearnerPlace(startedLearners: learners.map(\.isStarted), limit: learnersMax)
         return Remedy(code, circumstances)
     }
 }

@@ -45,6 +45,7 @@ package struct StatusPageData: Sendable {
     package var term: Term = 0
     package var members: [Member] = []
     package var alarms: [AlarmMember] = []
+    package var learnersMax: Int?
     /// The store's latest revision.
     package var revision: Int64 = 0
     /// How long the disk of the log has not responded; zero if it works.

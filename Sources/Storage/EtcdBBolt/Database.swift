@@ -470,6 +470,9 @@ package final class Database: Sendable {
     /// Whether the file was deleted, cut short or replaced. No write transaction may be under way.
     package func isLost(in fileSystem: any FileSystem) -> Bool { fileSystem.hasLost(file, at: path, sizeMin: statistics.sizeBytes) }
 
+    /// Whether the file was deleted or replaced.
+    package func isUnlinked(in fileSystem: any FileSystem) -> Bool { fileSystem.hasLost(file, at: path, sizeMin: 0) }
+
     /// Makes all commits durable that were made with `noSync`.
     package func synchronize() throws(BBoltError) {
         try onFile { () throws(FileError) in try file.synchronizeData() }

@@ -76,6 +76,7 @@ package struct Committer: ~Copyable {
 
     /// See `Database.isLost`.
     package var isLost: Bool { database.isLost(in: fileSystem) }
+    package var isUnlinked: Bool { database.isUnlinked(in: fileSystem) }
 
     /// Makes all commits durable, also those that were made without a sync.
     package func synchronize() throws(BBoltError) { try database.synchronize() }

@@ -56,6 +56,8 @@ extension Series {
         findings.expect("unreadable sectors", \.unreadableSectors, in: runs, atLeast: 20)
         findings.expect("members that the operator has replaced", \.replacements, in: runs, atLeast: 10)
         findings.expect("checks of hashes", \.hashChecks, in: runs, atLeast: 80)
+        findings.expect("alarms that these checks have raised", \.corruptAlarms, in: runs, atLeast: 1)
+        findings.expect("databases that were distrusted", \.distrustedDatabases, in: runs, atLeast: 1)
         findings.expect("logins", \.logins, in: runs, atLeast: 80)
     }
 }

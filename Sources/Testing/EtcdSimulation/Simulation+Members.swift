@@ -119,7 +119,7 @@ extension Simulation {
             if settings.harmsFiles, member.hasDamage || member.marks.hasLostRecords, let damage = (error as? BootstrapError)?.damage {
                 record("\(member.name) does not start: \(error)")
                 member.marks.refusal = .damage(damage)
-                if damage == .log, !member.marks.hasLostRecords { joining.hasDatabaseCostLog = true }
+                if damage == .log, !member.marks.hasLostRecords { member.marks.hasDatabaseCostLog = true }
                 return scheduleRestart(member)
             }
             // Nothing tells a changed storage version from a real one.
@@ -165,7 +165,6 @@ extension Simulation {
             member.commit = consume commit
         }
         member.state = member.running?.state
-        member.notedCorruption = member.state?.condition.corruption
         member.running?.services.watches.shortHistoryRevisions = Self.shortHistoryRevisions
         // On one member, watchers read all revisions with more than one change from the history.
         if member.slot == 1 { member.running?.services.watches.changesMax = 1 }
@@ -477,8 +476,8 @@ extension Simulation {
             member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))
         case .repair(let event): try handle(event, of: member)
         case .corruptionChanged(let corruption?):
-            // A crash right after a repair leaves the note, until the next comparison.
-            guard member.hasDamage || corruption == member.notedCorruption || mayHaveWrongMajority else {
+            if mayHaveWrongMajority { member.harm.hasMetWrongMajority = true }
+            guard member.hasDamage || member.harm.hasMetWrongMajority else {
                 throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
             }
         case .snapshotSaved: member.marks.hasDamagedSnapshot = false

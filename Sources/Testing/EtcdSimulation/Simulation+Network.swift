@@ -96,10 +96,7 @@ extension Simulation {
         guard let target = member(snapshot.message.to), target.isRunning, !network.isCut(source.slot, target.slot) else {
             return report(source, snapshot.message.to, success: false)
         }
-        // A difference in leases withholds no copy, and the checker may not have seen it yet.
-        if source.harm.isUnproven, source.harm.hadWrongLeases || !source.harm.isWrong {
-            (target.harm.hasDamage, target.harm.hasDamagedCopy) = (true, true)
-        }
+        if source.harm.isUnproven { target.harm.awaitsUnprovenCopy = true }
         let database = snapshot.database
         let bytes = Bytes(database.read(from: 0, count: Int(database.sizeBytes)))
         let post = SnapshotPost(

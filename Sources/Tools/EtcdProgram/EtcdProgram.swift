@@ -82,7 +82,8 @@ package enum EtcdProgram {
         do {
             try server.start()
         } catch {
-            logger.fatal((error as? ServerStartError)?.message ?? "discovery failed", [.error(error)])
+            let known = error as? ServerStartError
+            logger.fatal(known?.message ?? "discovery failed", [.error(error)] + (known?.fields ?? []))
             exit(1)
         }
         termination.memberStarted()

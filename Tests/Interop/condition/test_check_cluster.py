@@ -14,7 +14,7 @@ import harness
 from boltfile import database
 from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
 from harness import Member, etcdctl, wait_for
-from support.members import RIGHT, automatic, call, findings, finish, overwrite, paste, value, wait_remedy, wait_served
+from support.members import RIGHT, automatic, call, current_remedies, findings, finish, overwrite, paste, value, wait_remedy, wait_served
 
 PROGRAMS = Path(harness.OURS).parent
 
@@ -69,7 +69,8 @@ def test_damage_comes_first_with_the_members_own_command(tmp_path):
         victim.stop()
         overwrite(database(victim.directory))
         assert value(victim.start()) is None
-        command = wait_remedy(victim, "member replace")
+        # Until the others have answered, the advice has a condition.
+        command = wait_for(lambda: next((remedy for remedy in current_remedies(victim) if remedy.startswith("etcdctl member")), None))
         code, found = wait_findings(sound, ["database-damaged", "repair-off"])
         assert code == 1 and found["database-damaged"]["commands"] == [command] and found["repair-off"]["members"] == ["m0", "m1", "m2"]
         assert f"    run:      {command}\n" in check(sound).stdout and findings(victim) == ["database-damaged", "repair-off"]

@@ -32,11 +32,15 @@ TESTS = {
     "prepareHealing": "test_the_flag_that_the_cause_names_ends_the_obstacle_to_healing",
     "enableRepair": "test_a_restart_without_the_flag_repairs_the_member",
     "awaitMembers": "test_a_finished_migration_makes_repairs_possible",
+    "startNewMember": "test_an_interrupted_replacement_is_repeated",
+    "makePlace": "test_no_voter_is_removed_before_its_successor_has_a_place",
+    "saveOpenFile": "test_the_only_member_saves_a_database_that_was_replaced",
+    "rebuildDatabase": "test_the_only_member_needs_no_other",
     "replace": "test_a_replacement_is_advised_only_beside_a_quorum",
     "addReplicaAgain": "test_a_read_replica_stays_one",
     "repairKeys": "test_the_only_member_needs_no_other",
     "repairOthers": "test_a_lost_database_comes_back_when_the_other_voters_are_repaired",
-    "restoreBackup": "test_the_only_member_needs_no_other",
+    "restoreBackup": "test_the_only_automatic_member_says_that_nobody_will_help",
     "restoreDatabase": "test_the_only_member_needs_no_other",
 }
 
@@ -237,6 +241,8 @@ def test_a_lost_database_comes_back_when_the_other_voters_are_repaired(tmp_path)
         for member in cluster.members:
             member.start(wait=False)
         repairs = [wait_remedy(member, "repair-keys") for member in others]
+        finding, _ = wait_finding(others[0], "member-waiting", "delete no data")
+        assert finding["members"] == [victim.name] and finding["cause"].startswith("database-unusable")
         # The victim serves no clients, so the command fails after it has shown the others.
         table = finish(paste(wait_remedy(victim, "follow their findings first"), others[0]), 1)
         assert ["repair-keys" in errors for errors in column(table, "ERRORS")] == [True, True]

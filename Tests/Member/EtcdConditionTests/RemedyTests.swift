@@ -8,15 +8,23 @@ struct RemedyTests {
     @Test("a member is given up only beside a sound quorum, and writes only if nobody else has data", arguments: Finding.Code.allCases)
     func harm(code: Finding.Code) {
         for others in Circumstances.Others.allCases {
-            for bits in 0..<4 {
+            for (bits, process) in (0..<16).flatMap({ bits in Circumstances.Process.allCases.map { (bits, $0) } }) {
                 var circumstances = Circumstances(name: "m1", id: 1, others: others)
                 (circumstances.isReadReplica, circumstances.repairsItself) = (bits & 1 > 0, bits & 2 > 0)
+                (circumstances.hasLearnerPlace, circumstances.hasDatabase, circumstances.process) = (bits & 4 > 0, bits & 8 > 0, process)
                 let remedy = Remedy(code, circumstances)
                 let script = remedy.commands.joined()
                 if script.contains("member re") {
                     #expect([.sound, .unknown].contains(others) && ![.dataDisputed, .corruptAlarm].contains(code), "\(circumstances)")
                     #expect(others == .sound || remedy.line.contains("if the other members are sound"), "\(circumstances)")
                     #expect(!circumstances.repairsItself && script.contains("member replace") != circumstances.isReadReplica)
+                    #expect((circumstances.hasLearnerPlace || circumstances.isReadReplica) && process != .neverStarted)
+                }
+                if Remedy.instead(ofGivingUp: code, circumstances) == nil {
+                    #expect(others == .sound && (circumstances.repairsItself || script.contains("member re")), "\(circumstances)")
+                }
+                if script.contains("repair-keys") {
+                    #expect(process != .holdsUnlinkedDatabase)
                 }
                 if script.contains("snapshot restore") {
                     #expect(others == .absent && remedy.line.contains("may lose"), "\(circumstances)")
@@ -33,6 +41,8 @@ struct RemedyTests {
         #expect(Circumstances.Others([sound, damaged]) == .sound && Circumstances.Others([sound, down]) == .tooFew)
         #expect(Circumstances.Others([sound]) == .sound && Circumstances.Others([sound], isSilentVoter: true) == .tooFew)
         #expect(Circumstances.Others([damaged, damaged, damaged, down]) == .tooFew)
+        #expect(Circumstances.Others([sound, sound, sound, down]) == .tooFew, "the cluster would refuse the successor")
+        #expect(Circumstances.Others([sound, sound, sound, down], isSilentVoter: true) == .sound)
     }
 
     @Test("a member that does not start is never told to start as it is")
@@ -41,7 +51,8 @@ struct RemedyTests {
             damage.finding(cause: "", Circumstances(name: "m1", others: others))?.remedy
         }
         #expect(remedy(.database)?.action == .enableRepair && remedy(.database, .tooFew)?.action == .enableRepair)
-        #expect(remedy(.onlyDatabase)?.action == .restoreBackup && remedy(.databaseOfRemovedMember) == nil)
+        #expect(remedy(.onlyDatabase)?.action == .rebuildDatabase && remedy(.databaseOfRemovedMember) == nil)
+        #expect(remedy(.database, .absent)?.action == .rebuildDatabase, "a forced start takes no copy")
         for damage in [StartDamage.log, .databaseAndMembers] { #expect(remedy(damage)?.line.hasPrefix("if the other members") == true) }
     }
 

@@ -52,7 +52,7 @@ struct CorruptionTests {
         let host = try HostedMember()
         let watcher = RecordingClient()
         host.watches?.received(.create(WatchCreateRequest(key: "k")), CallMetadata(), watcher)
-        try host.run([.evidence(.outvoted(MemberCorruption(revision: 7)))])
+        try host.observe(.outvoted(MemberCorruption(revision: 7)))
         #expect(watcher.error == .unhealthy && EtcdError.unhealthy.code == .unavailable)
         let put = PutRequest(key: "k", value: "v")
         var putWithPrevious = put
@@ -69,14 +69,14 @@ struct CorruptionTests {
         for case .probed(let id, let error) in host.responses { #expect((error == nil) == (id == 2)) }
         #expect(host.responses.count == 2)
         host.responses = []
-        try host.run([.evidence(.agreed(revision: 7))])
+        try host.observe(.agreed(revision: 7))
         #expect(try host.response(to: .range, RangeRequest(key: "k").encoded()) != nil)
     }
 
     @Test("a member with other users than the majority accepts no write and no login")
     func otherUsers() throws {
         let host = try HostedMember()
-        try host.run([.evidence(.outvoted(.users))])
+        try host.observe(.outvoted(.users))
         let refused: [(RPC, Bytes)] = [
             (.put, PutRequest(key: "k").encoded()), (.authenticate, Bytes()), (.authUserList, Bytes()), (.memberRemove, Bytes()),
         ]

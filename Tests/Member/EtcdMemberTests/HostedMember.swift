@@ -1,5 +1,6 @@
 import EtcdAuth
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
@@ -107,6 +108,12 @@ final class HostedMember {
     var problems: [String?] { hostResponses.flatMap { if case .finished(let problem) = $0 { [problem] } else { [String?]() } } }
     /// Whether work is left for another iteration.
     var hasMore: Bool { member?.hasMore == true }
+
+    /// Reports what a detector has found, and lets the member draw the consequences.
+    func observe(_ evidence: Evidence) throws {
+        state?.replica.condition.record(evidence)
+        try run([.seal])
+    }
 
     /// Runs an iteration, and further ones while the member has work or log and database have results. Waits for the end of pauses.
     func run(_ events: [MemberEvent]) throws {

@@ -22,6 +22,14 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
         return ClusterSearch(settings, number: 100, now: at(0))
     }
 
+    @Test("a learner that has lost its place while its files were damaged needs no assurance", arguments: [false, true])
+    func evictedWithDamage(wasJoining: Bool) {
+        var search = search(as: 3)
+        (search.settings.hasDamagedLog, search.settings.wasJoining) = (true, wasJoining)
+        #expect(search.decide([listed(1): running(1)], now: at(0)) != .setAside, "it still has its place")
+        #expect((search.decide([listed(1): running(1, members: [1, 2])], now: at(0)) == .setAside) == wasJoining)
+    }
+
     private var empty: [ListedMember: Standing] {
         Dictionary(
             uniqueKeysWithValues: [1, 2, 3].map { (listed($0), Standing(name: "m\($0)", number: $0, holding: .nothing, traits: voting)) })

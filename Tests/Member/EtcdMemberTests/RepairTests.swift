@@ -167,7 +167,7 @@ struct RepairTests {
     @Test("a member whose rows match their checksums does not give way to a majority, and a damaged one gives no copy")
     func outvoted() throws {
         let host = try member()
-        try host.run([.evidence(.outvoted(MemberCorruption(revision: 2)))])
+        try host.observe(.outvoted(MemberCorruption(revision: 2)))
         #expect(try offer(host) == nil && blockade(host).contains("the majority may be wrong"))
         let damaged = try member()
         try damage(damaged)
@@ -186,7 +186,7 @@ struct RepairTests {
             try checksums.synchronizeData()
             checksums.close()
             try damage(host)
-            if keepsOldFile { try host.run([.evidence(.outvoted(MemberCorruption(revision: 2)))]) }
+            if keepsOldFile { try host.observe(.outvoted(MemberCorruption(revision: 2))) }
             let offered = try #require(try offer(host))
             let message = try receive(offered, from: twin, host)
             host.disk.plan(DiskFaults(powerFailsAtOperation: host.disk.operationCount + step))

@@ -505,7 +505,7 @@ struct DatabaseAheadTests {
         try directory.write()
         let before = try directory.contents()
         let error = #expect(throws: BootstrapError.self) { _ = try StartedMember(directory.disk) }
-        #expect(error?.description.contains("etcdutl snapshot restore d/member/snap/db") == true)
+        #expect(error?.description.contains("has lost the end of its log") == true && error?.damage == .log)
         #expect(try directory.contents() == before)
     }
 }

@@ -27,8 +27,8 @@ struct ClusterFindingsTests {
         #expect(finding(failure: "tls: x509: certificate signed by unknown authority")?.code == "status-refused")
     }
 
-    @Test("a learner that has never started is not named after its ID")
+    @Test("a learner that has never started is neither named after its ID nor given up")
     func unnamed() {
-        #expect(finding(name: "", isLearner: true, failure: "")?.commands.last == "etcdctl member add NAME --learner --peer-urls=URL")
+        #expect(finding(name: "", isLearner: true, failure: "")?.commands == ["etcdctl member list -w table"])
     }
 }

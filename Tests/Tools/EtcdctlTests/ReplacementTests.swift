@@ -80,7 +80,7 @@ struct ReplacementTests {
         all[2].status.errors = ["memberID:2  alarm:CORRUPT", "memberID:3 alarm:NOSPACE "]
         #expect(Set(KnownDamage(all).reasons.keys) == [1, 2])
         #expect(objection(all) == nil)
-        #expect(objection([all[0]])?.contains("Restore a backup only if etcdutl repair-keys") == true)
+        #expect(objection([all[0]])?.contains("For m1: stop the member, and run etcdutl repair-keys") == true)
     }
 
     @Test("a member's own status shows its damage, and no other trouble counts as damage")
@@ -93,12 +93,20 @@ struct ReplacementTests {
         #expect(reason("its keys at revision 4 differ from those of a majority") != nil)
     }
 
-    @Test("no voter is removed first while the learner of another replacement has not started")
-    func oneAtATime() {
-        let voters = (1...3).map { member($0, "m\($0)", "http://m\($0)") }
+    @Test("no voter is removed first unless the cluster will take its successor")
+    func placeOfSuccessor() throws {
+        var voters = reports(7, 7, 7, 7, 7)
+        func obstacle(_ more: Etcdserverpb_Member...) -> String? {
+            let all = voters + more.map(MemberReport.init)
+            return MemberReplacement.obstacle(toRemoving: voters[0].member, KnownDamage(all), all)
+        }
         let (waiting, replica) = (member(9, "", "http://new", isLearner: true), member(8, "r", "http://r", isLearner: true))
-        #expect(MemberReplacement.obstacle(toRemoving: voters[0], voters + [waiting])?.hasSuffix("etcdctl member remove 9") == true)
-        #expect(MemberReplacement.obstacle(toRemoving: voters[0], voters + [replica]) == nil)
+        #expect(obstacle(waiting)?.contains("Nothing was removed; make a place") == true && obstacle(replica) == nil)
+        // The field 1007 with the text "1".
+        voters[1].status = try Etcdserverpb_StatusResponse(serializedBytes: [0xfa, 0x3e, 1, 0x31] as [UInt8])
+        #expect(obstacle(replica)?.contains("--max-learners") == true && obstacle() == nil)
+        voters[4].failure = "it does not respond"
+        #expect(obstacle()?.contains("Nothing was removed; start the members that are down") == true)
     }
 
     @Test("only an even number of voters has a free place")

@@ -227,9 +227,11 @@ final class DataComparison {
         // Passwords that a confirmed checksum covers were written like this, and the member cannot do better.
         let hasWrongUsers: Bool = users.isOutvoted || passwords.isOutvoted && !member.condition.hasConfirmedUsers
         let isAgreed: Bool = keys == .agreed && users == .agreed && !hasWrongUsers
+        // That a majority has lost its databases since says nothing for a member that it has outvoted.
+        let hasOnlyCopy: Bool = round.hasOnlyCopy && member.condition.corruption == nil
         confirm(
-            rowsThrough: keys == .agreed || round.hasOnlyCopy ? mark.revision : 0,
-            users: isAgreed && round.arePasswordsJudged || round.hasOnlyCopy && !hasWrongUsers)
+            rowsThrough: keys == .agreed || hasOnlyCopy ? mark.revision : 0,
+            users: isAgreed && round.arePasswordsJudged || hasOnlyCopy && !hasWrongUsers)
         if hasWrongUsers || keys.isOutvoted {
             let revision: Int64 = hasWrongUsers ? MemberCorruption.users.revision : mark.revision
             let majority: Verdict? = [users, keys, passwords].first(where: \.isOutvoted)

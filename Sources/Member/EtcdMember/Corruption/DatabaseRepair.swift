@@ -23,6 +23,8 @@ final class DatabaseRepair {
     private static let stepTime = Duration.seconds(5)
     /// How often the source is asked whether the copy is still on its way.
     private static let pollInterval = Duration.milliseconds(500)
+    /// How often a damaged member asks the voters whether they are damaged, too.
+    private static let surveyInterval = Duration.seconds(2)
     /// The sender detects a connection that hangs, so this only ends the wait for a source whose disk hangs.
     private static let transferTime = Duration.seconds(3600)
     /// The log commits nothing without a leader, and this member may be unable to campaign until it applies again.
@@ -52,6 +54,9 @@ final class DatabaseRepair {
     /// The members that the last round could ask, and what each has answered last.
     private var sources: [MemberID] = []
     private var answers: [MemberID: CopyAnswer] = [:]
+    /// Whether each voter has said that it is damaged, when it was last asked. The remedy depends on that, also without a repair.
+    private var areDamaged: [MemberID: Bool] = [:]
+    private var nextSurvey = Instant(nanoseconds: 0)
     /// Identifies the attempt. It differs between starts, because a source remembers the last one.
     private var number: UInt64
     /// The members that this round has not asked yet, and why the others have not helped.
@@ -83,7 +88,8 @@ final class DatabaseRepair {
     /// Whether a CORRUPT alarm may be about the data that a repair has replaced.
     var isRecent: Bool { repairs.last.map { now < $0 + Self.alarmTime } ?? false }
 
-    func knowsDamage(of id: MemberID) -> Bool { answers[id] == .damaged }
+    func knowsDamage(of id: MemberID) -> Bool { areDamaged[id] == true }
+    func knowsNoDamage(of id: MemberID) -> Bool { areDamaged[id] == false }
 
     /// Whether a repair runs, or will begin without an operator.
     var isExpected: Bool {
@@ -106,6 +112,7 @@ final class DatabaseRepair {
 
     /// Called with every tick.
     func tick() {
+        survey()
         guard member.settings.repairsDatabase else { return }
         switch phase {
         case .idle:
@@ -119,6 +126,15 @@ final class DatabaseRepair {
         case .waitingForLog(let copy): install(copy)
         case .installing: break
         }
+    }
+
+    /// A request without an index is only a question. No attempt has the number 0.
+    private func survey() {
+        guard damage != nil else { return (areDamaged, nextSurvey) = ([:], now) }
+        let connected = member.membership.voters.map(\.id).filter { member.activeSince($0) != nil }
+        guard now >= nextSurvey, !connected.isEmpty else { return }
+        nextSurvey = now + Self.surveyInterval
+        for id in connected { member.ask(id, .copy(CopyRequest(from: localID, number: 0, indexMin: nil)), number: 0) }
     }
 
     /// Ends this member's CORRUPT alarm after a repair.
@@ -197,7 +213,8 @@ final class DatabaseRepair {
     }
 
     func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
-        guard query.number == number else { return }
+        if case .copy(let answer) = answer, damage != nil { areDamaged[query.target] = answer == .damaged }
+        guard query.number == number, number != 0 else { return }
         answers[query.target] = if case .copy(let answer) = answer { answer } else { nil }
         switch (phase, answer) {
         case (.asking(let source), .copy(.ready)):

@@ -14,6 +14,12 @@ import EtcdStateMachine
 extension MemberState {
     package var condition: Condition { replica.condition }
 
+    /// The lowest `--max-learners` that a member has told.
+    package var learnersMax: Int {
+        let told: [Int] = membership.members.compactMap { roles[$0.id]?.sharedSettings[Readiness.learnersMaxFlag].flatMap { Int($0) } }
+        return told.reduce(replica.apply.state.limits.learnersMax, min)
+    }
+
     func observe(_ evidence: Evidence) { replica.condition.record(evidence) }
 
     /// The remedy as the last sentence of an error.
@@ -54,32 +60,39 @@ extension Member {
         var circumstances = Circumstances(
             name: state.settings.name, id: id, peerURLs: state.membership.local?.peerURLs ?? [], others: otherVoters)
         circumstances.isReadReplica = state.settings.role.isReadReplica && state.membership.local?.isLearner != false
+        circumstances.hasLearnerPlace = state.replica.committedMembership().learners.count { $0.id != id } < state.learnersMax
+        if state.condition.isUnlinked { circumstances.process = .holdsUnlinkedDatabase }
+        // A member that applies nothing may have the longest log, and be unable to campaign.
+        if !state.settings.repairsDatabase, state.replica.hasStoppedApplying, services.hasLostLeader,
+            others(state.membership.voters) == .sound
+        {
+            circumstances.process = .needsRepair
+        }
         circumstances.repairsItself = repair.isExpected && !lacksSuccessor
         circumstances.paths = state.settings.paths
         let finding = state.condition.code.map { Finding($0, cause: state.condition.cause ?? "", circumstances) }
         report(finding, mismatch: state.condition.mismatch.map { Finding(mismatch: $0, circumstances) })
     }
 
-    /// Whether the member waits for this leader's snapshot. It will never get one, and so can neither lead nor give a copy.
-    private func isStranded(_ id: MemberID) -> Bool {
-        guard state.isLeader, !state.condition.allows(.copyFile), state.activeSince(id) != nil,
-            let next = state.replica.consensus.fullStatus.progress[id]?.next
-        else {
-            return false
-        }
-        return next < state.replica.consensus.window.first
+    /// The connected voters that wait for this leader's snapshot. They will never get one, and so can neither lead nor give a copy.
+    private var strandedVoters: [MemberID] {
+        guard state.isLeader, !state.condition.allows(.copyFile) else { return [] }
+        let (progress, first) = (state.replica.consensus.fullStatus.progress, state.replica.consensus.window.first)
+        return connectedVoters.filter { progress[$0]?.next ?? .max < first }
     }
 
+    private var connectedVoters: [MemberID] { state.membership.voters.map(\.id).filter { state.activeSince($0) != nil } }
+
     /// Whether this member has to go on leading, which forbids its repair.
-    private var lacksSuccessor: Bool {
-        let connected = state.membership.voters.map(\.id).filter { state.activeSince($0) != nil }
-        return !connected.isEmpty && connected.allSatisfy { isStranded($0) }
-    }
+    private var lacksSuccessor: Bool { !connectedVoters.isEmpty && strandedVoters == connectedVoters }
 
     private func others(_ voters: [ClusterMember]) -> Circumstances.Others {
         let ids = voters.map(\.id).filter { $0 != state.settings.services.memberID }
-        return Circumstances.Others(
-            ids.map { (state.activeSince($0) != nil, services.damage.repair.knowsDamage(of: $0) || isStranded($0)) })
+        let (repair, stranded) = (services.damage.repair, strandedVoters)
+        let found = Circumstances.Others(
+            ids.map { (state.activeSince($0) != nil, repair.knowsDamage(of: $0) || stranded.contains($0)) })
+        // Missing evidence never counts as good evidence.
+        return found == .sound && !ids.contains(where: repair.knowsNoDamage(of:)) ? .unknown : found
     }
 
     private var otherVoters: Circumstances.Others {
@@ -90,10 +103,10 @@ extension Member {
         case .absent where state.condition.code == .databaseUnusable:
             return state.membership.learners.contains { state.activeSince($0.id) == nil } ? .tooFew : .absent
         // Connections show neither that the others hear each other, nor that one of them can be elected.
-        case .sound where services.hasLostLeader: return .tooFew
+        case .sound where services.hasLostLeader, .unknown where services.hasLostLeader: return .tooFew
         // Voters may have been replaced since this member has stopped applying.
         case .tooFew where state.replica.hasStoppedApplying && !services.hasLostLeader && !state.isLeader:
-            let removed = state.replica.committedMembership.removed
+            let removed = state.replica.committedMembership().removed
             return others(state.membership.voters.filter { !removed.contains($0.id) }) == .sound ? .sound : .tooFew
         case let found: return found
         }

@@ -21,6 +21,8 @@ package struct ClusterSearch: Sendable {
         package var obstacle: String?
         /// Whether the member has a damaged log, which it has not set aside yet.
         package var hasDamagedLog = false
+        /// Whether that log is of a learner that was about to become a voter.
+        package var wasJoining = false
         /// Nil if it is unknown.
         package var room: DiskRoom?
 
@@ -41,6 +43,8 @@ package struct ClusterSearch: Sendable {
         case found(FounderGate)
         /// Send the request to this voter, and pass its answer to `answered`.
         case ask(ListedMember, ClusterID, JoinRequest)
+        /// Set the damaged files aside without an assurance, and go on searching.
+        case setAside
         /// The text says for whom or for what.
         case wait(String)
     }
@@ -76,6 +80,9 @@ package struct ClusterSearch: Sendable {
 
     /// The members to ask in the next round.
     package var targets: [ListedMember] { others + unlisted }
+
+    /// Whether a member with data has called or answered.
+    package var hasHeardOthers: Bool { hasHeardCluster || !witnesses.isEmpty }
 
     /// This member's answer to the others.
     package var standing: Standing {
@@ -115,6 +122,8 @@ package struct ClusterSearch: Sendable {
         }
         let voter = voters[silences % voters.count]
         let former = voter.view.members.first { $0.id != number && settings.local.sharesURL(with: $0.peerURLs) }
+        // Such a learner loses its place if it is silent for long. With sound files it would join again, too.
+        if settings.hasDamagedLog, settings.wasJoining, former == nil { return .setAside }
         if settings.hasDamagedLog || former != nil,
             let shortage = settings.room?.shortage(databaseBytes: answers[voter.member]?.databaseBytes)
         {
@@ -164,7 +173,7 @@ package struct ClusterSearch: Sendable {
                     ?? "waiting for a cluster: no listed member has data, and none founds one. Only the first member of "
                     + "--initial-cluster does, with --initial-cluster-state=auto")
         }
-        if hasHeardCluster || !witnesses.isEmpty {
+        if hasHeardOthers {
             let callers = witnesses.sorted().map { hexadecimal($0) }.joined(separator: ", ")
             return .wait(
                 "waiting for the cluster that was heard since this start"

@@ -1,5 +1,5 @@
-// Tells a read replica when to forget its leader. A voter does so by campaigning. A learner never campaigns, so in Raft it keeps a
-// leader that has fallen silent, and its clients would wait for events that never come.
+// Tells a member that cannot campaign when to forget its leader. In Raft it keeps a leader that has fallen silent, so its clients would
+// wait for events that never come, and its advice would count on a quorum.
 
 import EtcdBase
 import EtcdRaft

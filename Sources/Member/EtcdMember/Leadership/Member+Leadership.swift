@@ -50,12 +50,13 @@ extension Member {
             return
         default: break
         }
-        if state.settings.role.isReadReplica { state.leadership.silence.received(message, state.raftStatus) }
+        if needsSilence { state.leadership.silence.received(message, state.raftStatus) }
         state.replica.receive(message)
     }
 
     /// Called with every tick.
     func tickLeadership() {
+        if needsSilence, state.leadership.silence.isTooLong(now: state.now) { state.replica.consensus.forgetLeader() }
         if state.settings.role.isReadReplica { tickReadReplica() }
         let situation = situation()
         switch state.leadership.choice.tick(situation, now: state.now) {
@@ -77,10 +78,14 @@ extension Member {
         state.replica.consensus.transferLeadership(to: target)
     }
 
+    /// Whether this member may be unable to campaign. An entry that changes the members forbids it until it is applied.
+    private var needsSilence: Bool {
+        state.settings.role.isReadReplica && state.membership.isLocalLearner || state.replica.hasStoppedApplying
+            || state.replica.consensus.isLogInDoubt
+    }
+
     private func tickReadReplica() {
-        if state.membership.isLocalLearner {
-            if state.leadership.silence.isTooLong(now: state.now) { state.replica.consensus.forgetLeader() }
-        } else if tasks.hasPublished, !state.leadership.hasReportedVote, state.membership.local != nil {
+        if !state.membership.isLocalLearner, tasks.hasPublished, !state.leadership.hasReportedVote, state.membership.local != nil {
             state.leadership.hasReportedVote = true
             state.record(.readReplicaVotes)
         }

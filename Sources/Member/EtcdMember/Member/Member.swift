@@ -152,9 +152,6 @@ package struct Member: ~Copyable {
         case .campaign: state.replica.consensus.campaign()
         case .transferLeadership(let target): state.replica.consensus.transferLeadership(to: target)
         case .defragment: defragment(0)
-        case .evidence(let evidence):
-            state.observe(evidence)
-            followCondition()
         case .limitsChanged(let limits): services.admission.set(limits)
         case .request(let token, let request): services.begin(request, token: token)
         case .propose(let body): services.proposeInternally(body)
@@ -193,8 +190,8 @@ package struct Member: ~Copyable {
         case .copyRefused(let copy, let result, let reason):
             state.replica.copyRefused(result)
             services.damage.repair.refused(copy, reason)
-        case .unwritable(let error):
-            state.replica.databaseBecameUnwritable(EtcdError(MVCCError.backend(error)).message)
+        case .unwritable(let error, let isUnlinked):
+            state.replica.databaseBecameUnwritable(EtcdError(MVCCError.backend(error)).message, isUnlinked: isUnlinked)
         case .defragmented(let token, let result):
             state.statistics = result.statistics
             state.replica.committed(result)

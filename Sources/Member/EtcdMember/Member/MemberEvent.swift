@@ -57,8 +57,6 @@ package enum MemberEvent: Sendable {
     case transferLeadership(to: MemberID)
     /// Defragments the database file.
     case defragment
-    /// A detector of the host has found out something about this member's data.
-    case evidence(Evidence)
     /// The file of `--client-limits` has changed.
     case limitsChanged(ClientLimits)
     /// A request of the host itself. The response has the same token.

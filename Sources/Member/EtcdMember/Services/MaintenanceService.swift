@@ -81,6 +81,7 @@ final class MaintenanceService {
         var response = WireWriter()
         response.append(status())
         for finding in member.findings { response.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
+        response.explicit(FindingReport.learnersMaxField, "\(member.learnersMax)")
         writer.succeed(response.bytes)
     }
 

@@ -156,7 +156,7 @@ extension Bootstrap {
         if meta.consistentIndex == 0, let newest = recorded.last, newest.index > 0 {
             throw BootstrapError(
                 "\(settings.databasePath) is missing or empty, but the WAL in \(settings.walDirectory) continues from a snapshot at "
-                    + "index \(newest.index). Replace the member, or restore a backup", damage: .database)
+                    + "index \(newest.index)", damage: .database)
         }
         if let newest = snapshots.newestUsable(recorded, applied: meta.consistentIndex) { return newest }
         guard let oldest = recorded.first else { return WALSnapshot(index: 0, term: 0) }
@@ -202,9 +202,7 @@ extension Bootstrap {
                 throw BootstrapError(
                     "\(settings.databasePath) has applied up to index \(applied) of term \(meta.term), but the WAL in "
                         + "\(settings.walDirectory) has other entries there: this member has lost the end of its log. Nothing was "
-                        + "changed. Remove the member from the cluster and add it again with an empty data directory. If no other "
-                        + "member is left, restore the database as a snapshot: etcdutl snapshot restore \(settings.databasePath) "
-                        + "--skip-hash-check --data-dir <new directory>", damage: .log)
+                        + "changed", damage: .log)
             }
         }
         record(.databaseAheadOfLog(applied: applied, logEnd: scanned.coveredIndex))

@@ -203,8 +203,8 @@ package struct Bootstrap {
             return BootstrapError("failed to open backend: \(error)", damage: error.isDamage ? .database : nil)
         }
         return BootstrapError(
-            "failed to open backend: \(error). The file is damaged: replace the member, or restore a backup. To start with the "
-                + "data as they are, remove \(settings.keyIndexPath)", damage: .database)
+            "failed to open backend: \(error). The file is damaged. To start with the data as they are, remove \(settings.keyIndexPath)",
+            damage: .database)
     }
 
     /// Opens the database of a new member. Throws if it has applied entries, because then its log is missing. The database would
@@ -221,9 +221,7 @@ package struct Bootstrap {
         committer.close()
         throw BootstrapError(
             "\(settings.databasePath) has applied up to index \(applied), but \(settings.walDirectory) has no WAL. If the WAL is in "
-                + "another directory, set --wal-dir. If it is lost, replace the member. If no other member is left, restore the "
-                + "database as a snapshot: etcdutl snapshot restore \(settings.databasePath) --skip-hash-check --data-dir "
-                + "<new directory>", damage: .log)
+                + "another directory, set --wal-dir", damage: .log)
     }
 
     var logOptions: WriteAheadLog.Options {

@@ -5,6 +5,8 @@ import EtcdBackend
 import EtcdBase
 package import EtcdCondition
 package import EtcdFileIO
+import EtcdMembership
+import EtcdStateMachine
 import EtcdWAL
 
 /// How far a start gets without the other members.
@@ -87,6 +89,9 @@ package struct MemberFiles: Sendable {
 
     /// Nil if the database cannot be read.
     package var storedConsistentIndex: UInt64? { readDatabase { try StoredMeta($0).consistentIndex } }
+
+    /// How many members the database lists. Nil if it cannot be read, or has none.
+    package var storedMemberCount: Int? { readDatabase { try MembershipRows($0).members.count }.flatMap { $0 > 0 ? $0 : nil } }
 
     private func readDatabase<Value>(_ body: (ReadTransaction) throws -> Value) -> Value? {
         var options = DatabaseOptions()

@@ -72,7 +72,8 @@ package enum CommitReply: Sendable {
     /// The copy cannot be read, and is removed. The result is that of the old database.
     case copyRefused(RepairCopy, CommitResult, reason: String)
     /// A commit has met a damaged page. Nothing more is written until the database is replaced.
-    case unwritable(BBoltError)
+    /// - Parameter isUnlinked: whether the reason is instead that the open file is no longer in the data directory.
+    case unwritable(BBoltError, isUnlinked: Bool = false)
     /// The database could not return free space to the file system. It is unchanged and stays in use.
     case shrinkingFailed(BBoltError)
 }
@@ -193,7 +194,7 @@ package struct BackendWriter: ~Copyable {
             reason += ", and cannot be written back (\(error))"
         }
         isUnwritable = true
-        return .unwritable(.changed(path: path, reason: reason + ". Before this process stops, save its copy from /proc/PID/fd"))
+        return .unwritable(.changed(path: path, reason: reason), isUnlinked: committer.isUnlinked)
     }
 
     private var repairFiles: RepairFiles { RepairFiles(fileSystem, snapshotDirectory: parentDirectory(of: path)) }

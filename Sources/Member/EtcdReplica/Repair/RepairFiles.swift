@@ -54,11 +54,14 @@ struct RepairFiles {
         var kept = sameVolume("\(directory.keptDatabasePrefix)\(index)")
         while try fileSystem.exists(kept) { kept += "-again" }
         try move(database, to: kept)
+        // The note is about that file, and must not outlast a crash beside the next one.
+        corruptionNote.store(nil)
         return kept
     }
 
     /// Completes an interrupted `adopt` if the old database is already aside, and takes it back otherwise.
     func recover() throws(FileError) {
+        if try !fileSystem.exists(database) { corruptionNote.store(nil) }
         guard try fileSystem.exists(checkedCopy) else { return }
         if try fileSystem.exists(database) { try fileSystem.remove(checkedCopy) } else { try move(checkedCopy, to: database) }
     }

@@ -18,6 +18,8 @@ package import EtcdStateMachine
 struct ReplicaRepair: Sendable {
     /// The changes for Raft while the backend writer installs a copy.
     fileprivate var installing: [ConfChangeV2]?
+    /// The last result of `committedMembership`.
+    fileprivate var committed: (index: LogIndex, members: Membership)?
     /// The index of the last installed copy.
     fileprivate(set) var copiedIndex: LogIndex = 0
 }
@@ -35,11 +37,15 @@ extension Replica {
     /// Whether committed entries wait because of a damaged database.
     package var hasStoppedApplying: Bool { !condition.allows(.apply) }
 
-    /// The members after all committed entries. This reads those that are not applied.
-    package var committedMembership: Membership {
-        var members = apply.state.membership
-        let entries = consensus.entries(from: apply.appliedIndex + 1, through: consensus.status.commit)
+    /// The members after all committed entries. This reads each entry that is not applied once.
+    package mutating func committedMembership() -> Membership {
+        let (applied, commit) = (apply.appliedIndex, consensus.status.commit)
+        var (index, members) = repair.committed.flatMap { $0.index > applied ? $0 : nil } ?? (applied, apply.state.membership)
+        guard index < commit, index + 1 >= consensus.window.first else { return members }
+        let entries = consensus.entries(from: index + 1, through: commit)
         _ = members.apply(entries, learnersMax: apply.state.limits.learnersMax)
+        index = entries.last?.index ?? index
+        repair.committed = (index, members)
         return members
     }
 
@@ -67,8 +73,8 @@ extension Replica {
     // MARK: The damaged member
 
     /// Records that a commit has met a damaged page. Its changes stay in memory.
-    package mutating func databaseBecameUnwritable(_ problem: String) {
-        condition.record(.unwritable(problem))
+    package mutating func databaseBecameUnwritable(_ problem: String, isUnlinked: Bool) {
+        condition.record(isUnlinked ? .unlinked(problem) : .unwritable(problem))
         for target in sending.abandonWaiting() { consensus.reportSnapshot(target, success: false) }
         consensus.keepsLog = sending.needsLog
     }
@@ -121,6 +127,7 @@ extension Replica {
     mutating func databaseReplaced(at index: LogIndex) {
         apply.state.store.forgetDamage()
         condition.record(.replaced)
+        repair.committed = nil
         collectEvidence()
         neededIndex = 0
         outbox.snapshotInstalled = index

@@ -63,6 +63,7 @@ private struct ServerStartHost<Running>: StartHost {
     let run: (BootstrapSettings) throws -> Running
 
     var now: Instant { MemberHost.now() }
+    var circumstances: Circumstances { Circumstances(configuration) }
     func room() -> DiskRoom? { WriteReserve.roomForNewMember(in: configuration.layout) }
     func randomNumber(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range) }
     func bootstrap(_ settings: BootstrapSettings) throws -> Running { try run(settings) }
@@ -126,7 +127,7 @@ extension ServerLogger {
         case .staysOut(let reason): warn("this member was removed, and stays out", [.string("reason", reason)])
         case .logDamaged(let damage): error("the log is damaged; it is set aside when the others have a quorum", [.error(damage)])
         case .setAside(let path, let damage): warn("set the damaged data aside", [.string("path", path), .error(damage)])
-        case .waitsToJoin(let reason): warn("waiting to join a cluster", [.string("reason", reason)])
+        case .waitsToJoin(let reason, let finding): warn("waiting to join a cluster", [.string("reason", reason)] + (finding?.fields ?? []))
         case .founds(let voters): info("founding a new cluster", [.int("voters-awaited", voters)])
         case .joined(let cluster, let id):
             info(

@@ -17,7 +17,7 @@ import Synchronization
 final class WaitingPorts: Sendable {
     private struct State {
         var hasPeerPorts = false
-        var hasClientPorts = false
+        var clientPorts: [ClientPort] = []
     }
 
     let answers: WaitingAnswers = WaitingAnswers()
@@ -42,7 +42,7 @@ final class WaitingPorts: Sendable {
 
     // MARK: Ports
 
-    var hasClientPorts: Bool { state.withLock { $0.hasClientPorts } }
+    var hasClientPorts: Bool { state.withLock { !$0.clientPorts.isEmpty } }
 
     func takePeerPorts() {
         guard !state.withLock({ exchange(&$0.hasPeerPorts, with: true) }) else { return }
@@ -56,9 +56,18 @@ final class WaitingPorts: Sendable {
     }
 
     /// Takes the ports for clients and for metrics.
-    func takeClientPorts() {
-        guard !state.withLock({ exchange(&$0.hasClientPorts, with: true) }) else { return }
-        for port in clientPorts {
+    func takeClientPorts() { take(clientPorts) }
+
+    /// For a member that runs, but cannot serve clients. Its ports for metrics stay with it, because alerts need them.
+    func explain(_ reason: String) {
+        answers.explain(reason)
+        take(clientPorts.filter { $0.traffic != .metrics })
+    }
+
+    private func take(_ ports: [ClientPort]) {
+        guard !hasClientPorts else { return }
+        state.withLock { $0.clientPorts = ports }
+        for port in ports {
             let failed = logger.acceptFailed(port.listener)
             port.listener.accept(on: peerTLS.eventLoop, limit: descriptors.metricsLimit(), failed: failed) { [self] channel in
                 let prepare = { [self] (isSecure: Bool) in
@@ -77,7 +86,7 @@ final class WaitingPorts: Sendable {
     }
 
     func returnClientPorts() {
-        if state.withLock({ exchange(&$0.hasClientPorts, with: false) }) { for port in clientPorts { port.listener.pause() } }
+        for port in state.withLock({ exchange(&$0.clientPorts, with: []) }) { port.listener.pause() }
     }
 
     // MARK: Responses

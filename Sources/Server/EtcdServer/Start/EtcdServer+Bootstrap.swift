@@ -18,13 +18,14 @@ extension EtcdServer {
             return try part()
         } catch {
             // An error in the flags is not logged here, because the bootstrap has not begun.
-            if !"\(error)".hasPrefix("error setting up initial cluster") {
-                // With force, the operator wants these data, and the remedies would take others.
-                let damage = configuration.cluster.forceNewCluster ? nil : (error as? BootstrapError)?.damage
-                let finding = damage?.finding(cause: "\(error)", Circumstances(configuration))
-                logger.error("bootstrap failed", [.error(error)] + (finding?.fields ?? []))
-            }
-            throw error
+            if "\(error)".hasPrefix("error setting up initial cluster") { throw error }
+            var circumstances = Circumstances(configuration)
+            // With force, the operator has given up the other members.
+            if configuration.cluster.forceNewCluster { circumstances.others = .absent }
+            let finding = (error as? BootstrapError)?.damage?.finding(cause: "\(error)", circumstances)
+            logger.error("bootstrap failed", [.error(error)] + (finding?.fields ?? []))
+            guard let finding else { throw error }
+            throw ServerStartError(description: finding.cause, fields: finding.fields)
         }
     }
 

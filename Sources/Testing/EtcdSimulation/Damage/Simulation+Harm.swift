@@ -24,12 +24,16 @@ struct HarmMarks {
     /// Whether the member has loaded a harmed database without checksums for all of it, and its state has not equalled that of a sound
     /// member since. This is the one exception of the promise: clients avoid the member, and its snapshots get lost.
     var isUnproven: Bool = false
+    /// Whether such a member has sent it a copy. Its keys and users were confirmed, but a difference in leases withholds no copy.
+    var awaitsUnprovenCopy: Bool = false
     /// The states of such a member that no sound one has reached yet.
     var claims: [(index: LogIndex, summary: StateSummary, isConfirmed: Bool)] = []
     /// Whether its last state that could be compared was wrong.
     var isWrong: Bool = false
     /// Whether its leases were wrong, so that its keys may have come to differ after they were confirmed.
     var hadWrongLeases: Bool = false
+    /// Whether it was outvoted while most voters were unproven. Its note of that outlasts a restart.
+    var hasMetWrongMajority: Bool = false
 }
 
 extension Violation {
@@ -192,7 +196,9 @@ extension Simulation {
     }
 
     func noteReplacement(of member: SimulatedMember) {
+        let isUnproven: Bool = exchange(&member.harm.awaitsUnprovenCopy, with: false)
         if !exchange(&member.harm.outlastsReplacement, with: false), !member.harm.hasDamagedCopy { member.harm = HarmMarks() }
+        if isUnproven { member.harm.isUnproven = true }
     }
 
     /// Whether a starting member that repairs itself has asked the voters, and nothing is wrong with any log.
@@ -207,7 +213,14 @@ extension Simulation {
 
     var needsBackup: Bool {
         let voters: [SimulatedMember] = members.filter { newestMembership?.member($0.id)?.isLearner == false }
-        return isStranded || joining.hasDatabaseCostLog && 2 * voters.count(where: \.isRunning) <= voters.count
+        let withLog: Int = voters.count { !$0.marks.isSpoilt && $0.marks.refusal?.needsReplacement != true }
+        return isStranded || isOutvotedForGood || voters.contains(where: \.marks.hasDatabaseCostLog) && 2 * withLog <= voters.count
+    }
+
+    /// Whether a wrong majority has outvoted every sound voter. The manual says to restore the cluster from such a voter's file.
+    var isOutvotedForGood: Bool {
+        let sound: [SimulatedMember] = members.filter { $0.isVoter && !$0.hasDamage }
+        return !sound.isEmpty && sound.allSatisfy { $0.harm.hasMetWrongMajority && $0.state?.condition.corruption != nil }
     }
 
     /// Whether every sound voter needs a snapshot, which no damaged member sends. Only a backup helps then.

@@ -5,6 +5,7 @@ import EtcdBase
 import EtcdCondition
 import EtcdFileIO
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
@@ -35,9 +36,11 @@ extension Simulation {
         let others: Circumstances.Others = Circumstances.Others(voters, isSilentVoter: membership.member(member.id)?.isLearner == false)
         var circumstances: Circumstances = Circumstances(name: member.name, others: others)
         circumstances.isReadReplica = isReplica(member)
+        circumstances.hasLearnerPlace = Circumstances.hasLearnerPlace(
+            startedLearners: membership.learners.filter { $0.id != member.id }.map(\.isStarted), limit: settings.setup.learnersMax)
         return switch refusal {
         case .damage(let damage): [damage.finding(cause: "it does not start", circumstances)].compactMap(\.self)
-        case .initialCheck(let code): [Finding(code, cause: "it does not start", circumstances)]
+        case .initialCheck(let check): [check.finding(circumstances)]
         }
     }
 
@@ -52,16 +55,20 @@ extension Simulation {
             try checkGivingUp(wrong, for: finding)
             moveDatabaseAway(of: wrong)
             return true
-        case .repairKeys, .repairOthers, .restoreBackup, .restoreDatabase:
-            guard hasSoundVoter(besides: member), !isStranded else { return false }
-            throw Violation(checker: "advice", text: "another voter is sound, but \(member.name) advises: \(finding.remedy.line)")
+        case .saveOpenFile, .repairKeys, .repairOthers, .rebuildDatabase, .restoreBackup, .restoreDatabase:
+            // A voter that a wrong majority has outvoted has told the others that it is damaged.
+            guard hasSoundVoter(besides: member), !isStranded, !members.contains(where: { $0.harm.hasMetWrongMajority && !$0.hasDamage })
+            else { return false }
+            throw Violation(
+                checker: "advice", text: "another voter is sound, but \(member.name) advises \(finding.remedy.action): \(summary)")
         case .enableRepair:
             // Without damage, the operator wants the flag.
             guard finding.code != .repairOff else { return false }
             (member.marks.repairsDatabase, member.marks.refusal) = (true, nil)
             return true
         // Members that are down come back by themselves, and `callOperator` does what waiting members say.
-        case .wait, .startMembers, .startVoters, .awaitMembers, .readLog, .judgeAlarm, .prepareHealing: return false
+        case .wait, .startMembers, .startVoters, .awaitMembers, .readLog, .judgeAlarm, .prepareHealing, .makePlace, .startNewMember:
+            return false
         case .freeSpace, .logIn, .renewCertificate, .alignSettings:
             throw Violation(checker: "advice", text: "without a reason, \(member.name) advises: \(finding.remedy.line)")
         }

@@ -25,8 +25,7 @@ extension Simulation {
             leasesAndMembers: leasesAndMembersDigest(state))
         if member.harm.hasDamagedCopy, !state.condition.isConfirmed { member.harm.isUnproven = true }
         guard member.harm.isUnproven else { return try checkers.summaries.check(summary, at: index, member.id) }
-        member.harm.claims.append(
-            (index, summary, state.condition.isConfirmed && state.condition.isUnsuspected && state.condition.mismatch == nil))
+        member.harm.claims.append((index, summary, state.condition.allows(.giveCopy)))
     }
 
     /// Ends the exception for a member whose state has proved right. One with a wrong state must know that it may be wrong.
@@ -35,6 +34,7 @@ extension Simulation {
         for claim in member.harm.claims[...last] {
             guard let right = checkers.summaries[claim.index] else { continue }
             member.harm.isWrong = claim.summary != right
+            if member.harm.isWrong { member.harm.hasDamage = true }
             if claim.summary.leasesAndMembers != right.leasesAndMembers { member.harm.hadWrongLeases = true }
             guard claim.isConfirmed, claim.summary.keysAndUsers != right.keysAndUsers, !member.harm.hadWrongLeases, !mayHaveWrongMajority
             else { continue }

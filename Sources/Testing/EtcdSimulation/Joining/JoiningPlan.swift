@@ -3,6 +3,7 @@
 import EtcdBase
 import EtcdCondition
 import EtcdMember
+import EtcdMemberTasks
 
 /// What goes wrong in such a run.
 package enum JoiningPlan: Sendable, Equatable {
@@ -121,6 +122,8 @@ struct JoiningMarks {
     var hasUnreadDamage = false
     /// Whether the newest snapshot file may be harmed. Together with the database, that costs the member its ID.
     var hasDamagedSnapshot = false
+    /// Whether it has given up a sound log, because the position in its harmed database contradicts it.
+    var hasDatabaseCostLog = false
     /// Whether the operator starts it with `--initial-cluster-state=existing`.
     var startsByHand = false
     /// Whether the operator is adding it.
@@ -135,7 +138,9 @@ struct JoiningMarks {
 
     enum Refusal {
         case damage(StartDamage)
-        case initialCheck(Finding.Code)
+        case initialCheck(InitialRefusal)
+
+        var needsReplacement: Bool { if case .damage(let damage) = self { damage != .database } else { false } }
     }
 }
 
@@ -146,8 +151,6 @@ struct SimulatedJoining {
     var haveClientsBegun = false
     /// Whether the history that clients know has ended, because all its voters have lost their disks.
     var isHistoryLost = false
-    /// Whether a member with a sound log has given it up, because the position in its harmed database contradicts it.
-    var hasDatabaseCostLog = false
     /// The administrator's token that a member has refused the operator.
     var refusedToken: String?
     /// What happens at each `Event.joining`.

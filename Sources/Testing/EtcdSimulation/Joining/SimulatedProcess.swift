@@ -35,9 +35,9 @@ final class SimulatedProcess: TaskHost {
         every(Self.checkInterval) { $0.checkHashes() }
         guard wasInitialized else { return }
         monitor?.checkInitially { [unowned self] refusal in
-            guard let (reason, code) = refusal else { return }
-            member.marks.refusal = .initialCheck(code)
-            simulation.exit(member, reason)
+            guard let refusal else { return }
+            member.marks.refusal = .initialCheck(refusal)
+            simulation.exit(member, refusal.reason)
         }
     }
 

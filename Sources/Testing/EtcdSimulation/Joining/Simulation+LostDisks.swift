@@ -256,7 +256,13 @@ extension Simulation {
 
     /// Goes by the newest voters that a running member has applied. A change that only lost members knew to be committed helps nobody.
     func keepsMajority(without victim: SimulatedMember? = nil) -> Bool {
-        let voters = newestMembership?.voters ?? []
+        // The promotion of a learner may already be in the log.
+        let promoted = newestMembership?.members.filter { one in !members.contains { $0.id == one.id && isReplica($0) } } ?? []
+        return keepsMajority(of: newestMembership?.voters ?? [], without: victim)
+            && (victim == nil || !settings.harmsFiles || keepsMajority(of: promoted, without: victim))
+    }
+
+    private func keepsMajority(of voters: [ClusterMember], without victim: SimulatedMember?) -> Bool {
         // Lost records come back from the others, unless one of them is lost, too.
         let isAnyLost = victim != nil || !voters.allSatisfy { keepsLog($0.id) }
         let harmed = members.filter { $0 === victim || isAnyLost && $0.marks.hasLostRecords || victim != nil && $0.marks.isGivenUp }.map(

@@ -76,7 +76,7 @@ extension Simulation {
             guard member.marks.isSpoilt || member.marks.hasLostRecords || member.hasDamage else {
                 throw Violation(checker: "healing", text: "\(member.name) gives up sound files: \(damage)")
             }
-            if !member.marks.isSpoilt, !member.marks.hasLostRecords { joining.hasDatabaseCostLog = true }
+            if !member.marks.isSpoilt, !member.marks.hasLostRecords { member.marks.hasDatabaseCostLog = true }
             member.marks.isSpoilt = true
         case .staysOut:
             guard member.marks.isGivenUp else {
@@ -128,6 +128,7 @@ private struct SimulatedStart: StartHost {
     let member: SimulatedMember
 
     var now: Instant { simulation.clock(member) }
+    var circumstances: Circumstances { Circumstances(name: member.name, others: .unknown) }
     func listedMembers() -> [ListedMember] { simulation.listedMembers }
     func backupObstacle() -> String? { nil }
     func room() -> DiskRoom? { nil }

@@ -57,8 +57,6 @@ final class SimulatedMember {
     /// The revision of the last snapshot that the member installed from a leader.
     var replacedAt: Int64 = 0
     var harm = HarmMarks()
-    /// What `member/corrupt` said at the start.
-    var notedCorruption: MemberCorruption?
     /// Whether any member has applied the removal of this one.
     var isRemovalApplied = false
     /// When the member's file is checked again.

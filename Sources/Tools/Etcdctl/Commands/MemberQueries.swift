@@ -14,24 +14,30 @@ enum MemberQueries {
     /// member has computed its hash and before another one has.
     private static let hashAttemptsMax = 4
 
-    /// The status and the hash of each member. Those that do not respond have no endpoint.
-    static func reports(_ members: [Etcdserverpb_Member], _ context: Context) async -> [MemberReport] {
-        let reports = await inParallel(members) { member in
+    /// The status of each member. Those that do not respond have a failure, and no endpoint.
+    static func statuses(_ members: [Etcdserverpb_Member], _ context: Context) async -> [MemberReport] {
+        await inParallel(members) { member in
             var report = MemberReport(member)
             for endpoint in member.clientUrls where report.endpoint == nil {
-                let status = try? await context.client.call(.status, .init(), at: endpoint, timeout: statusTimeout)
+                let status = try? await context.client.call(.status, .withFindings, at: endpoint, timeout: statusTimeout)
                 // From here, an address such as localhost may lead to another member.
                 if let status, status.header.memberID == member.id { (report.status, report.endpoint) = (status, endpoint) }
             }
+            if report.endpoint == nil { report.failure = "it does not respond" }
             return report
         }
+    }
+
+    /// The same with the hashes of the voters.
+    static func reports(_ members: [Etcdserverpb_Member], _ context: Context) async -> [MemberReport] {
+        let reports = await statuses(members, context)
         guard reports.count(where: { $0.endpoint != nil && !$0.member.isLearner }) > 1 else { return reports }
         let timeout = Settings.isSet("command-timeout", context.invocation) ? nil : hashTimeout
         // A member that could not hash its keys may have found damage in the attempt.
         return await inParallel(await addHashes(reports, context, timeout: timeout)) { hashed in
             var report = hashed
             if report.hash == nil, let endpoint = report.endpoint,
-                let status = try? await context.client.call(.status, .init(), at: endpoint, timeout: statusTimeout)
+                let status = try? await context.client.call(.status, .withFindings, at: endpoint, timeout: statusTimeout)
             {
                 report.status = status
             }

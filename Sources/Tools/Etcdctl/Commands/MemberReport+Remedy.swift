@@ -32,14 +32,21 @@ extension MemberReport {
     /// - Parameter reports: one for each member of the cluster.
     func remedy(_ code: Finding.Code, among reports: [MemberReport]) -> Remedy { Remedy(code, circumstances(among: reports)) }
 
-    func circumstances(among reports: [MemberReport]) -> Circumstances {
+    /// - Parameter damaged: members that count as damaged although they do not say so.
+    func circumstances(among reports: [MemberReport], damaged: Set<UInt64> = []) -> Circumstances {
         let voters: [MemberReport] = reports.filter { !$0.member.isLearner && $0.member.id != member.id }
         let others: Circumstances.Others = Circumstances.Others(
-            voters.map { ($0.failure == nil, $0.code != nil) }, isSilentVoter: failure != nil && !member.isLearner)
+            voters.map { ($0.failure == nil, $0.code != nil || damaged.contains($0.member.id)) },
+            isSilentVoter: failure != nil && !member.isLearner)
         var circumstances: Circumstances = Circumstances(
             name: member.name.isEmpty ? "NAME" : name, id: member.id, peerURLs: member.peerUrls, others: others)
         // Any learner may be one, and must not come back as a voter.
         circumstances.isReadReplica = member.isLearner
+        if member.name.isEmpty, failure != nil { circumstances.process = .neverStarted }
+        let limits: [Int] = reports.flatMap { $0.extra(FindingReport.learnersMaxField) }.compactMap { Int($0.description) }
+        circumstances.hasLearnerPlace = Circumstances.hasLearnerPlace(
+            startedLearners: reports.filter { $0.member.isLearner && $0.member.id != member.id }.map { !$0.member.name.isEmpty },
+            limit: limits.min())
         return circumstances
     }
 }

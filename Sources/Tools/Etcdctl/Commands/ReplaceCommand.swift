@@ -59,30 +59,35 @@ struct MemberReplacement {
     /// - Parameter old: the member that leaves; nil if it was removed already.
     func objection(_ damage: KnownDamage, _ reports: [MemberReport], old: Etcdserverpb_Member?) -> String? {
         if let dispute = damage.dispute {
-            return "\(dispute). Remove the member whose keys are wrong (etcdctl member remove ID), or restore a backup"
-        }
-        if let kept = reports.first(where: { $0.member.id == old?.id && $0.code == .dataDisputed }) {
-            return "\(kept.name) differs from the majority, but its rows match their checksums. Nothing was removed; "
-                + kept.remedy(.dataDisputed, among: reports).line
+            return "\(dispute). Nothing was removed; " + Remedy(.dataUndecided, Circumstances(name: name, others: .unknown)).line
         }
         let damaged = reports.filter { damage.reasons[$0.member.id] != nil }
-        guard !damaged.isEmpty else { return nil }
+        guard let first = damaged.first(where: { $0.member.id == old?.id }) ?? damaged.first else { return nil }
         let reasons = damaged.compactMap { damage.reasons[$0.member.id] }.joined(separator: "; ")
+        if first.code == .dataDisputed, first.member.id == old?.id {
+            return "\(first.name) differs from the majority, but its rows match their checksums. Nothing was removed; "
+                + first.remedy(.dataDisputed, among: reports).line
+        }
         let sound = Self.soundVoters(damage, reports)
         if sound.isEmpty {
-            return "\(reasons). No sound member responds from which the new one could get its data. Restore a backup only if "
-                + "etcdutl repair-keys cannot mend one, because that loses no write"
+            let remedy = Remedy(first.code ?? .databaseDamaged, first.circumstances(among: reports, damaged: Set(damage.reasons.keys)))
+            return "\(reasons). No sound member responds from which the new one could get its data. For \(first.name): \(remedy.line)"
         }
         // A sound copy is not given up while others are damaged.
         guard sound.contains(where: { $0.member.id == old?.id }) else { return nil }
         return "\(reasons). Replace the damaged members first, because the new member could get their data"
     }
 
-    /// Why a voter must not be removed before its successor is added; nil if it may. The cluster may have no place for a second learner.
-    static func obstacle(toRemoving old: Etcdserverpb_Member, _ members: [Etcdserverpb_Member]) -> String? {
-        guard !old.isLearner, let waiting = members.first(where: { $0.isLearner && $0.name.isEmpty }) else { return nil }
-        return "the learner \(hex(waiting.id)) at \(waiting.peerUrls.joined(separator: ",")) has not started yet. Nothing was removed. "
-            + "Replace one member at a time: finish that replacement, or run etcdctl member remove \(hex(waiting.id))"
+    /// Why a member must not be removed before its successor is added; nil if it may.
+    static func obstacle(toRemoving old: Etcdserverpb_Member, _ damage: KnownDamage, _ reports: [MemberReport]) -> String? {
+        guard let report = reports.first(where: { $0.member.id == old.id }) else { return nil }
+        var circumstances = report.circumstances(among: reports, damaged: Set(damage.reasons.keys))
+        // The operator has named the member, so it may go although it has never run.
+        circumstances.process = .running
+        let code: Finding.Code = report.code ?? (report.failure == nil ? .databaseDamaged : .memberSilent)
+        return Remedy.instead(ofGivingUp: code, circumstances).map {
+            "\(report.name) cannot be replaced now. Nothing was removed; \($0.line)"
+        }
     }
 
     /// The voters that respond and have no known damage.
@@ -208,15 +213,29 @@ enum ReplaceCommand {
         try await avoidDamage(damage, reports, replacement, old: member, context)
         await avoid(member, members, context)
         if let reason {
-            if let obstacle = MemberReplacement.obstacle(toRemoving: member, members) { throw CommandExit(ExitCode.error, obstacle) }
+            if let obstacle = MemberReplacement.obstacle(toRemoving: member, damage, reports) {
+                throw CommandExit(ExitCode.error, obstacle)
+            }
             Terminal.out("\(reason). It is removed first, because the new member takes its address.\n")
             await RemovalNote(name: replacement.name).write(context)
             try await remove(member, context)
+            try await awaitEnd(of: member, context)
         } else {
             // The cluster's refusal of the new member tells whether the old one is really down.
             try await add(replacement, replacing: member, members, context)
         }
         return true
+    }
+
+    /// A member that still runs refuses the messages for its successor with status 403, which Go etcd takes for its own removal.
+    private static func awaitEnd(of removed: Etcdserverpb_Member, _ context: Context) async throws(CommandExit) {
+        for _ in 0..<attemptsMax {
+            let hasEnded = await isAway(removed, context)
+            // The ports for members close after those for clients.
+            try? await Task.sleep(for: pause)
+            if hasEnded { return }
+        }
+        throw CommandExit(ExitCode.error, "member \(hex(removed.id)) still runs at the new one's address. Stop it, and repeat this command")
     }
 
     // MARK: Damage
@@ -348,7 +367,10 @@ enum ReplaceCommand {
             }
             guard let old, wasAway, error.message == EtcdError.unhealthy.message else { throw failed(error) }
             try await checkOthers(than: old, members, context)
-            if let obstacle = MemberReplacement.obstacle(toRemoving: old, members) { throw CommandExit(ExitCode.error, obstacle) }
+            let reports = await MemberQueries.statuses(members, context)
+            if let obstacle = MemberReplacement.obstacle(toRemoving: old, KnownDamage(reports), reports) {
+                throw CommandExit(ExitCode.error, obstacle)
+            }
             Terminal.out("Member \(hex(old.id)) does not respond. It is removed first.\n")
             await RemovalNote(name: replacement.name).write(context)
             // Tries the removal only once. If it were repeated until all members are connected, the cluster would even permit the

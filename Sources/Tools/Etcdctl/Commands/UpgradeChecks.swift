@@ -195,7 +195,7 @@ enum UpgradeChecks {
         case .none:
             return .failed(
                 "hashes", "the members have different keys, and none of them is in a majority",
-                repair: "restore a backup, or keep the member whose keys are right and replace the others")
+                repair: Remedy(.dataUndecided, Circumstances(name: "", others: .unknown)).line)
         }
     }
 
@@ -206,11 +206,16 @@ enum UpgradeChecks {
         let corrupt = alarms.filter { $0.alarm == .corrupt }.map { name($0.memberID) }
         // The alarm of a former member, or of the whole cluster, may mean any of them.
         let meant = reports.contains { corrupt.contains($0.name) } ? corrupt : reports.map(\.name)
-        let cause = corrupt.isEmpty ? freeing : advice(for: meant, reports) { $0.code ?? .corruptAlarm }
+        let cause = corrupt.isEmpty ? freeing(reports) : advice(for: meant, reports) { $0.code ?? .corruptAlarm }
         return .failed("alarms", texts.joined(separator: ", "), repair: "\(cause); then etcdctl alarm disarm")
     }
 
-    private static let freeing = "etcdctl compaction REVISION; etcdctl defrag --cluster"
+    private static func freeing(_ reports: [MemberReport]) -> String {
+        var circumstances = Circumstances(name: "", others: .unknown)
+        circumstances.revision = reports.map(\.status.header.revision).max()
+        return Remedy(.noSpaceAlarm, circumstances).line
+    }
+
     /// The share of the quota above which an upgrade should not begin. Members refuse writes when the quota is reached.
     private static let spaceShareMax = 0.8
 
@@ -225,7 +230,7 @@ enum UpgradeChecks {
         let full = shares.filter { $0.share > spaceShareMax }
         if full.isEmpty { return .passed("space", "at most \(percent(fullest)) of the quota is used") }
         return .failed(
-            "space", full.map { "\($0.name) uses \(percent($0.share)) of its quota" }.joined(separator: ", "), repair: freeing)
+            "space", full.map { "\($0.name) uses \(percent($0.share)) of its quota" }.joined(separator: ", "), repair: freeing(reports))
     }
 
     // MARK: Permissions

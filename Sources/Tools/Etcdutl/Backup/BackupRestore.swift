@@ -3,6 +3,7 @@
 import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdReplica
 import EtcdServerLog
@@ -12,7 +13,9 @@ enum BackupRestore {
     static let bumpDefault: UInt64 = 1_000_000_000
 
     static let flags = [
-        Flag("from", nil, .string, "", "The directory of a member's --backup-to, in place of a snapshot file"),
+        Flag(
+            "from", nil, .string, "",
+            "The directory of a member's --backup-to, or a snapshot file. Unlike <filename>, it raises the revision"),
         Flag(
             "at", nil, .string, "",
             "With --from: restore the state at this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: everything in the backup)"),
@@ -30,6 +33,7 @@ enum BackupRestore {
 
     static func run(_ call: Invocation) throws(CommandExit) {
         try exactly(0, call)
+        if (try? disk.status(call.string("from")))?.isDirectory == false { return try restoreFile(call) }
         let target = try target(call)
         try exitOnError {
             let directory = try BackupCommands.directory(call.string("from"), call)
@@ -81,6 +85,17 @@ enum BackupRestore {
                 Terminal.out("restored: revision \(replay.revision), raised by \(bump)\n")
             }
         }
+    }
+
+    /// Advice cannot know which kind of backup the operator has, so its command takes both.
+    private static func restoreFile(_ call: Invocation) throws(CommandExit) {
+        try refuseFlags(call)
+        let bump = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : bumpDefault
+        // Members that were restored from this file with another revision must refuse each other.
+        let restore = try SnapshotRestore(
+            call, source: call.string("from"), skipsHashCheck: call.bool("skip-hash-check"), bump: bump, state: " raised by \(bump)")
+        try exitOnError { try restore.run() }
+        Terminal.out("restored: the revision is raised by \(bump)\n")
     }
 
     /// - Parameter history: nil if the backup has no log.

@@ -108,7 +108,9 @@ struct BackupVerification {
             if !isChosen, let doubt = HistoryChoice.doubt(about: plan, catalog) {
                 findings.append(.failed("histories", doubt, repair: "copy its log back, move it away, or name a history with --history"))
             }
-            let (text, repair) = (label + found.warnings.joined(), "replace the member, and let a sound one write backups")
+            let (text, repair) = (
+                label + found.warnings.joined(), "follow the member's finding, and let a sound one write backups: etcdctl check cluster"
+            )
             if case .snapshot = found.corruptPart {
                 findings.append(.failed("members", text, repair: repair))
             } else if found.corruptPart != nil {

@@ -38,7 +38,8 @@ enum CheckCommand {
         {
             throw failure("a restore into \(directory.path) has not finished. Repeat it")
         }
-        try requireFile(directory.database)
+        // Without a log either, the path is probably wrong.
+        if (try? WALDirectory.holdsLog(disk, directory.wal)) != true { try requireFile(directory.database) }
         let findings = try contents(directory, call) + surroundings(directory, call)
         Terminal.out(try findings.text(format: call.string("write-out")))
         try findings.requireSuccess()
@@ -55,7 +56,7 @@ enum CheckCommand {
             if case .locked = error {
                 throw failure("a member uses \(directory.path). Stop it, or use etcdctl check upgrade")
             }
-            checks.circumstances = circumstances(directory, nil)
+            checks.circumstances = Circumstances(directory, nil)
             return [checks.database([bboltText(error)], sizeBytes: 0)]
         }
         let reader = file.database.beginRead()
@@ -69,37 +70,10 @@ enum CheckCommand {
                 problems = [(error as? CommandExit)?.message ?? "\(error)"]
             }
         }
-        checks.circumstances = circumstances(directory, reader)
+        checks.circumstances = Circumstances(directory, reader)
         // The note does not say whether the member's checksums speak for it.
         let isOnlyNoted = damage.isEmpty && directory.notedCorruption != nil
         return [checks.database(problems, sizeBytes: reader.sizeBytes, isOnlyNoted ? .dataDisputed : .databaseDamaged)]
-    }
-
-    /// - Parameter log: nil if it has not been read yet.
-    private static func circumstances(_ directory: DataDirectory, _ reader: ReadTransaction?, _ log: StoppedLog? = nil) -> Circumstances {
-        let stored = reader.flatMap { try? Membership(clusterID: 0, localID: 0, rows: MembershipRows($0)) }?.members ?? []
-        let local =
-            stored.count == 1 && !stored[0].name.isEmpty
-            ? stored[0] : localMember(in: log ?? (try? StoppedLog(directory, applied: .max)), among: stored)
-        var found = Circumstances(
-            name: local?.name ?? "NAME", id: local?.id ?? 0, peerURLs: local?.peerURLs ?? [], others: stored.count == 1 ? .absent : .unknown
-        )
-        // Any learner may be one, and must not come back as a voter.
-        found.isReadReplica = stored.contains { $0.id == local?.id && $0.isLearner }
-        (found.paths.data, found.paths.database) = (directory.path, directory.database)
-        if directory.wal != directory.defaultWAL { found.paths.wal = directory.wal }
-        return found
-    }
-
-    /// The member, from the first place that still has its name: the database's rows, the log's snapshot, or the entry that added it.
-    private static func localMember(in log: StoppedLog?, among stored: [ClusterMember]) -> ClusterMember? {
-        guard let log, let identity = try? LogMetadata(decoding: log.contents.metadata)
-        else { return nil }
-        let id = identity.memberID
-        let changes = log.contents.entries.filter { $0.type == .confChange }.compactMap { try? ConfChange(decoding: $0.data) }
-        let added = changes.first { $0.nodeID == id }.flatMap { try? ClusterMember(json: JSONValue(parsing: $0.context)) }
-        let snapshot = Membership(clusterID: identity.clusterID, localID: id, v2Snapshot: log.tree)
-        return [stored.first { $0.id == id }, snapshot?.local, added].compactMap(\.self).first { !$0.name.isEmpty }
     }
 
     private static func contents(_ directory: DataDirectory, _ reader: ReadTransaction) throws -> [CheckFinding] {
@@ -112,7 +86,7 @@ enum CheckCommand {
             let identity = try LogMetadata(decoding: scanned.metadata)
             let stored = try Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: rows)
             let log = try StoppedLog(directory, scanned, applied: meta.consistentIndex)
-            checks.circumstances = circumstances(directory, reader, log)
+            checks.circumstances = Circumstances(directory, reader, log)
             let sign = try WriteAheadLog.signOfLoss(disk, directory.wal, scanned, options: WriteAheadLog.Options())
             findings.append(sign.map(checks.log(inDoubt:)) ?? checks.log(nil))
             let position = DatabasePosition(scanned, meta)
@@ -123,7 +97,7 @@ enum CheckCommand {
             }
             findings.append(checks.v2Keys(v2Key(log, rows)))
         } catch {
-            checks.circumstances = circumstances(directory, reader)
+            checks.circumstances = Circumstances(directory, reader)
             findings.append(checks.log(failingWith: error))
         }
         let alarms = try reader.rows(of: .alarm).compactMap { try? AlarmMember(decoding: $0.key) }

@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdServerLog
@@ -32,7 +33,8 @@ enum DefragCommand {
         }
         // A copy has sound pages whatever it was made from, and would hide the damage from later checks.
         if let damage = directory.damage(committer.beginRead()).first {
-            throw failure("\(directory.database) is damaged, and was not copied: \(damage). Replace the member, or restore a backup")
+            let remedy = Remedy(.databaseDamaged, Circumstances(directory, committer.beginRead()))
+            throw failure("\(directory.database) is damaged, and was not copied: \(damage). What to do: \(remedy.line)")
         }
         let before = committer.statistics
         ConsoleLog.info(

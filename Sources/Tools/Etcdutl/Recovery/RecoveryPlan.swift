@@ -3,6 +3,7 @@
 
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdFileIO
 import EtcdMembership
 
@@ -127,6 +128,9 @@ struct RecoveryPlan {
             }
         }
         if !undecided.isEmpty { lines.append("  move the damaged member/snap/db away, and repeat the command: its log is still used") }
+        for survivor in readable where survivor.databaseDamage != nil {
+            lines.append("  for \(survivor.path), \(Remedy.Action.rebuilding): loses nothing")
+        }
         for (position, survivor) in survivors.enumerated() where survivor.databaseDamage == nil {
             if survivor.logDamage == nil, let revision = revision(position) {
                 lines.append(

@@ -5,6 +5,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership
@@ -36,7 +37,10 @@ enum RepairKeysCommand {
 
     /// The size of the rows in one commit of the new file.
     private static let commitBytes = 16 << 20
-    private static let otherWays = "Replace the member, or restore a backup"
+
+    private static func otherWays(_ directory: DataDirectory) -> String {
+        "What to do: " + Remedy(.databaseUnusable, Circumstances(directory, nil)).line
+    }
 
     private static func run(_ directory: DataDirectory, _ call: Invocation) throws {
         let (file, store) = try open(directory, call)
@@ -52,7 +56,7 @@ enum RepairKeysCommand {
             let fate = search.found[row.rowKey] != nil ? "can be restored" : row.replacedAt == nil ? "lost" : "an old value is lost"
             Terminal.out("\(row.text): \(fate)\n")
         }
-        if !lost.isEmpty { try checkDrop(lost.count, reader, call) }
+        if !lost.isEmpty { try checkDrop(lost.count, Circumstances(directory, reader), call) }
         let drop = KeyDrop(lost, store.view)
         let outcome =
             "\(search.found.count) rows restored, \(lost.count) dropped"
@@ -67,27 +71,31 @@ enum RepairKeysCommand {
             let (file, path) = try directory.openStartingDatabase(call)
             guard path == directory.database else { throw failure("the member has received a new database. Start it") }
             guard let store = try directory.store(file.database.beginRead()) else {
-                throw failure("\(directory.keyIndex) has no checksums for this database, so the damaged keys are unknown. \(otherWays)")
+                throw failure(
+                    "\(directory.keyIndex) has no checksums for this database, so the damaged keys are unknown. \(otherWays(directory))")
             }
             return (file, store)
         } catch BBoltError.locked {
             throw failure("a member uses \(directory.path). Stop it first")
         } catch let error where !(error is CommandExit) {
             let reason = (error as? MVCCError).map { EtcdError($0).message } ?? "\(error)"
-            throw failure("\(directory.database) cannot be repaired key by key: \(reason). \(otherWays)")
+            throw failure("\(directory.database) cannot be repaired key by key: \(reason). \(otherWays(directory))")
         }
     }
 
-    private static func checkDrop(_ count: Int, _ reader: ReadTransaction, _ call: Invocation) throws {
+    private static func checkDrop(_ count: Int, _ circumstances: Circumstances, _ call: Invocation) throws {
         guard call.bool("drop") else {
             throw failure(
-                "\(count) rows are lost. Nothing was changed. Give a backup that has them with --from, or give them up with --drop")
+                "\(count) rows are lost. Nothing was changed. Give a backup that has them with --from, or \(Remedy.Action.rebuilding). "
+                    + "If it refuses, move the file back, and give the rows up with --drop")
         }
-        guard try MembershipRows(reader).members.count <= 1 else {
-            throw failure(
-                "--drop would make this member differ from the others of its cluster. Nothing was changed. Replace it with `etcdctl member "
-                    + "replace`. If no other member is sound, start it once with --force-new-cluster, and repeat this command")
-        }
+        guard circumstances.others != .absent else { return }
+        var beside: Circumstances = circumstances
+        beside.others = .sound
+        throw failure(
+            "--drop would make this member differ from the others of its cluster. Nothing was changed. If no other member is sound, start "
+                + "it once with --force-new-cluster, and repeat this command. Otherwise start it, so that it repairs itself, or: "
+                + Remedy(.databaseDamaged, beside).line)
     }
 
     /// An interruption leaves the old database or the new one. Beside the old key index, dropped keys count as damaged again.
