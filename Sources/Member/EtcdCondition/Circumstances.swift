@@ -71,6 +71,8 @@ package struct Circumstances: Sendable, Equatable {
     package var hasLearnerPlace: Bool = true
     /// False if the database is known to be lost, too.
     package var hasDatabase: Bool = true
+    /// False if the log is known not to begin with the cluster's first entry.
+    package var mayHaveAllEntries: Bool = true
     package var paths: Paths = Paths()
     /// The newest revision of the keys.
     package var revision: Int64?

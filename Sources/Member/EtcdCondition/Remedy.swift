@@ -69,7 +69,7 @@ package struct Remedy: Sendable, Equatable {
                 case (.dataDiffer, _): .compare
                 case (.databaseDamaged, _): circumstances.process == .holdsUnlinkedDatabase ? .saveOpenFile : .repairKeys
                 case (_, .damaged): .repairOthers
-                case (.databaseUnusable, _): .rebuildDatabase
+                case (.databaseUnusable, _): circumstances.mayHaveAllEntries ? .rebuildDatabase : .restoreBackup
                 case (.logDamaged, _): circumstances.hasDatabase ? .restoreDatabase : .restoreBackup
                 }
         }
@@ -89,7 +89,8 @@ package struct Remedy: Sendable, Equatable {
         action = Action(code, circumstances)
         text =
             switch (code, action) {
-            case (.memberSilent, .replace), (.memberSilent, .addReplicaAgain): "Start it again. If it is lost for good, replace it"
+            case (.memberSilent, .replace): "Start it again. If it is lost for good, replace it, with the peer URL of its successor"
+            case (.memberSilent, .addReplicaAgain): "Start it again. If it is lost for good, replace it"
             case (.memberSilent, .makePlace): "Start it again. Only if it is lost for good: " + action.text.uncapitalized
             default: action.text
             }
@@ -142,7 +143,7 @@ extension Remedy.Action {
         switch self {
         case .wait: "No command is needed: this member repairs itself"
         case .startMembers:
-            "Start the members that are down, and remove none until then. If a majority has lost its data, see \(Self.lostMajority)"
+            "Start the members that are down, and remove none that runs. If a majority has lost its data, see \(Self.lostMajority)"
         case .startVoters:
             "Start the other voters, and keep this member's data. Only if one of them has lost its data for good, start this member once "
                 + "with --initial-cluster-state=existing"
@@ -174,7 +175,8 @@ extension Remedy.Action {
                 + "member/snap/db, and start it"
         case .replace: "Replace this member with `etcdctl member replace`"
         case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
-        case .repairKeys: "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`"
+        case .repairKeys:
+            "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`. A stopped member's database serves as one"
         case .repairOthers: "The other voters are damaged, too: follow their findings first. If no database opens, restore a backup"
         case .rebuildDatabase: "First \(Self.rebuilding). If it refuses, " + Self.restoreBackup.text.uncapitalized
         case .restoreBackup: "Stop all members, restore a backup as a cluster of one, and start this member on the new directory"
@@ -200,8 +202,8 @@ extension Remedy.Action {
 
 extension Circumstances {
     fileprivate func commands(for action: Remedy.Action, _ code: Finding.Code) -> [String] {
-        // A member that is lost for good gets another machine.
-        let urls: [String] = peerURLs.isEmpty || code == .memberSilent ? ["URL"] : peerURLs
+        // A member that is lost for good gets another machine. But no second command may fail after a first one has removed it.
+        let urls: [String] = peerURLs.isEmpty || code == .memberSilent && action == .replace ? ["URL"] : peerURLs
         let peers: String = flag("peer-urls", urls.joined(separator: ","))
         let backup: String = flag("from", paths.backup.isEmpty ? "BACKUP" : paths.backup) + flag("backup-key-file", paths.backupKey)
         let cluster: String =

@@ -11,7 +11,9 @@ package enum StartDamage: Sendable, Equatable, CaseIterable {
     case databaseAndMembers
     /// The same, but the log names no other member.
     case onlyDatabase
-    /// The same, but the log has committed this member's removal.
+    /// The same, and the log no longer has all entries, from which the database could be built again.
+    case onlyData
+    /// The same as `database`, but the log has committed this member's removal.
     case databaseOfRemovedMember
 
     /// The finding of a member that this keeps from starting.
@@ -24,6 +26,7 @@ package enum StartDamage: Sendable, Equatable, CaseIterable {
         case .database: if given.others != .absent { circumstances.process = .needsRepair }
         case .databaseAndMembers: break
         case .onlyDatabase: circumstances.others = .absent
+        case .onlyData: (circumstances.others, circumstances.mayHaveAllEntries) = (.absent, false)
         case .databaseOfRemovedMember: return nil
         }
         return Finding(.databaseUnusable, cause: cause, circumstances)
@@ -87,7 +90,7 @@ package enum StartDecision: Sendable, Equatable {
             case (_, .log): isAutomatic ? .joinAnew : .refuse
             case (_, .database): situation.repairsDatabase ? .repair : .refuse
             case (_, .databaseAndMembers): isAutomatic && situation.repairsDatabase ? .joinAnew : .refuse
-            case (_, .onlyDatabase): .refuse
+            case (_, .onlyDatabase), (_, .onlyData): .refuse
             case (_, .databaseOfRemovedMember): isAutomatic ? .stayOut : .refuse
             case (_, nil) where situation.hasLog: .run
             case (_, nil): isAutomatic ? .search : situation.mode == .new ? .foundCluster : .joinCluster

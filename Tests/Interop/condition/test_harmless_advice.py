@@ -8,7 +8,7 @@ import pytest
 
 from boltfile import database
 from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
-from harness import etcdctl, wait_for
+from harness import Member, etcdctl, wait_for
 from support.members import RIGHT, call, damage_log, finish, overwrite, paste, voters, wait_remedy, wait_served
 
 ANY_TIME = ["--strict-reconfig-check=false"]
@@ -123,3 +123,36 @@ def test_the_last_line_of_a_failed_start_has_the_advice(tmp_path, flags):
         last = json.loads(member.log().splitlines()[-1])
         assert last["finding"] == "log-damaged" and "snapshot restore" in last["repair"]
         assert ("member replace" in last["repair"]) == (not flags)
+
+
+def test_the_database_of_another_cluster_is_not_used(tmp_path):
+    own, other = (Member(tmp_path / name, extra=["--snapshot-count=5"]) for name in ("own", "other"))
+    for member, count in ((own, 20), (other, 14)):
+        with member:
+            for _ in range(count):
+                member.put("k" if member is own else "foreign", RIGHT)
+            member.stop()
+    shutil.move(database(own.directory), tmp_path / "own.db")
+    shutil.copy(database(other.directory), database(own.directory))
+    assert "copied from another cluster" in finish(paste(f"etcdutl check data-dir {shlex.quote(str(own.directory))}", own), 1)
+    try:
+        for _ in range(2):
+            own.start(wait=False)
+            assert own.process.wait(60) == 1 and "is of another cluster" in own.log_tail()
+            assert "move member/snap/db away" not in own.log(), "the log is not complete"
+        shutil.move(tmp_path / "own.db", database(own.directory))
+        wait_served(own.start())
+    finally:
+        own.stop()
+
+
+def test_a_damaged_database_does_not_hide_a_damaged_log(tmp_path):
+    with Member(tmp_path / "m") as member:
+        member.put("k", RIGHT)
+        for number in range(9):
+            member.put(f"other{number}", "v")
+        member.stop()
+    overwrite(database(member.directory))
+    damage_log(member)
+    report = finish(paste(f"etcdutl check data-dir {shlex.quote(str(member.directory))}", member), 1)
+    assert "FAIL  database" in report and "FAIL  log" in report

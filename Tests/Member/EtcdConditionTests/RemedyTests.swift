@@ -52,6 +52,7 @@ struct RemedyTests {
         }
         #expect(remedy(.database)?.action == .enableRepair && remedy(.database, .tooFew)?.action == .enableRepair)
         #expect(remedy(.onlyDatabase)?.action == .rebuildDatabase && remedy(.databaseOfRemovedMember) == nil)
+        #expect(remedy(.onlyData)?.action == .restoreBackup, "a start has just shown that the log is not complete")
         #expect(remedy(.database, .absent)?.action == .rebuildDatabase, "a forced start takes no copy")
         for damage in [StartDamage.log, .databaseAndMembers] { #expect(remedy(damage)?.line.hasPrefix("if the other members") == true) }
     }

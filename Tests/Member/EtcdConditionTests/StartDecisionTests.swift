@@ -44,7 +44,7 @@ struct StartDecisionTests {
     @Test("with auto, only the last member refuses to start")
     func comingBack() {
         for one in Self.all where one.mode == .automatic && one.repairsDatabase && !one.forcesNewCluster && one.note == nil {
-            #expect((StartDecision(one) == .refuse) == (one.damage == .onlyDatabase), "\(one)")
+            #expect((StartDecision(one) == .refuse) == [.onlyDatabase, .onlyData].contains(one.damage), "\(one)")
         }
     }
 

@@ -41,6 +41,9 @@ extension Bootstrap {
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
         if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
 
+        if let mark = keyIndex?.lastRequest, mark.checksum == scanned.entryChecksum, !hasChecksum {
+            try refuseOtherCluster(snapshot, contents, meta, identity, committer.beginRead())
+        }
         var state = try loadState(committer.beginRead(), identity, &keyIndex, scanned, isUnchanged: committer.isUnchanged)
         do throws(BBoltError) {
             let holdsUsers = try keyIndex?.checkUnchangedBuckets(committer.beginRead(), scanned, in: settings.walDirectory, fileSystem)
@@ -230,6 +233,19 @@ extension Bootstrap {
             throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", damage: .database)
         }
         return history(snapshot, contents, meta).corrected(stored, knowsAttributes: true)
+    }
+
+    /// To be called if the key index belongs to the log, but not to this state of the database. Old restores of Go etcd have also left
+    /// other members in the database, but the start that wrote the key index has corrected those.
+    private func refuseOtherCluster(
+        _ snapshot: WALSnapshot, _ contents: WALContents, _ meta: StoredMeta, _ identity: LogMetadata, _ reader: ReadTransaction
+    ) throws(BootstrapError) {
+        let logged = Set(try members(snapshot, contents, meta, identity, reader).members.map(\.id))
+        let stored = try? Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: MembershipRows(reader))
+        guard let stored = stored?.members.map(\.id), !stored.isEmpty, !logged.isEmpty, logged.isDisjoint(with: stored) else { return }
+        throw BootstrapError(
+            "\(settings.databasePath) is of another cluster: it has none of the members in the log. Put this member's own database back. "
+                + "To use that one, restore it as a snapshot", damage: .database)
     }
 
     // MARK: Keys of the v2 API

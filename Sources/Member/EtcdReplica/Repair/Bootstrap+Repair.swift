@@ -24,10 +24,11 @@ extension Bootstrap {
         }
         let identity = try identity(scanned)
         let recorded = scanned.committedSnapshots
+        let alone = BootstrapError(problem.description, damage: recorded.last?.index ?? 0 == 0 ? .onlyDatabase : .onlyData)
         guard let snapshot = recorded.isEmpty ? WALSnapshot(index: 0, term: 0) : snapshots.newestUsable(recorded, applied: .max),
             var members = members(at: snapshot, identity)
         else {
-            if isAlone(recorded.last, identity) { throw BootstrapError(problem.description, damage: .onlyDatabase) }
+            if isAlone(recorded.last, identity) { throw alone }
             let reason =
                 "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
             throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
@@ -47,7 +48,7 @@ extension Bootstrap {
             throw BootstrapError("this member was removed from its cluster: \(problem)", damage: .databaseOfRemovedMember)
         }
         guard members.local != nil else { throw BootstrapError(problem.description, damage: .databaseAndMembers) }
-        guard members.members.count > 1 else { throw BootstrapError(problem.description, damage: .onlyDatabase) }
+        guard members.members.count > 1 else { throw alone }
 
         let committer = try openPlaceholder()
         var state = try loadState(committer.beginRead(), localID: identity.memberID, clusterID: identity.clusterID)

@@ -209,6 +209,9 @@ enum ReplaceCommand {
         let reports = await MemberQueries.reports(members, context)
         let damage = KnownDamage(reports)
         let reason = damage.reasons[member.id]
+        if reports.contains(where: { $0.member.id == member.id && $0.failure != nil }) {
+            Terminal.out("\(replacement.name) gives no status. It takes half a minute to make sure that it is down.\n")
+        }
         if reason == nil, damage.dispute == nil, await !isAway(member, context) { return false }
         try await avoidDamage(damage, reports, replacement, old: member, context)
         await avoid(member, members, context)
@@ -229,6 +232,7 @@ enum ReplaceCommand {
 
     /// A member that still runs refuses the messages for its successor with status 403, which Go etcd takes for its own removal.
     private static func awaitEnd(of removed: Etcdserverpb_Member, _ context: Context) async throws(CommandExit) {
+        Terminal.out("Waiting until it has ended. If this command is interrupted now, repeat it: the cluster lacks a member.\n")
         for _ in 0..<attemptsMax {
             let hasEnded = await isAway(removed, context)
             // The ports for members close after those for clients.

@@ -57,7 +57,7 @@ enum CheckCommand {
                 throw failure("a member uses \(directory.path). Stop it, or use etcdctl check upgrade")
             }
             checks.circumstances = Circumstances(directory, nil)
-            return [checks.database([bboltText(error)], sizeBytes: 0)]
+            return [checks.database([bboltText(error)], sizeBytes: 0)] + unreadableLog(directory, checks)
         }
         let reader = file.database.beginRead()
         let damage = directory.damage(reader)
@@ -74,6 +74,17 @@ enum CheckCommand {
         // The note does not say whether the member's checksums speak for it.
         let isOnlyNoted = damage.isEmpty && directory.notedCorruption != nil
         return [checks.database(problems, sizeBytes: reader.sizeBytes, isOnlyNoted ? .dataDisputed : .databaseDamaged)]
+            + unreadableLog(directory, checks)
+    }
+
+    /// The other checks of the log need the database.
+    private static func unreadableLog(_ directory: DataDirectory, _ checks: DataDirectoryChecks) -> [CheckFinding] {
+        do {
+            _ = try WriteAheadLog.scan(disk, directory.wal)
+            return []
+        } catch {
+            return [checks.log(failingWith: error)]
+        }
     }
 
     private static func contents(_ directory: DataDirectory, _ reader: ReadTransaction) throws -> [CheckFinding] {

@@ -80,11 +80,13 @@ struct DataDirectoryChecks {
         guard let correction else { return .passed("members", "the same in the log and in the database") }
         func list(_ ids: [MemberID]) -> String { ids.isEmpty ? "none" : ids.map(hexadecimal).joined(separator: " ") }
         let (stored, logged) = (correction.stored, correction.logged)
+        let isForeign = Set(stored.voters + stored.learners).isDisjoint(with: logged.voters + logged.learners) && !stored.voters.isEmpty
+        let warning = isForeign ? "if the database was copied from another cluster, put this member's own back. Only if it was not: " : ""
         return .failed(
             "members",
             "the database has the voters \(list(stored.voters)) and the learners \(list(stored.learners)), the log "
                 + "\(list(logged.voters)) and \(list(logged.learners))",
-            repair: "etcdutl migrate --data-dir=\(path) --target-version=3.5")
+            repair: warning + "etcdutl migrate --data-dir=\(path) --target-version=3.5")
     }
 
     func version(_ meta: StoredMeta) -> CheckFinding {

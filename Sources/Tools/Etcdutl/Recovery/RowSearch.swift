@@ -29,7 +29,9 @@ struct RowSearch {
     /// - Parameter path: a database file, or a directory of continuous backups.
     mutating func read(_ path: String, _ call: Invocation) throws {
         try requireFile(path)
-        guard (try? disk.list(path)) != nil else { return try read(database: path, call) }
+        guard (try? disk.list(path)) != nil else {
+            do { return try read(database: path, call) } catch BBoltError.locked { throw failure("a member uses \(path). Stop it first") }
+        }
         let directory = try BackupCommands.directory(path, call)
         var catalog = try directory.catalog()
         let histories = directory.histories(in: catalog)
