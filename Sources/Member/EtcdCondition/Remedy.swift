@@ -104,7 +104,8 @@ package struct Remedy: Sendable, Equatable {
             let start: String = mayRepair ? "start the member, so that it repairs itself. Otherwise, " : ""
             let steps: String = action == .replace ? script : "\(text.uncapitalized): \(script)"
             // A running member is about to learn how the others are.
-            let otherwise: String = circumstances.process == .running ? "" : " ; without a sound member: \(Remedy(code, alone).line)"
+            let runs: Bool = [.running, .holdsUnlinkedDatabase].contains(circumstances.process)
+            let otherwise: String = runs ? "" : " ; without a sound member: \(Remedy(code, alone).line)"
             line = start + "if the other members are sound and have a quorum: \(steps)" + otherwise
         } else if action == .replace, code != .memberSilent {
             // The command says the rest.

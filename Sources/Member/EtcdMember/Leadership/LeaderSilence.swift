@@ -18,9 +18,10 @@ struct LeaderSilence {
     }
 
     /// Call this once per tick.
-    mutating func isTooLong(now: Instant) -> Bool {
-        let since = since ?? now
-        self.since = since
+    /// - Parameter isWatched: whether `received` gets the messages.
+    mutating func isTooLong(now: Instant, isWatched: Bool = true) -> Bool {
+        self.since = isWatched ? since ?? now : nil
+        guard let since else { return false }
         return now - since >= timeout
     }
 }

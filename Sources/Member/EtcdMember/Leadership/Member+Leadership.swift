@@ -56,7 +56,7 @@ extension Member {
 
     /// Called with every tick.
     func tickLeadership() {
-        if needsSilence, state.leadership.silence.isTooLong(now: state.now) { state.replica.consensus.forgetLeader() }
+        if state.leadership.silence.isTooLong(now: state.now, isWatched: needsSilence) { state.replica.consensus.forgetLeader() }
         if state.settings.role.isReadReplica { tickReadReplica() }
         let situation = situation()
         switch state.leadership.choice.tick(situation, now: state.now) {
