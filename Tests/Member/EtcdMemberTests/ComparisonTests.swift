@@ -93,6 +93,8 @@ struct ComparisonTests {
         #expect(!round(second, nil).arePasswordsJudged && !round(second, .refused(.later)).arePasswordsJudged)
         #expect(round(same, nil).arePasswordsJudged && round(second, third).arePasswordsJudged)
         #expect(round(second, .refused(.unsupported)).arePasswordsJudged)
+        #expect(!round(second, .refused(.noDatabase)).arePasswordsJudged)
+        #expect(round(.refused(.noDatabase), .refused(.noDatabase)).arePasswordsJudged)
     }
 
     @Test("an alarm needs the answer of every voter")

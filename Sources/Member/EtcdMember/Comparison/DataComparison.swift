@@ -231,7 +231,7 @@ final class DataComparison {
         let hasOnlyCopy: Bool = round.hasOnlyCopy && member.condition.corruption == nil
         confirm(
             rowsThrough: keys == .agreed || hasOnlyCopy ? mark.revision : 0,
-            users: isAgreed && round.arePasswordsJudged || hasOnlyCopy && !hasWrongUsers)
+            users: (isAgreed || hasOnlyCopy && !hasWrongUsers) && round.arePasswordsJudged)
         if hasWrongUsers || keys.isOutvoted {
             let revision: Int64 = hasWrongUsers ? MemberCorruption.users.revision : mark.revision
             let majority: Verdict? = [users, keys, passwords].first(where: \.isOutvoted)

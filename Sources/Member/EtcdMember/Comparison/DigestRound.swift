@@ -37,10 +37,15 @@ struct DigestRound: Sendable {
     var showsSameHistory: Bool { revisions == .agreed || verdict(\.earlierRevision) == .agreed }
     var users: Verdict { verdict(\.mark.users) }
     var passwords: Verdict { verdict(\.mark.passwords) }
-    /// Whether no further answer could outvote this member's passwords. Those of etcd 3.4 differ on every member.
+    /// Whether no further answer could outvote this member's passwords. Those of etcd 3.4 differ on every member. A voter without a
+    /// database must not get one side of a difference, because that side would then be the majority.
     var arePasswordsJudged: Bool {
-        !passwords.isUndecided
-            || others.allSatisfy { digests[$0] != nil || answers[$0] == .refused(.unsupported) || answers[$0] == .refused(.noDatabase) }
+        let verdict: Verdict = passwords
+        return !verdict.isUndecided
+            || others.allSatisfy {
+                digests[$0] != nil || answers[$0] == .refused(.unsupported)
+                    || answers[$0] == .refused(.noDatabase) && verdict.opponents.isEmpty
+            }
     }
 
     /// The most severe difference beside equal keys and users.
