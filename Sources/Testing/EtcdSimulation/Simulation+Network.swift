@@ -96,12 +96,11 @@ extension Simulation {
         guard let target = member(snapshot.message.to), target.isRunning, !network.isCut(source.slot, target.slot) else {
             return report(source, snapshot.message.to, success: false)
         }
-        if source.harm.isUnproven { target.harm.awaitsUnprovenCopy = true }
         let database = snapshot.database
         let bytes = Bytes(database.read(from: 0, count: Int(database.sizeBytes)))
         let post = SnapshotPost(
             source: source.slot, sourceIncarnation: source.incarnation, target: target.slot, message: snapshot.message.encoded(),
-            database: bytes, isDuplicate: false)
+            database: bytes, isDuplicate: false, isUnproven: source.harm.isUnproven)
         record("\(source.name)→\(target.name) snapshot at \(snapshot.message.snapshot?.metadata.index ?? 0), \(bytes.count) bytes")
         scheduler.schedule(.snapshotArrives(network.add(post)), after: min(network.delay() * 20, Self.snapshotDelayMax))
         if network.roll(0.1) {
@@ -136,6 +135,7 @@ extension Simulation {
             return
         }
         report(true)
+        if post.isUnproven { target.harm.awaitsUnprovenCopy = true }
         target.post(.messages([message]))
         scheduleIteration(target)
     }

@@ -236,8 +236,10 @@ extension Simulation {
     }
 
     /// Whether another voter has files that nothing has harmed.
-    func hasSoundVoter(besides member: SimulatedMember) -> Bool {
-        members.contains { other in
+    func hasSoundVoter(besides member: SimulatedMember) -> Bool { !soundVoters(besides: member).isEmpty }
+
+    func soundVoters(besides member: SimulatedMember) -> [SimulatedMember] {
+        members.filter { other in
             other !== member && newestMembership?.member(other.id)?.isLearner == false && !other.hasDamage && !other.marks.isSpoilt
                 && !other.marks.hasLostRecords && !other.marks.isGivenUp
         }

@@ -57,8 +57,7 @@ extension Simulation {
             return true
         case .saveOpenFile, .repairKeys, .repairOthers, .rebuildDatabase, .restoreBackup, .restoreDatabase:
             // A voter that a wrong majority has outvoted has told the others that it is damaged.
-            guard hasSoundVoter(besides: member), !isStranded, !members.contains(where: { $0.harm.hasMetWrongMajority && !$0.hasDamage })
-            else { return false }
+            guard soundVoters(besides: member).contains(where: { !$0.harm.hasMetWrongMajority }), !isStranded else { return false }
             throw Violation(
                 checker: "advice", text: "another voter is sound, but \(member.name) advises \(finding.remedy.action): \(summary)")
         case .enableRepair:

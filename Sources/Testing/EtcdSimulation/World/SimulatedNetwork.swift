@@ -75,6 +75,8 @@ struct SnapshotPost {
     var message: Bytes
     var database: Bytes
     var isDuplicate: Bool
+    /// See `HarmMarks.isUnproven`.
+    var isUnproven: Bool
 }
 
 struct SimulatedNetwork {
