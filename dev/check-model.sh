@@ -53,4 +53,14 @@ search 1 -DNO_FLOOR
 search 1 -DVOTES_AGAIN
 search 1 -DN=5 -DNO_LEADER
 search 1 -DN=5 -DNO_PAUSE
+model=origin.pml
+search 0 -DN=4
+search 1 -DMAJORITY_NOTES_NOTHING
+search 1 -DLEARNERS_ARE_NOT_ASKED
+search 1 -DTAKES_WITHOUT_COMPARING
+model=removal.pml
+search 0 -DN=3
+search 1 -DSTATUS_IS_PROOF
+search 1 -DONE_WORD_SUFFICES
+search 1 -DNEVER_ASKS_AGAIN
 [ -n "$known" ] || { echo "There is no search $chosen: the numbers are 1 to $count." >&2; exit 2; }

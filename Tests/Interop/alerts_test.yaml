@@ -45,6 +45,25 @@ tests:
             exp_annotations: {runbook: "Documentation/Operations/Findings.md#differences", summary: "a differs from other members (leases-differ). Its log names the remedy."}
       - {eval_time: 25m, alertname: EtcdMembersDiffer}
 
+  - name: two clusters, and a member that has moved
+    interval: 1m
+    input_series:
+      - {series: 'etcd_server_finding{job="etcd", instance="a", code="two-clusters"}', values: 1x20 0x10}
+      - {series: 'etcd_server_finding{job="etcd", instance="b", code="peer-url-differs"}', values: 1x20 0x10}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: EtcdSplitBrain
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a, code: two-clusters}
+            exp_annotations: {runbook: "Documentation/Operations/Findings.md#identity", summary: "a has found one of its members in another cluster. Both may take writes."}
+      - {eval_time: 10m, alertname: EtcdPeerURLDiffers}
+      - eval_time: 18m
+        alertname: EtcdPeerURLDiffers
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: b, code: peer-url-differs}
+            exp_annotations: {runbook: "Documentation/Operations/Findings.md#identity", summary: "The cluster does not know the peer URL of b. `etcdctl check cluster` names the command."}
+      - {eval_time: 25m, alertname: EtcdSplitBrain}
+
   - name: the reserve refuses writes for a while
     interval: 1m
     input_series:

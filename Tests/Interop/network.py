@@ -1,5 +1,6 @@
 """Relays between members, which tests can interrupt: each member advertises the address of a relay to its peer port."""
 
+import contextlib
 import socket
 import threading
 
@@ -16,6 +17,7 @@ class Relay:
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         self.blocked = set()
+        self.refusal = b""
         self.connections = {}
         self.lock = threading.Lock()
         threading.Thread(target=self.accept, daemon=True).start()
@@ -44,6 +46,8 @@ class Relay:
         sender = fields.get(b"x-server-from", b"").strip().decode()
         with self.lock:
             if sender in self.blocked or "*" in self.blocked:
+                with contextlib.suppress(OSError):
+                    connection.sendall(self.refusal)
                 return connection.close()
         try:
             onward = socket.create_connection(("127.0.0.1", self.target), timeout=5)
@@ -87,6 +91,11 @@ class Relay:
             for connection, (onward, sender) in list(self.connections.items()):
                 if sender in self.blocked or "*" in self.blocked:
                     self.end(connection, onward)
+
+    def forbid(self):
+        """Blocks all senders. From now on, those that are blocked get the status 403, as from a proxy."""
+        self.refusal = b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+        self.block({"*"})
 
     def close(self):
         self.listener.close()

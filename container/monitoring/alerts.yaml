@@ -66,6 +66,20 @@ groups:
         annotations:
           summary: "The data of {{ $labels.instance }} are corrupt. Its log names the remedy."
           runbook: Documentation/Operations/Findings.md#damage
+      - alert: EtcdSplitBrain
+        expr: etcd_server_finding{job="etcd",code="two-clusters"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found one of its members in another cluster. Both may take writes."
+          runbook: Documentation/Operations/Findings.md#identity
+      - alert: EtcdPeerURLDiffers
+        expr: etcd_server_finding{job="etcd",code="peer-url-differs"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster does not know the peer URL of {{ $labels.instance }}. `etcdctl check cluster` names the command."
+          runbook: Documentation/Operations/Findings.md#identity
       - alert: EtcdMembersDiffer
         expr: etcd_server_finding{job="etcd",code=~"data-undecided|members-differ|passwords-differ|leases-differ|settings-differ"} == 1
         for: 15m

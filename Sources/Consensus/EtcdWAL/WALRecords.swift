@@ -18,6 +18,18 @@ package enum LoggedRecord: Sendable, Equatable {
 }
 
 extension WriteAheadLog {
+    /// The bytes given to `create`, from the head of the newest segment; nil if they are not there. Locks and changes nothing.
+    package static func metadata(_ fileSystem: any FileSystem, _ directory: String) throws(WALError) -> Bytes? {
+        let listing: WALDirectory = try WALDirectory(fileSystem, directory)
+        guard let segment = try listing.open(listing.segments.suffix(1), in: fileSystem, writing: false).first else { return nil }
+        defer { segment.file.close() }
+        var reader: WALReader = try WALReader([segment])
+        while case .record(let record, at: _) = try reader.next() {
+            if case .metadata(let bytes) = LoggedRecord(record) { return bytes }
+        }
+        return nil
+    }
+
     /// Calls `body` with every record of all segments, in order, without locking or changing anything.
     /// - Returns: the unfinished write at the end, if there is one.
     /// - Throws: `WALError.damaged` at the first damage, after calling `body` with the records before it.

@@ -16,6 +16,9 @@ package struct Finding: Sendable, Equatable {
         case dataDisputed = "data-disputed"
         /// Members have different keys or users, and no majority says who is right.
         case dataUndecided = "data-undecided"
+        /// Members or endpoints that should be one cluster have different IDs or origins.
+        case twoClusters = "two-clusters"
+        case peerURLDiffers = "peer-url-differs"
         case membersDiffer = "members-differ"
         case passwordsDiffer = "passwords-differ"
         case leasesDiffer = "leases-differ"
@@ -41,18 +44,18 @@ package struct Finding: Sendable, Equatable {
         /// Those that a member with a client port reports about itself.
         package static let ofRunningMember: [Code] = [
             .cannotHeal, .cannotRepair, .certificateExpired, .certificateExpires, .dataDiffer, .dataDisputed, .dataUnconfirmed,
-            .dataUndecided, .databaseDamaged, .databaseUnusable, .leasesDiffer, .membersDiffer, .passwordsDiffer, .repairOff,
-            .settingsDiffer,
+            .dataUndecided, .databaseDamaged, .databaseUnusable, .leasesDiffer, .membersDiffer, .passwordsDiffer, .peerURLDiffers,
+            .repairOff, .settingsDiffer, .twoClusters,
         ]
 
         /// Whether clients may get errors or wrong answers now. Other findings are warnings.
         package var isCritical: Bool {
             switch self {
             case .databaseDamaged, .databaseUnusable, .logDamaged, .logInDoubt, .dataDiffer, .dataDisputed, .dataUndecided, .corruptAlarm,
-                .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired:
+                .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired, .twoClusters:
                 true
             case .membersDiffer, .passwordsDiffer, .leasesDiffer, .backupFailing, .certificateExpires, .settingsDiffer, .cannotHeal,
-                .cannotRepair, .repairOff, .dataUnconfirmed:
+                .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers:
                 false
             }
         }

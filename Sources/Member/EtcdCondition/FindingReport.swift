@@ -7,6 +7,8 @@ package struct FindingReport: Sendable, Equatable {
     package static let statusField: Int = 1006
     /// The field of that response which has the member's `--max-learners` as text.
     package static let learnersMaxField: Int = 1007
+    /// The field of that response which has the member's origin as text, if it knows it.
+    package static let originField: Int = 1008
 
     package var code: String
     package var isCritical: Bool

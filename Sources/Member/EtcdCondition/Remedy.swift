@@ -12,6 +12,9 @@ package struct Remedy: Sendable, Equatable {
         case compare
         /// The alarm may name the wrong member, or have outlived its cause.
         case judgeAlarm
+        /// Only a person can tell which cluster is the right one, and both may have acknowledged writes.
+        case chooseCluster
+        case updateMember
         case compareMembers
         case setPasswords
         case compareLeases
@@ -46,6 +49,8 @@ package struct Remedy: Sendable, Equatable {
                 case (.dataUndecided, .tooFew): .startMembers
                 case (.dataDisputed, _), (.dataUndecided, _): .compare
                 case (.corruptAlarm, _): .judgeAlarm
+                case (.twoClusters, _): .chooseCluster
+                case (.peerURLDiffers, _): .updateMember
                 case (.membersDiffer, _): .compareMembers
                 case (.passwordsDiffer, _): .setPasswords
                 case (.leasesDiffer, _): .compareLeases
@@ -135,6 +140,7 @@ extension String {
 
 extension Remedy.Action {
     private static let disputes: String = "Documentation/Operations/Repair.md#disputed-data"
+    private static let twoClusters: String = "Documentation/Operations/Recovery.md#two-clusters"
     private static let lostMajority: String = "Documentation/Operations/Recovery.md#a-lost-majority"
     /// The only way without a backup that loses nothing.
     package static let rebuilding: String =
@@ -152,6 +158,11 @@ extension Remedy.Action {
         case .judgeAlarm:
             "Follow the members' own findings, and remove none for the alarm alone. If they have none and their hashes are equal, end it "
                 + "with `etcdctl alarm disarm`"
+        case .chooseCluster:
+            "If an address is wrong, correct it. Otherwise find out which cluster your clients need, and stop the members of the other. "
+                + "Keep their data, which may have writes of their own (\(Self.twoClusters))"
+        case .updateMember:
+            "If this member has moved, tell the cluster before the next one moves. Otherwise correct --initial-advertise-peer-urls"
         case .compareMembers: "Add and remove no member, and compare the list of members at each endpoint (\(Finding.manual))"
         case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
         case .compareLeases:
@@ -195,7 +206,7 @@ extension Remedy.Action {
         case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
             .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
-            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers:
+            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember:
             nil
         }
     }
@@ -220,6 +231,8 @@ extension Circumstances {
         case .compare, .judgeAlarm: ["etcdctl endpoint hashkv --cluster -w table"]
         case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers: ["etcdctl check cluster"]
         case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
+        case .chooseCluster: ["etcdctl endpoint status -w table"]
+        case .updateMember: ["etcdctl member update \(id == 0 ? "ID" : hexadecimal(id))" + peers]
         case .compareMembers: ["etcdctl member list --consistency=s -w table"]
         case .startNewMember, .makePlace: ["etcdctl member list -w table"]
         case .saveOpenFile: ["cp \"$(find \(paths.process)/fd -lname '*/db (deleted)' -print -quit)\" saved.db"]

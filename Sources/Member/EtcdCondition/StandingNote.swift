@@ -11,9 +11,13 @@ package enum StandingNote: Sendable, Equatable {
     /// Such a learner has heard another cluster, and its files are being deleted.
     case superseded
     case damaged(reason: String)
-    /// The member was removed before it had become a voter, as happens to one that is silent for too long. It joins again.
+    /// The member was removed before it had become a voter, as happens to one that is silent for too long. Or a start without its data
+    /// has replaced it. It joins again.
     case evicted
+    /// The member has applied its removal.
     case removed
+    /// Nil for the note of an earlier release, which has taken any 403 for a removal.
+    case saidToBeRemoved(RemovalClaim?)
 
     package static let version: UInt64 = 1
 
@@ -26,7 +30,8 @@ package enum StandingNote: Sendable, Equatable {
             case .superseded: .object(["version": version, "state": .string("superseded")])
             case .damaged(let reason): .object(["version": version, "state": .string("damaged"), "reason": .string(reason)])
             case .evicted: .object(["version": version, "state": .string("evicted")])
-            case .removed: .object(["version": version, "state": .string("removed")])
+            case .removed: .object(["version": version, "state": .string("removed"), "applied": .bool(true)])
+            case .saidToBeRemoved(let claim): .object(["version": version, "state": .string("removed"), "claim": claim?.json ?? .null])
             }
         return Bytes(json.encoded)
     }
@@ -41,7 +46,7 @@ package enum StandingNote: Sendable, Equatable {
         case "superseded": self = .superseded
         case "damaged": self = .damaged(reason: json["reason"]?.string ?? "")
         case "evicted": self = .evicted
-        case "removed": self = .removed
+        case "removed": self = json["applied"]?.bool == true ? .removed : .saidToBeRemoved(RemovalClaim(json: json["claim"]))
         default: return nil
         }
     }

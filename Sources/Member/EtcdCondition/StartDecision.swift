@@ -68,11 +68,11 @@ package enum StartDecision: Sendable, Equatable {
     case search
     /// Keep the files until the others have a quorum without this member. Then set them aside, and join with a new ID.
     case joinAnew
-    /// Set the files aside, and search. The member never had a vote.
+    /// Set the files aside, and search. The cluster has removed the member's ID.
     case setAside
     /// Delete the files, and search. They hold no client's write.
     case discard
-    /// Wait until the operator has deleted the files.
+    /// Wait until the operator has deleted the files, or the voters no longer say that the member was removed.
     case stayOut
     case refuse
 
@@ -82,9 +82,11 @@ package enum StartDecision: Sendable, Equatable {
             switch (isAutomatic ? situation.note : nil, situation.damage) {
             // Half of the files may be deleted already, so not even force can use them.
             case (.superseded, _): .discard
+            // Its own removal in the log would end the new cluster's only member.
+            case (.removed, _) where situation.forcesNewCluster && situation.hasLog: .refuse
             // The operator wants these data, and no others in their place.
             case (_, let damage) where situation.forcesNewCluster && situation.hasLog: damage == nil ? .forceNewCluster : .refuse
-            case (.removed, _): .stayOut
+            case (.removed, _), (.saidToBeRemoved(_?), _): .stayOut
             case (.evicted, _): .setAside
             case (.damaged, _): .joinAnew
             case (_, .log): isAutomatic ? .joinAnew : .refuse

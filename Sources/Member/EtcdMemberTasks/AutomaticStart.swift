@@ -1,5 +1,5 @@
-// The start of a member with `--initial-cluster-state=auto` or `join`. With sound data it starts as any other. Otherwise it waits here
-// until `LogDoubt` lets it start, or `ClusterSearch` lets it found or join a cluster.
+// The start of a member with `--initial-cluster-state=auto` or `join`. With sound data that `DataOwnership` allows, it starts as any other.
+// Otherwise it waits here until `LogDoubt` lets it start, or `ClusterSearch` lets it found or join a cluster.
 //
 // The host calls `next`, carries out the step, and calls `next` with its result, until the member runs. The calls block on files.
 
@@ -32,6 +32,8 @@ package enum StartStep<Running> {
     case running(Running)
     /// The result is `standings`.
     case ask([ListedMember])
+    /// The same for a member that does not wait, so the ports for clients stay as they are.
+    case check([ListedMember])
     /// The result is `answer`.
     case send(JoinRequest, to: ListedMember, of: ClusterID)
     case pause(Duration)
@@ -45,16 +47,24 @@ package enum StartStepResult: Sendable {
     case answer(JoinAnswer?)
 }
 
+/// `DataOwnership` forbids the start.
+package struct ForeignData: Error, CustomStringConvertible {
+    package let description: String
+}
+
 package final class AutomaticStart {
     /// The pause between two rounds of questions. It is short at first, because the others usually start at the same time.
     private static let pauses: (first: Duration, later: Duration, after: Duration) = (.milliseconds(400), .seconds(1), .seconds(30))
 
     private enum Phase {
         case beginning
+        case checking(DataOwnership)
         case inDoubt(LogDoubt, cause: String)
-        case stayingOut
+        /// - Parameter assuredBy: the voter that has confirmed the removal after a read index, just before this round.
+        case stayingOut(RemovalClaim?, assuredBy: ListedMember?)
+        case seekingAssurance(RemovalClaim, of: ListedMember)
         case searching(since: Instant)
-        case asking(ListedMember, ClusterID, JoinRequest, since: Instant)
+        case asking(ListedMember, ClusterIdentity, JoinRequest, since: Instant)
     }
 
     /// Gets the cluster that a new log belongs to.
@@ -75,10 +85,14 @@ package final class AutomaticStart {
 
     package func next<Host: StartHost>(after result: StartStepResult, _ host: Host) throws -> StartStep<Host.Running> {
         switch (phase, result) {
-        case (.beginning, _): try open(policy: flags.isReadReplica ? .askAsVoter : .ask, host)
+        case (.beginning, _): try begin(host)
+        case (.checking(let ownership), .standings(let round)): try open(unless: ownership.refusal(round.answers), host)
+        case (.checking(let ownership), _): .check(ownership.targets)
         case (.inDoubt(let doubt, let cause), .standings(let round)): try settle(doubt, cause, round, host)
         case (.inDoubt(let doubt, _), _): .ask(doubt.targets)
-        case (.stayingOut, _): try stayOut(host)
+        case (.stayingOut(let claim, let voter), _): try stayOut(claim, assuredBy: voter, after: result, host)
+        case (.seekingAssurance(let claim, let voter), .answer(.removed)): try stayOut(claim, assuredBy: voter, after: .nothing, host)
+        case (.seekingAssurance(let claim, _), _): waitOutside(claim, host)
         case (.searching(let begun), .standings(let round)): try decide(round, begun, host)
         case (.asking(let voter, let cluster, let request, let begun), .answer(let answer)):
             try answered(answer, request, by: voter, of: cluster, begun, host)
@@ -86,21 +100,50 @@ package final class AutomaticStart {
         }
     }
 
+    // MARK: Data and flags
+
+    private func begin<Host: StartHost>(_ host: Host) throws -> StartStep<Host.Running> {
+        if !flags.forcesNewCluster {
+            try files.markForced(false)
+        } else if try files.wasForced {
+            host.report(.forceIgnored)
+            settings.forcesNewCluster = false
+        } else {
+            settings.forcedOrigin = ClusterOrigin(randomNumber(host))
+        }
+        guard let stored = files.storedMembership else { return try open(unless: nil, host) }
+        let ownership: DataOwnership = DataOwnership(
+            stored, origin: files.originNote(cluster: stored.clusterID, member: stored.localID).origin, local: flags.local,
+            forcesNewCluster: settings.forcesNewCluster)
+        if let reason = ownership.refusal(listsOthers: flags.listsOthers) { return try open(unless: reason, host) }
+        phase = .checking(ownership)
+        return .check(ownership.targets)
+    }
+
+    private func open<Host: StartHost>(unless refusal: String?, _ host: Host) throws -> StartStep<Host.Running> {
+        if let refusal { throw ForeignData(description: "cannot use \(settings.directory.path): \(refusal). Nothing was changed") }
+        return try open(policy: flags.isReadReplica ? .askAsVoter : .ask, host)
+    }
+
     private func open<Host: StartHost>(policy: DoubtPolicy, _ host: Host) throws -> StartStep<Host.Running> {
         var restart: BootstrapSettings = settings
         restart.doubtPolicy = policy
         switch try files.start(restart, didSetAside: { host.report(.evicted(copy: $0)) }, bootstrap: host.bootstrap) {
-        case .running(let running): return .running(running)
+        case .running(let running):
+            // If the member crashes before this, it is still alone, and forcing it again does no harm.
+            try files.markForced(flags.forcesNewCluster)
+            return .running(running)
         case .searching(let found):
             damage = found
             return try beginSearch(host)
-        case .stayingOut:
-            answers.answer(with: Standing(name: flags.local.name, number: 0, holding: .removedMember, traits: flags.traits))
-            phase = .stayingOut
-            return try stayOut(host)
+        case .stayingOut(let claim):
+            answers.answer(
+                with: Standing(name: flags.local.name, number: claim?.member ?? 0, holding: .removedMember, traits: flags.traits))
+            return waitOutside(claim, host)
         case .inDoubt(let log):
             let doubt: LogDoubt = LogDoubt(
-                log, name: flags.local.name, traits: flags.traits, electionTimeout: flags.electionTimeout, now: host.now)
+                log, origin: files.originNote(cluster: log.membership.clusterID, member: log.membership.localID).origin,
+                name: flags.local.name, traits: flags.traits, electionTimeout: flags.electionTimeout, now: host.now)
             answers.answer(with: doubt.standing)
             phase = .inDoubt(doubt, cause: log.cause)
             return .ask(doubt.targets)
@@ -126,17 +169,52 @@ package final class AutomaticStart {
         }
     }
 
-    /// Waits until the operator has deleted the data.
-    private func stayOut<Host: StartHost>(_ host: Host) throws -> StartStep<Host.Running> {
+    // MARK: A removed member
+
+    /// Waits until the operator has deleted the data, or the voters' answers end the claim.
+    private func stayOut<Host: StartHost>(
+        _ noted: RemovalClaim?, assuredBy assurer: ListedMember?, after result: StartStepResult, _ host: Host
+    ) throws -> StartStep<Host.Running> {
         if try files.areDeleted() {
             answers.answer(with: nil)
             try files.createDirectory()
             return try beginSearch(host)
         }
+        guard var claim = noted else { return waitOutside(nil, host) }
+        guard case .standings(let round) = result else {
+            phase = .stayingOut(claim, assuredBy: assurer)
+            return .ask(claim.targets)
+        }
+        claim.hear(round.answers, wasRefused: false)
+        let voters: [ListedMember] = claim.witnesses(withSuccessorOf: flags.local, round.answers)
+        if !claim.leavesNoQuorum {
+            host.report(.removalWithdrawn)
+            try files.removeNote()
+        } else if voters.contains(where: { $0 == assurer }) {
+            try files.write(.evicted)
+        } else {
+            guard !voters.isEmpty else { return waitOutside(claim, host) }
+            let voter: ListedMember = voters[Int(host.randomNumber(in: 0...UInt64(voters.count - 1)))]
+            phase = .seekingAssurance(claim, of: voter)
+            // The voter also calls this member's peer URL, which shows that the successor does not run there.
+            let request: JoinRequest = JoinRequest(
+                .assurance, asker: flags.local, number: claim.member, token: flags.token, traits: flags.traits)
+            return .send(request, to: voter, of: claim.cluster.id)
+        }
+        answers.answer(with: nil)
+        answers.explain("waiting for a leader")
+        return try open(unless: nil, host)
+    }
+
+    private func waitOutside<Host: StartHost>(_ claim: RemovalClaim?, _ host: Host) -> StartStep<Host.Running> {
         let reason: String =
-            "this member was removed, and stays out as long as it has its data; delete \(settings.directory.member) to let it join"
+            claim.map {
+                "this member was removed according to \($0.witnessLabels.joined(separator: " and ")), and stays out while that is so; "
+                    + "move \(settings.directory.member) away to let it join as a new member"
+            } ?? "this member was removed, and stays out as long as it has its data; delete \(settings.directory.member) to let it join"
         answers.explain(reason)
         if repeats.admits(reason, now: host.now) { host.report(.staysOut(reason: reason)) }
+        phase = .stayingOut(claim, assuredBy: nil)
         return .pause(Self.pauses.later)
     }
 
@@ -156,7 +234,7 @@ package final class AutomaticStart {
             mayFound: flags.mayFound && !flags.usesRecords && !flags.isReadReplica, token: flags.token, traits: flags.traits,
             electionTimeout: flags.electionTimeout)
         search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:)) ?? host.backupObstacle()
-        search.hasDamagedLog = damage != nil
+        (search.hasDamagedLog, search.comparesNames) = (damage != nil, !flags.usesRecords)
         search.wasJoining = try !flags.isReadReplica && files.note() == .learner
         let (number, begun): (UInt64, Instant) = (randomNumber(host), host.now)
         answers.withSearch { $0 = ClusterSearch(search, number: number, now: begun) }
@@ -192,7 +270,7 @@ package final class AutomaticStart {
         case .wait(let text): return wait(round.adding(failuresOf: asked, to: text), begun, host)
         case .ask(let voter, let cluster, let request):
             phase = .asking(voter, cluster, request, since: begun)
-            return .send(request, to: voter, of: cluster)
+            return .send(request, to: voter, of: cluster.id)
         case .setAside:
             if let found = damage.take() { try setAside(found, host) }
             return askAround(begun, host)
@@ -202,12 +280,13 @@ package final class AutomaticStart {
             settings.isNewCluster = true
             settings.initialMembers = [(decision.local.name, decision.local.peerURLs)]
             settings.token = hexadecimal(randomNumber(host)) + hexadecimal(randomNumber(host))
-            return .running(try host.bootstrap(settings))
+            return try beginLog(host)
         }
     }
 
     private func answered<Host: StartHost>(
-        _ answer: JoinAnswer?, _ request: JoinRequest, by voter: ListedMember, of cluster: ClusterID, _ begun: Instant, _ host: Host
+        _ answer: JoinAnswer?, _ request: JoinRequest, by voter: ListedMember, of cluster: ClusterIdentity, _ begun: Instant,
+        _ host: Host
     ) throws -> StartStep<Host.Running> {
         let fresh: UInt64 = randomNumber(host)
         answers.withSearch { $0?.answered(answer, freshNumber: fresh) }
@@ -221,14 +300,20 @@ package final class AutomaticStart {
                 return askAround(begun, host)
             }
             answers.withSearch { $0 = nil }
-            answers.explain("catching up with the cluster \(hexadecimal(cluster)) as a learner")
+            answers.explain("catching up with the cluster \(hexadecimal(cluster.id)) as a learner")
             try files.write(.learner)
-            host.report(.joined(cluster, as: request.number))
+            host.report(.joined(cluster.id, as: request.number))
             (settings.isNewCluster, settings.existingCluster) = (
-                false, ExistingCluster(id: cluster, members: members, localID: request.number)
+                false, ExistingCluster(id: cluster.id, members: members, localID: request.number, origin: cluster.origin)
             )
-            return .running(try host.bootstrap(settings))
+            return try beginLog(host)
         }
+    }
+
+    /// The mark comes first, because the next start would force a new log, too.
+    private func beginLog<Host: StartHost>(_ host: Host) throws -> StartStep<Host.Running> {
+        try files.markForced(flags.forcesNewCluster)
+        return .running(try host.bootstrap(settings))
     }
 
     private func setAside(_ damage: String, _ host: some StartHost) throws {

@@ -1,5 +1,6 @@
 // What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, opens the founder's gate, asks
-// for its promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers.
+// for its promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, and looks
+// for members in another cluster.
 
 import EtcdBBolt
 import EtcdBase
@@ -15,7 +16,9 @@ package final class MembershipKeeper {
     package static let interval: Duration = .milliseconds(200)
     /// The time between two rounds of questions otherwise. Each question needs a new connection, and a voter with a leader only keeps the
     /// traits of the others fresh.
-    private static let roundIntervals: (settled: Duration, otherwise: Duration) = (.seconds(10), .seconds(2))
+    private static let roundIntervals: (settled: Duration, otherwise: Duration, refused: Duration) = (
+        .seconds(10), .seconds(2), .milliseconds(400)
+    )
 
     package let joins: JoinService
     private weak var host: (any TaskHost)?
@@ -35,6 +38,8 @@ package final class MembershipKeeper {
         /// Whether the member is on its way to a vote, and has never had one.
         var isJoining: Bool = false
         var isAsking: Bool = false
+        /// Whether a peer has answered with 403 or 410 since the last round began.
+        var isRefused: Bool = false
         var lastRound: Instant?
         /// Each request goes to another voter than the last one.
         var requests: Int = 0
@@ -56,6 +61,8 @@ package final class MembershipKeeper {
         // The note would be outdated at a later start with `auto`.
         guard flags.isAutomatic else {
             try files.removeNote()
+            try files.markForced(flags.forcesNewCluster)
+            progress.lastRound = host.now
             return
         }
         newestCopy = try files.newestCopy()
@@ -89,9 +96,10 @@ package final class MembershipKeeper {
     package var standing: Standing? {
         guard let member = host?.state else { return nil }
         let membership: Membership = member.membership
-        let view: ClusterView = ClusterView(
+        var view: ClusterView = ClusterView(
             id: member.settings.services.clusterID, members: membership.members, leader: member.raftStatus.lead,
             admits: flags.isAutomatic && membership.local?.isLearner == false && !member.replica.hasStoppedApplying)
+        view.origin = member.identity.origin
         var standing: Standing = Standing(
             name: flags.local.name, number: member.settings.services.memberID, holding: isDisposable(member) ? .nothing : .cluster(view),
             traits: flags.traits)
@@ -114,7 +122,12 @@ package final class MembershipKeeper {
         }
     }
 
-    /// Notes the removal of this member. One that was still joining may only have been too slow, so it tries again.
+    /// To be called when a peer answers with 403 or 410. A proxy can do that, too, so with `auto` it is only a reason to ask the voters.
+    package func refusedAsRemoved() {
+        if flags.isAutomatic { progress.isRefused = true } else { host?.localMemberWasRemoved() }
+    }
+
+    /// Notes the certain removal of this member. One that was still joining may only have been too slow, so it tries again.
     package func removed() {
         guard let member = host?.state, progress.isJoining, member.membership.local?.isLearner != false else {
             return startOver(as: .removed)
@@ -125,7 +138,8 @@ package final class MembershipKeeper {
     // MARK: Periodic work
 
     package func tick() {
-        guard flags.isAutomatic, let host, !host.isStopping, !startsOver else { return }
+        guard let host, !host.isStopping, !startsOver else { return }
+        guard flags.isAutomatic else { return watchMembers(host) }
         let (membership, now): (Membership, Instant) = (host.state.membership, host.now)
         if membership.removed.contains(host.localID) { return host.localMemberWasRemoved() }
         let isVoter: Bool = membership.local?.isLearner == false
@@ -133,16 +147,39 @@ package final class MembershipKeeper {
         checkGate(host)
         let wantsPromotion: Bool = membership.isLocalLearner && membership.local?.isStarted == true && !flags.isReadReplica
         let isSettled: Bool = host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0
-        let interval: Duration = isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise
-        let isDue: Bool = progress.lastRound.map { now - $0 >= interval } ?? true
+        let interval: Duration =
+            progress.isRefused ? Self.roundIntervals.refused : isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise
+        let isDue: Bool = progress.lastRound.map { now - $0 >= interval } ?? true || host.state.equalVoters != nil
         guard !progress.isAsking, isDue || (wantsPromotion && !progress.isUnheard) else { return }
         progress.isAsking = true
         // A learner whose log is still empty knows no members, and a listed member may be in another cluster.
         let more: [ListedMember] = listed.filter { one in
             one.name != flags.local.name && (hasNeverAsked || !membership.members.contains { one.sharesURL(with: $0.peerURLs) })
         }
+        let (wasRefused, equalVoters): (Bool, Set<MemberID>?) = (exchange(&progress.isRefused, with: false), host.state.equalVoters.take())
         joins.askMembers(and: more) { [self] host, round in
-            act(on: round, host) { [self] in (progress.isAsking, progress.lastRound) = (false, self.host?.now) }
+            IdentityWatch(flags: flags, files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
+            act(on: round, wasRefused: wasRefused, host) { [self] in (progress.isAsking, progress.lastRound) = (false, self.host?.now) }
+        }
+    }
+
+    /// The rounds with `new` and `existing`. Their list counts only at the first start, and a connected member is of this cluster.
+    private func watchMembers(_ host: any TaskHost) {
+        let member: MemberState = host.state
+        guard !progress.isAsking, let last = progress.lastRound,
+            host.now - last >= Self.roundIntervals.otherwise || member.equalVoters != nil
+        else { return }
+        let (equalVoters, connections): (Set<MemberID>?, [MemberID: Instant]) = (
+            member.equalVoters.take(), member.joinSituation.connections
+        )
+        let others: [ClusterMember] = member.membership.members.filter {
+            $0.id != host.localID && (equalVoters != nil || connections[$0.id] == nil)
+        }
+        progress.isAsking = true
+        host.standings(of: others.map(ListedMember.init)) { [self] round in
+            guard let host = self.host, !host.isStopping else { return }
+            (progress.isAsking, progress.lastRound) = (false, host.now)
+            IdentityWatch(flags: flags, files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
         }
     }
 
@@ -165,41 +202,62 @@ package final class MembershipKeeper {
         whenOpen.take()?()
     }
 
-    private func act(on round: StandingRound, _ host: any TaskHost, _ done: @escaping () -> Void) {
-        let (member, cluster): (MemberState, ClusterID) = (host.state, host.state.settings.services.clusterID)
-        if isDisposable(member), Standing.supersede(cluster, Array(round.answers.values)) {
+    private func act(on round: StandingRound, wasRefused: Bool, _ host: any TaskHost, _ done: @escaping () -> Void) {
+        let member: MemberState = host.state
+        if isDisposable(member), Standing.supersede(member.identity, Array(round.answers.values)) {
             startOver(as: .superseded)
             if startsOver { host.report(.superseded) }
             return done()
         }
+        if staysOut(round, wasRefused: wasRefused, host) { return done() }
         warnOfLostVoter(round, member)
         if progress.roundsWithoutLeader > 2, member.replica.consensus.isLogInDoubt {
             let finding: Finding = LogDoubt.finding(
                 "this member votes only for one with the entries that it may have lost, and none is elected")
             report(.nobodyElected(finding), once: finding.cause)
         }
-        // After a restore, members that have kept their data go on as the old cluster. Only the operator knows which one is right.
-        let strangers: [String] = round.answers.filter { $0.value.cluster.map { $0.id != cluster } ?? false }.map(\.key.label).sorted()
-        if !strangers.isEmpty { report(.otherCluster(members: strangers), once: "other cluster") }
         // After the loss of a disk, the restart of a voter with other flags would cost the quorum.
         if member.isAuthEnabled, !flags.trustsPeers, !exchange(&progress.hasWarnedOfDoor, with: true) { host.report(.admitsNobody) }
         if member.membership.local?.isStarted == true { tidyUp(host) }
         if member.membership.local?.isLearner == false { done() } else { seekPromotion(round, host, done) }
     }
 
+    /// Ends the member if the voters that list it as removed leave it no quorum. One that is joining asks a voter instead.
+    private func staysOut(_ round: StandingRound, wasRefused: Bool, _ host: any TaskHost) -> Bool {
+        let membership: Membership = host.state.membership
+        // A member that has not got as far as its own addition has only its list.
+        let voters: [ListedMember] =
+            membership.local == nil
+            ? listed.filter { $0.name != flags.local.name } : membership.voters.filter { $0.id != host.localID }.map(ListedMember.init)
+        var claim: RemovalClaim = RemovalClaim(
+            cluster: host.state.identity, member: host.localID, isVoter: membership.local?.isLearner == false,
+            voters: voters.map { RemovalClaim.Voter(name: $0.name, peerURLs: $0.peerURLs) })
+        claim.hear(round.answers, wasRefused: wasRefused)
+        guard claim.leavesNoQuorum, !progress.isJoining else {
+            if wasRefused { report(.doubtsRemoval(witnesses: claim.witnessLabels), once: "removal") }
+            return false
+        }
+        startOver(as: .saidToBeRemoved(claim))
+        if startsOver { host.report(.saidToBeRemoved(by: claim.witnessLabels)) }
+        return true
+    }
+
     private func seekPromotion(_ round: StandingRound, _ host: any TaskHost, _ done: @escaping () -> Void) {
-        let (member, cluster): (MemberState, ClusterID) = (host.state, host.state.settings.services.clusterID)
-        let voters: [ListedMember] = round.answers.filter { $0.value.cluster?.id == cluster && $0.value.cluster?.admits == true }
+        let (member, cluster): (MemberState, ClusterIdentity) = (host.state, host.state.identity)
+        let voters: [ListedMember] = round.answers.filter { $0.value.cluster.map { $0.admits && $0.identity.fits(cluster) } == true }
             .sorted { ($0.value.number, $0.key.label) < ($1.value.number, $1.key.label) }.map(\.key)
         progress.isUnheard = voters.isEmpty
         guard !voters.isEmpty else {
             if !flags.isReadReplica { waitForPromotion("no voter answers that runs with --initial-cluster-state=auto or join") }
             return done()
         }
+        // A voter that lags may only seem to have removed this learner. It answers a request after a read index.
+        let witnesses: [ListedMember] = voters.filter {
+            round.answers[$0]?.listsAsRemoved(host.localID, of: cluster, wasRefused: true) == true
+        }
+        if progress.isJoining, !witnesses.isEmpty { return ask(.assurance, of: witnesses[progress.requests % witnesses.count], done) }
+        guard !flags.isReadReplica, member.membership.local?.isStarted == true, member.condition.allows(.vouch) else { return done() }
         let voter: ListedMember = voters[progress.requests % voters.count]
-        // Nobody calls a learner that was removed before it got any entry, so it has to ask.
-        guard let local = member.membership.local else { return member.raftStatus.lead == 0 ? ask(.assurance, of: voter, done) : done() }
-        guard !flags.isReadReplica, local.isStarted, member.condition.allows(.vouch) else { return done() }
         host.catchUp { [self] error in
             guard error == nil, let host = self.host, removeNote() else { return done() }
             if exchange(&hasNeverAsked, with: false) { host.report(.asksForPromotion) }
@@ -218,7 +276,7 @@ package final class MembershipKeeper {
             progress.requests += 1
             switch answer {
             case .granted: if wish != .assurance { report(.promoted, once: "promoted") }
-            case .removed: host.localMemberWasRemoved()
+            case .removed: if progress.isJoining { host.localMemberWasRemoved() }
             case .refused(let reason): waitForPromotion("\(voter.label) \(reason)")
             case nil: waitForPromotion("waiting for an answer from \(voter.label)")
             }

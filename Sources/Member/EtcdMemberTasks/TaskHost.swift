@@ -37,7 +37,9 @@ package protocol TaskHost: AnyObject {
     /// - Parameter done: gets one outcome for each member.
     func hashes(at revision: Int64, of members: [ClusterMember], _ done: @escaping ([HashOutcome]) -> Void)
 
-    /// Ends the member, as when a peer reports its removal.
+    /// Closes the connections to this member, so that each side checks the other's origin again.
+    func reconnect(to member: MemberID)
+    /// Ends the member, whose removal is certain.
     func localMemberWasRemoved()
     func report(_ notice: KeeperNotice)
     func report(_ notice: HashCheckNotice)
@@ -67,8 +69,12 @@ package struct JoinSettings: Sendable {
     /// Whether it is `auto`.
     package var mayFound: Bool = true
     package var isReadReplica: Bool = false
+    /// Whether the start had `--force-new-cluster`, with or without an effect.
+    package var forcesNewCluster: Bool = false
     /// Whether SRV records take the place of `--initial-cluster`.
     package var usesRecords: Bool = false
+    /// Whether `--initial-cluster` names other members, or SRV records may.
+    package var listsOthers: Bool = true
     /// Whether the peer port verifies certificates, or the operator has said that it need not.
     package var trustsPeers: Bool = false
 

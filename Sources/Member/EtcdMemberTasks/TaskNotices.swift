@@ -8,8 +8,12 @@ package import EtcdMember
 
 /// From `AutomaticStart`. Those that repeat come at most twice a minute.
 package enum StartNotice: Sendable {
-    /// A learner was removed before its promotion.
+    /// A learner was removed before its promotion, or a start without the data has replaced their member.
     case evicted(copy: String)
+    /// `--force-new-cluster` has no effect, because the last start had it, too.
+    case forceIgnored
+    /// The voters no longer say that the member was removed.
+    case removalWithdrawn
     case waitsForVoters(Finding, reason: String)
     case doubtSettled(cause: String)
     case staysOut(reason: String)
@@ -27,6 +31,12 @@ package enum KeeperNotice: Sendable {
     case startsOver
     /// The same, and the host has to end the member now: another cluster has replaced that of this learner.
     case superseded
+    /// The same: these voters list the member as removed, and leave it no quorum.
+    case saidToBeRemoved(by: [String])
+    /// A peer has answered with 403 or 410, but the member goes on.
+    case doubtsRemoval(witnesses: [String])
+    case tookOrigin(ClusterOrigin)
+    case originNotWritten(FileError)
     case noteNotWritten(FileError)
     case noteNotRemoved(FileError)
     case waitsForVoters(reason: String)

@@ -80,6 +80,8 @@ package struct Replica: ~Copyable {
     var installResponses: [Message] = []
     var repair = ReplicaRepair()
     package var condition = Condition()
+    /// What the cluster began from; nil if this member does not know it.
+    package var origin: ClusterOrigin?
 
     /// While applying has stopped, the log takes entries up to this index however many wait.
     package var neededIndex: LogIndex = 0

@@ -1,6 +1,7 @@
 // What the state was after each of the recent entries. Members never apply in step, so they compare their data at an index in the past.
 
 import EtcdAuth
+package import EtcdBBolt
 package import EtcdBase
 import EtcdLease
 import EtcdMVCC
@@ -70,7 +71,7 @@ extension StateMachine {
         marks.append(currentMark(members: hasChangedMembers ? memberSum : marks.newest?.members ?? memberSum))
     }
 
-    private func currentMark(members: UInt64) -> StateMark {
+    fileprivate func currentMark(members: UInt64) -> StateMark {
         StateMark(
             index: appliedIndex, revision: store.currentRevision, compactRevision: store.compactRevision, users: auth.sum,
             passwords: auth.passwordSum, leases: lessor.sum.value, members: members)
@@ -80,5 +81,22 @@ extension StateMachine {
         var sum: SetSum = SetSum()
         for member in membership.members { sum.insert(member.id, member.isLearner ? 1 : 0) }
         return sum.value
+    }
+}
+
+extension ClusterOrigin {
+    /// The digest of what members compare, so it depends neither on the file's layout nor on how far a compaction has come. It reads all
+    /// rows.
+    package init(restored reader: ReadTransaction) throws(StateLoadError) {
+        let state: StateMachine = try StateMachine.load(
+            reader, clusterID: 0, localID: 0, minimumTTL: 0, limits: StateMachineLimits(quotaBytes: 0, learnersMax: .max))
+        let mark: StateMark = state.currentMark(members: 0)
+        let parts: [UInt64] = [
+            UInt64(bitPattern: mark.revision), UInt64(max(mark.compactRevision, 0)), state.view.rowChecksums.sum(through: mark.revision),
+            mark.users, mark.leases,
+        ]
+        var sum: SetSum = SetSum()
+        for (position, part) in parts.enumerated() { sum.insert(UInt64(position), part) }
+        self.init(sum.value)
     }
 }

@@ -75,6 +75,14 @@ extension PeerTransport {
                         "local-member-id": .id(settings.localID), "local-member-cluster-id": .id(settings.clusterID),
                         "remote-peer-id": remoteID, "remote-peer-cluster-id": .text(identity.clusterID),
                     ]))
+        case .origin:
+            log(
+                PeerLogLine(
+                    .warning, "request cluster origin mismatch",
+                    [
+                        "local-member-id": .id(settings.localID), "local-member-origin": .text(settings.origin?.description ?? ""),
+                        "remote-peer-id": remoteID, "remote-peer-origin": .text(identity.origin?.description ?? ""),
+                    ]))
         }
         return mismatch
     }

@@ -15,7 +15,7 @@ import NIOHTTP1
 import NIOPosix
 
 package final class PeerTransport {
-    package let settings: PeerTransportSettings
+    package private(set) var settings: PeerTransportSettings
     package let eventLoop: any EventLoop
     /// For the member's own requests to other members. It uses the transport's TLS.
     package let client: PeerHTTPClient
@@ -32,7 +32,6 @@ package final class PeerTransport {
     /// The snapshots that are being received and may continue over another connection, by the identifier that the sender chose.
     var snapshotTransfers: [String: SnapshotRequestHandler] = [:]
     private var isStopped = false
-    private var wasRemoved = false
     /// The traffic with each member. Counters of removed members are kept. All unknown senders are counted under the identifier 0.
     package internal(set) var counters: [MemberID: PeerCounters] = [:]
 
@@ -187,12 +186,11 @@ package final class PeerTransport {
 
     func log(_ line: PeerLogLine) { delegate?.log(line) }
 
-    /// A peer reports that this member was removed. The delegate is notified only once, because a removal is permanent.
-    func localMemberWasRemoved() {
-        guard !wasRemoved else { return }
-        wasRemoved = true
-        delegate?.localMemberWasRemoved()
-    }
+    /// A peer, or something on the way to it, reports that this member was removed.
+    func localMemberWasRemoved() { delegate?.localMemberWasRemoved() }
+
+    /// Counts for new connections.
+    package func take(_ origin: ClusterOrigin) { settings.origin = origin }
 
     // MARK: Incoming connections
 

@@ -14,7 +14,7 @@ package protocol PeerTransportDelegate: AnyObject {
     func reportSnapshot(_ id: MemberID, succeeded: Bool)
     /// Whether the member has been removed from the cluster, for good.
     func isRemoved(_ id: MemberID) -> Bool
-    /// A peer says that this member itself has been removed. The member should stop.
+    /// A peer says that this member itself has been removed. Called for each such response.
     func localMemberWasRemoved()
     /// Opens the destination for the database of an incoming snapshot.
     func openSnapshotSink(for message: Message) throws -> any SnapshotSink

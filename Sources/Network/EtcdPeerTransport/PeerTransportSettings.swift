@@ -8,6 +8,8 @@ package import NIOCore
 package struct PeerTransportSettings: Sendable {
     package var localID: MemberID
     package var clusterID: ClusterID
+    /// Requests that name another origin are refused. Nil if it is unknown.
+    package var origin: ClusterOrigin?
     package var serverVersion: SemanticVersion = .server
     package var minimumClusterVersion: SemanticVersion = .minimumCluster
     /// The member's advertised peer URLs, so that members that do not know it yet can respond.

@@ -106,7 +106,7 @@ extension MemberHost {
 
     // MARK: The stop
 
-    /// Called when the removal of this member has been applied, or when a peer reports it.
+    /// Called when the removal of this member has been applied. Without `auto`, also when a peer reports it.
     func localMemberWasRemoved() {
         guard lifecycle.remove() else { return }
         logger.warn("server error", [.error("the member has been permanently removed from the cluster")])

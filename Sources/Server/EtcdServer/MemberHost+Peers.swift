@@ -58,6 +58,7 @@ extension MemberHost {
         settings.writeTimeout = TimeAmount(configuration.raft.peerWriteTimeout)
         settings.dialTimeout = .seconds(1) + .milliseconds(Int64(configuration.raft.electionMilliseconds))
         settings.localAddress = address
+        settings.origin = state.identity.origin
         settings.role = state.settings.role.text
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)
         peerComponents = PeerComponents(
@@ -141,6 +142,12 @@ extension MemberHost {
             guard !bound.value.lifecycle.isStopping, bound.value.membership.member(id) == nil else { return }
             bound.value.transport?.removePeer(id)
         }
+    }
+
+    func reconnect(to id: MemberID) {
+        guard let other = membership.member(id) else { return }
+        transport?.removePeer(id)
+        transport?.addPeer(id, urls: other.peerURLs)
     }
 
     /// Called when a snapshot has replaced the state, which may name other members.

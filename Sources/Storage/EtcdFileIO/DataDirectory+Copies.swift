@@ -86,9 +86,12 @@ extension DataDirectory {
         try files.syncDirectory(directory)
     }
 
-    package func removeStandingNote(_ files: any FileSystem) throws(FileError) {
-        guard try files.exists(standingNote) else { return }
-        try files.remove(standingNote)
+    package func removeStandingNote(_ files: any FileSystem) throws(FileError) { try remove(note: standingNote, files) }
+
+    /// - Parameter note: a file in `member`, which need not exist.
+    package func remove(note: String, _ files: any FileSystem) throws(FileError) {
+        guard try files.exists(note) else { return }
+        try files.remove(note)
         try files.syncDirectory(member)
     }
 

@@ -30,6 +30,9 @@ package struct DataDirectory: Sendable, Equatable {
     package var keyIndex: String { member + "/key-index" }
     package var historyNote: String { member + "/history" }
     package var standingNote: String { member + "/standing" }
+    package var originNote: String { member + "/origin" }
+    /// Exists from a start with `auto` and `--force-new-cluster` until one without that flag.
+    package var forceMark: String { member + "/forced" }
     /// Exists from a start with a log in doubt until one with a log that has caught up.
     package var voteFloor: String { member + "/vote-floor" }
     /// Left by a process that could not read a mapped file.
@@ -51,7 +54,9 @@ package struct DataDirectory: Sendable, Equatable {
         // The files of a repair lie beside the database if that has a volume of its own.
         let file: String = "\(member)/\(name)"
         if file == repairedDatabase || file.hasPrefix(keptDatabasePrefix) { return true }
-        if directory == member { return [keyIndex, historyNote, corruptionNote, voteFloor, readFailureMark].contains(file) }
+        if directory == member {
+            return [keyIndex, historyNote, corruptionNote, voteFloor, readFailureMark, originNote, forceMark].contains(file)
+        }
         return name == "db" || name.hasPrefix("db.tmp") || [".snap", ".snap.db", ".snap.broken"].contains(where: name.hasSuffix)
     }
 }

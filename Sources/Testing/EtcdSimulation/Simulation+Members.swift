@@ -39,7 +39,7 @@ extension Simulation {
         var result = BootstrapSettings(
             name: member.name, directory: SimulatedMember.directory,
             initialMembers: initial.map { ($0.name, [$0.peerURL]) }, token: "simulated",
-            isNewCluster: member.existingCluster == nil, forcesNewCluster: false, electionTicks: 10, preVote: true,
+            isNewCluster: member.existingCluster == nil, forcesNewCluster: member.hasForceFlag, electionTicks: 10, preVote: true,
             snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: settings.setup.learnersMax,
             minimumLeaseTTL: 2,
             seed: rng.next(), unsafeNoSync: false)
@@ -109,6 +109,11 @@ extension Simulation {
         } catch {
             if isDiskDown(member) { return crash(member, "while starting") }
             stop(member)
+            if error is ForeignData, member.marks.hasForeignData {
+                counts.refusedStarts += 1
+                record("\(member.name) refuses its data: \(error)")
+                return scheduleRestart(member)
+            }
             if !member.lostVoters.isEmpty {
                 member.lostVoters = []
                 counts.refusedRecoveries += 1
@@ -339,7 +344,7 @@ extension Simulation {
         for other in members where other.slot != member.slot {
             let isConnected =
                 other.isRunning && other.pausedUntil <= now && !network.isCut(other.slot, member.slot)
-                && !network.isCut(member.slot, other.slot)
+                && !network.isCut(member.slot, other.slot) && areOfOneCluster(member, other)
             if !isConnected {
                 member.connections[other.id] = nil
             } else if member.connections[other.id] == nil {

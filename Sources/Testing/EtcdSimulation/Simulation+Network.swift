@@ -22,7 +22,9 @@ extension Simulation {
         let isForAppends = message.type == .append
         let id = LinkID(source: source.slot, target: target.slot, isForAppends: isForAppends)
         var link = network.links[id] ?? Link(source: source.id, target: target.id)
-        if !target.isRunning || network.isCut(source.slot, target.slot) || network.roll(network.resetChance) {
+        if !target.isRunning || network.isCut(source.slot, target.slot) || !areOfOneCluster(source, target)
+            || network.roll(network.resetChance)
+        {
             link.reset()
             network.links[id] = link
             // Raft gets this event in the member's next iteration. The event alone does not schedule an iteration.
@@ -125,7 +127,7 @@ extension Simulation {
         guard target.isRunning, target.pausedUntil <= now, !network.isCut(post.source, post.target), !network.roll(0.1) else {
             return report(false)
         }
-        guard target.id == message.to else { return report(false) }
+        guard target.id == message.to, areOfOneCluster(source, target) else { return report(false) }
         do throws(FileError) {
             try receive(post.database, message, on: target, number: UInt64(number))
         } catch {

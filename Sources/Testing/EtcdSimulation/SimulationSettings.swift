@@ -72,6 +72,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case keepFormerSelf
     /// The survivor of two voters recovers with `--force-new-cluster`.
     case recoverByForce
+    /// A member with `auto` takes a 403 for its removal.
+    case believeStatus
+    /// `--force-new-cluster` acts at every start.
+    case forceAgain
 
     /// The kind of token that runs with this bug need.
     package var tokenKind: TokenKind {
@@ -320,6 +324,8 @@ package struct SimulationCounts: Sendable, Hashable {
     package var recoveries = 0
     package var founderRestarts = 0
     package var refusedRecoveries = 0
+    /// Starts on another member's data.
+    package var refusedStarts = 0
     /// 1 if all members of a `JoiningPlan` were voters in the end, and served.
     package var healedClusters = 0
 }

@@ -21,6 +21,8 @@ TESTS = {
     "startVoters": "test_a_hole_in_the_log_loses_writes_only_as_the_remedy_says",
     "compare": "test_the_only_right_copy_is_kept_and_serves_when_the_others_agree",
     "judgeAlarm": "test_an_alarm_beside_equal_hashes_is_disarmed",
+    "chooseCluster": "test_a_member_that_was_restored_from_another_state_stays_apart",
+    "updateMember": "test_a_member_that_has_moved_names_the_command_that_tells_the_cluster",
     "compareMembers": "test_the_lists_of_members_show_which_one_to_replace",
     "setPasswords": "test_a_password_with_another_hash_ends_when_it_is_set_again",
     "compareLeases": "test_a_difference_in_leases_is_only_a_finding_and_ends_with_them",

@@ -35,7 +35,7 @@ struct StartDecisionTests {
             case .search, .foundCluster, .joinCluster: #expect(!one.hasLog && one.damage == nil, "\(one)")
             case .run, .forceNewCluster: #expect(one.hasLog && one.damage == nil, "\(one)")
             case .repair: #expect(one.damage == .database && one.repairsDatabase, "\(one)")
-            case .refuse: #expect(one.damage != nil, "\(one)")
+            case .refuse: #expect(one.damage != nil || one.note == .removed && one.forcesNewCluster, "\(one)")
             case .stayOut: #expect(one.mode == .automatic && (one.note == .removed || one.damage == .databaseOfRemovedMember))
             }
         }

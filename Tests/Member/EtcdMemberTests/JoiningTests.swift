@@ -88,9 +88,9 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
         var search = search()
         let answers = [listed(2): running(2), listed(3): running(3)]
         let request = JoinRequest(.admission(replacing: 1), asker: listed(1), number: 100, token: "t", traits: voting)
-        #expect(search.decide(answers, now: at(0)) == .ask(listed(3), 9, request))
+        #expect(search.decide(answers, now: at(0)) == .ask(listed(3), ClusterIdentity(id: 9, origin: nil), request))
         search.answered(nil, freshNumber: 101)
-        #expect(search.decide(answers, now: at(0)) == .ask(listed(2), 9, request))
+        #expect(search.decide(answers, now: at(0)) == .ask(listed(2), ClusterIdentity(id: 9, origin: nil), request))
         search.answered(.removed, freshNumber: 102)
         #expect(search.standing.number == 102)
     }

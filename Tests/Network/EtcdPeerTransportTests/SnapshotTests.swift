@@ -239,7 +239,7 @@ struct SnapshotTests {
         let (a, b) = try await loop.pair()
         try await loop.run { _ in b.value.recorder.removed = [1] }
         _ = try await send(a, 100_000)
-        try await loop.wait(a) { $0.localRemovals == 1 && !$0.snapshots.isEmpty }
+        try await loop.wait(a) { $0.localRemovals > 0 && !$0.snapshots.isEmpty }
         try await loop.run { _ in #expect(b.value.recorder.sinks.isEmpty && b.value.recorder.received.isEmpty) }
         try await loop.stop(a, b)
     }

@@ -52,6 +52,19 @@ struct JoiningTests {
     @Test("a sound member that two wrong ones outvote keeps its data, with and without repairs", arguments: [1, 2] as [UInt64])
     func outvoted(seed: UInt64) { #expect(run(.script(.outvotedSoundMember), seed: seed).violation == nil) }
 
+    @Test(
+        "a cluster ends whole after a mistake",
+        arguments: [
+            (JoiningPlan.Script.forbiddingProxy, 0), (.returningVolume, 2), (.mixedUpDirectories, 0), (.forgottenForce, 0),
+            (.unknownOrigin, 0),
+        ])
+    func mistakes(script: JoiningPlan.Script, replaced: Int) {
+        let result = run(.script(script)), counts = result.counts
+        #expect(result.violation == nil)
+        #expect(counts.healedClusters == 1 && counts.foundings == 1 && counts.removals == replaced)
+        #expect((counts.refusedStarts > 0) == (script == .mixedUpDirectories))
+    }
+
     @Test("a random run keeps every promise, and its seed determines it")
     func random() {
         let (first, second) = (run(.random, seed: 2), run(.random, seed: 2))
@@ -68,6 +81,8 @@ struct JoiningTests {
             (.takeFormerID, .founderCutOff, "own log"),
             (.keepFormerSelf, .founderCutOff, "healing"),
             (.recoverByForce, .survivorOfTwo, "state machine safety"),
+            (.believeStatus, .forbiddingProxy, "healing"),
+            (.forceAgain, .forgottenForce, "state machine safety"),
         ])
     func plantedBugs(bug: PlantedBug, script: JoiningPlan.Script, checker: String) {
         #expect(run(.script(script), bug: bug).violation?.checker == checker)

@@ -241,6 +241,7 @@ final class DataComparison {
             if mark.index >= skipped?.index ?? 0 { skipped = nil }
             agreed(through: .max, revision: mark.revision, hash: round.own?.rows ?? 0)
             member.observe(.mismatch(round.mismatch))
+            if member.identity.origin == nil { member.equalVoters = round.equalVoters }
         } else {
             if keys == .agreed { member.observe(.agreed(revision: mark.revision)) }
             undecided(keys.opponents + users.opponents)

@@ -58,6 +58,8 @@ struct DigestRound: Sendable {
 
     /// Whether every voter has this member's keys and users, and nobody knows of damage.
     var areAllEqual: Bool { all { $0.isSound && hasSameData($0) } }
+    /// The other voters that have this member's keys and users.
+    var equalVoters: Set<MemberID> { Set(others.filter { digests[$0].map(hasSameData) == true }) }
     var haveAllRoom: Bool { all(\.hasRoom) }
 
     private func hasSameData(_ other: DataDigest) -> Bool {

@@ -11,7 +11,7 @@ extension MemberState {
     package var findings: [Finding] { [finding].compactMap(\.self) + otherFindings }
 
     /// Those that do not count as damage.
-    package var otherFindings: [Finding] { [mismatch].compactMap(\.self) + hostFindings + readiness.findings(condition) }
+    package var otherFindings: [Finding] { identityFindings + [mismatch].compactMap(\.self) + hostFindings + readiness.findings(condition) }
 
     private var readiness: Readiness {
         let localID: MemberID = settings.services.memberID

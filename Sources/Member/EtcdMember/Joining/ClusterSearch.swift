@@ -23,6 +23,8 @@ package struct ClusterSearch: Sendable {
         package var hasDamagedLog = false
         /// Whether that log is of a learner that was about to become a voter.
         package var wasJoining = false
+        /// False if the names in the list are made up, as for SRV records.
+        package var comparesNames: Bool = true
         /// Nil if it is unknown.
         package var room: DiskRoom?
 
@@ -42,7 +44,7 @@ package struct ClusterSearch: Sendable {
         /// Found a cluster of one with a random token, and store the gate before the log.
         case found(FounderGate)
         /// Send the request to this voter, and pass its answer to `answered`.
-        case ask(ListedMember, ClusterID, JoinRequest)
+        case ask(ListedMember, ClusterIdentity, JoinRequest)
         /// Set the damaged files aside without an assurance, and go on searching.
         case setAside
         /// The text says for whom or for what.
@@ -102,15 +104,17 @@ package struct ClusterSearch: Sendable {
     ///   are missing.
     package mutating func decide(_ answers: [ListedMember: Standing], now: Instant) -> Step {
         let heard = targets.compactMap { member in answers[member].map { (member: member, standing: $0) } }
+            .filter { !isMisnamed($0.member, $0.standing) }
         let earlierNumbers = emptyNumbers.take()
         for (_, standing) in heard where standing.holding == .nothing { witnesses.remove(standing.number) }
         let views = heard.compactMap { member, standing in standing.cluster.map { (member: member, id: standing.number, view: $0) } }
         guard let first = views.first else { return decideAlone(answers, earlierNumbers, now) }
         hasHeardCluster = true
-        if let other = views.first(where: { $0.view.id != first.view.id }) {
+        if let conflict = ClusterIdentity.conflict(among: views.map(\.view.identity)) {
+            let (one, other) = (views[conflict.0], views[conflict.1])
             return .wait(
-                "\(first.member.label) is in the cluster \(hexadecimal(first.view.id)), but \(other.member.label) is in the cluster "
-                    + "\(hexadecimal(other.view.id)); stop the members of the wrong one, and empty their data directories")
+                "\(one.member.label) is in the cluster \(one.view.identity), but \(other.member.label) is in the cluster "
+                    + "\(other.view.identity); stop the members of the wrong one, and move their data directories away")
         }
         noteUnlisted(views.flatMap(\.view.members))
         // All askers prefer the same voter, which makes one change at a time.
@@ -132,7 +136,12 @@ package struct ClusterSearch: Sendable {
         let request = JoinRequest(
             settings.hasDamagedLog ? .assurance : .admission(replacing: former?.id), asker: settings.local, number: number,
             token: settings.token, traits: settings.traits)
-        return .ask(voter.member, voter.view.id, request)
+        return .ask(voter.member, voter.view.identity, request)
+    }
+
+    /// One wrong address in the list must not lead into somebody else's cluster.
+    private func isMisnamed(_ member: ListedMember, _ standing: Standing) -> Bool {
+        settings.comparesNames && others.contains(member) && !member.name.isEmpty && !standing.name.isEmpty && standing.name != member.name
     }
 
     /// To be called after each `Step.ask`. If the wish is granted, the member starts with `number` as its ID, or sets its damaged log
@@ -163,6 +172,7 @@ package struct ClusterSearch: Sendable {
     private mutating func decideAlone(_ answers: [ListedMember: Standing], _ earlierNumbers: [UInt64]?, _ now: Instant) -> Step {
         let silent = others.filter { answers[$0] == nil }
         let missing = silent.isEmpty ? nil : "waiting for an answer from " + silent.map(\.label).joined(separator: " and ")
+        if settings.hasDamagedLog, let reason = misnaming(answers) { return .wait(reason) }
         if settings.hasDamagedLog { return .wait(missing ?? "waiting for other members that have a quorum") }
         if let reason = objection(answers) { return .wait(missing.map { "\($0); \(reason)" } ?? reason) }
         if let missing { return .wait(missing) }
@@ -188,15 +198,21 @@ package struct ClusterSearch: Sendable {
         return .found(FounderGate(listedVoters: 1 + others.count { answers[$0]?.traits?.wantsVote == true }))
     }
 
+    private func misnaming(_ answers: [ListedMember: Standing]) -> String? {
+        for member in others {
+            guard let standing = answers[member], isMisnamed(member, standing) else { continue }
+            return "\(member.label) answers with the name \"\(standing.name.excerpt())\"; correct --initial-cluster or --name"
+        }
+        return nil
+    }
+
     /// What forbids a new cluster among the answers.
     private func objection(_ answers: [ListedMember: Standing]) -> String? {
         let refusal = "no cluster is founded, because "
+        if let reason = misnaming(answers) { return refusal + reason }
         if let obstacle = settings.obstacle { return refusal + "this member \(obstacle)" }
         for member in others {
             guard let standing = answers[member] else { continue }
-            if standing.name != member.name {
-                return refusal + "\(member.label) answers with the name \"\(standing.name)\"; correct --initial-cluster or --name"
-            }
             if standing.holding == .damagedLog { return refusal + "\(member.label) has a damaged log" }
             if standing.holding == .removedMember { return refusal + "\(member.label) has the data of a removed member" }
             if let obstacle = standing.obstacle { return refusal + "\(member.label) \(obstacle)" }

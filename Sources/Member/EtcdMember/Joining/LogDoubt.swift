@@ -21,6 +21,7 @@ package struct LogDoubt: Sendable {
 
     /// This member's answer to the others.
     package let standing: Standing
+    private let cluster: ClusterIdentity
     private let own: LogStanding
     /// See `DoubtfulLog.logPosition`.
     private let logPosition: VoteFloor?
@@ -30,8 +31,11 @@ package struct LogDoubt: Sendable {
     private let campaignsEnd: Instant
     private var roundBegun: Instant
 
-    package init(_ log: DoubtfulLog, name: String, traits: MemberTraits, electionTimeout: Duration, now: Instant) {
-        let view: ClusterView = ClusterView(id: log.membership.clusterID, members: log.membership.members)
+    package init(
+        _ log: DoubtfulLog, origin: ClusterOrigin? = nil, name: String, traits: MemberTraits, electionTimeout: Duration, now: Instant
+    ) {
+        var view: ClusterView = ClusterView(id: log.membership.clusterID, members: log.membership.members)
+        (view.origin, cluster) = (origin, ClusterIdentity(id: view.id, origin: origin))
         var standing: Standing = Standing(name: name, number: log.membership.localID, holding: .cluster(view), traits: traits)
         standing.log = log.standing
         self.standing = standing
@@ -62,7 +66,7 @@ package struct LogDoubt: Sendable {
     /// - Parameter answers: those of one round of questions to `targets`, which began after the last round had ended.
     package mutating func decide(_ answers: [ListedMember: Standing], now: Instant) -> Step {
         let haveCampaignsEnded: Bool = exchange(&roundBegun, with: now) >= campaignsEnd
-        let members: [Standing] = targets.compactMap { answers[$0] }.filter { $0.cluster?.id == standing.cluster?.id }
+        let members: [Standing] = targets.compactMap { answers[$0] }.filter { $0.cluster?.identity.fits(cluster) == true }
         // Go etcd and earlier releases would never tell.
         if members.contains(where: { $0.log == nil }) { return .start(.ignore) }
         for log in members.compactMap(\.log) { learn(from: log) }

@@ -32,8 +32,8 @@ extension MemberState {
 
 extension Standing {
     /// Whether a learner that answers "no data" must drop its log and search again: its own cluster is silent, and another one answers.
-    package static func supersede(_ cluster: ClusterID, _ answers: [Standing]) -> Bool {
-        let heard = answers.compactMap(\.cluster?.id)
-        return !heard.isEmpty && !heard.contains(cluster)
+    package static func supersede(_ cluster: ClusterIdentity, _ answers: [Standing]) -> Bool {
+        let heard = answers.compactMap(\.cluster?.identity)
+        return !heard.isEmpty && !heard.contains(where: cluster.fits)
     }
 }

@@ -45,6 +45,10 @@ package struct ClusterView: Sendable, Equatable {
     package var leader: MemberID
     /// Whether this member is a voter that was started with `auto` or `join`.
     package var admits: Bool
+    /// Nil if this member does not know it.
+    package var origin: ClusterOrigin?
+    /// False for Go etcd and earlier releases.
+    package var notesOrigins: Bool = true
 
     package init(id: ClusterID, members: [ClusterMember], leader: MemberID = 0, admits: Bool = false) {
         self.id = id
@@ -52,6 +56,8 @@ package struct ClusterView: Sendable, Equatable {
         self.leader = leader
         self.admits = admits
     }
+
+    package var identity: ClusterIdentity { ClusterIdentity(id: id, origin: origin) }
 }
 
 package struct Standing: Sendable, Equatable {

@@ -62,6 +62,10 @@ package final class MemberState {
     package internal(set) var mismatch: Finding?
     /// What only the host can see: certificates that end.
     package var hostFindings: [Finding] = []
+    /// What only the answers of other members show: another cluster, or another peer URL.
+    package var identityFindings: [Finding] = []
+    /// While the origin is unknown, the other voters with equal data after each comparison. Whoever uses them takes them.
+    package var equalVoters: Set<MemberID>?
     /// The other members that are connected, and since when.
     var connections: [MemberID: Instant] = [:]
     /// What the other members have said when they last connected.
@@ -126,6 +130,7 @@ package final class MemberState {
     /// The store's latest revision. Needs no view of the store.
     var latestRevision: Int64 { replica.apply.state.latestRevision }
     package var membership: Membership { replica.apply.state.membership }
+    package var identity: ClusterIdentity { ClusterIdentity(id: settings.services.clusterID, origin: replica.origin) }
     package var alarms: AlarmSet { replica.apply.state.alarms }
     /// Whether this member's own NOSPACE alarm is on.
     var hasNoSpaceAlarm: Bool { alarms.isRaised(.noSpace, by: settings.services.memberID) }

@@ -82,6 +82,7 @@ final class MaintenanceService {
         response.append(status())
         for finding in member.findings { response.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
         response.explicit(FindingReport.learnersMaxField, "\(member.learnersMax)")
+        if let origin = member.identity.origin { response.explicit(FindingReport.originField, "\(origin)") }
         writer.succeed(response.bytes)
     }
 

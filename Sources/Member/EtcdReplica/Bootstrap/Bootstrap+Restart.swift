@@ -58,7 +58,12 @@ extension Bootstrap {
             hardState: contents.hardState, entries: contents.entries, start: position, applied: meta.consistentIndex)
         if isAhead { plan.beginAtDatabase(term: meta.term) }
         if let voteFloor { plan.abstain(through: voteFloor.term, identity.memberID) }
-        if forcing { plan.forceNewCluster(identity.memberID) }
+        if forcing {
+            var committed: Membership = state.membership
+            _ = committed.apply(plan.entries.filter { $0.index > plan.applied && $0.index <= plan.hardState.commit }, learnersMax: .max)
+            if committed.removed.contains(identity.memberID) { throw .forcedRemovedMember }
+            plan.forceNewCluster(identity.memberID)
+        }
         if case let lost = settings.lostVoters, !lost.isEmpty {
             let isRecovered = try plan.recover(identity.memberID, without: lost)
             record(isRecovered ? .recovered(without: lost, commit: plan.hardState.commit) : .notRecovered(without: lost))
@@ -71,6 +76,7 @@ extension Bootstrap {
         record(.storeRestored(revision: state.store.currentRevision))
 
         let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
+        if forcing, let origin = settings.forcedOrigin { try note(origin, identity) }
         try write(plan, to: &log, state.membership)
         // The databases from leaders that are left will never be installed, because Raft has forgotten their snapshots. They may
         // fill the disk, so that the member could not receive another one.

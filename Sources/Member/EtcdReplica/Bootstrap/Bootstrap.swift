@@ -230,6 +230,15 @@ package struct Bootstrap {
         return options
     }
 
+    /// To be called before the log has the new cluster, which could otherwise pass for the old one after a crash.
+    func note(_ origin: ClusterOrigin?, _ log: LogMetadata) throws(BootstrapError) {
+        do throws(FileError) {
+            try OriginNote(settings.directory, fileSystem, cluster: log.clusterID, member: log.memberID).write(origin)
+        } catch {
+            throw BootstrapError("failed to note the cluster's origin: \(error)")
+        }
+    }
+
     // MARK: A new cluster
 
     private func startNew(_ committer: consuming Committer) throws(BootstrapError) -> BootstrappedMember {
@@ -243,6 +252,7 @@ package struct Bootstrap {
         }
         let clusterID = ClusterMember.clusterIdentifier(of: members.map(\.id))
         record(.restoredConsistentIndex(0))
+        try note(.nothing, LogMetadata(memberID: local.id, clusterID: clusterID))
 
         // The log begins with changes that add the members, as if a leader of term 1 had proposed them.
         let entries = members.sorted { $0.id < $1.id }.enumerated().map { position, member in
@@ -280,6 +290,7 @@ package struct Bootstrap {
             throw BootstrapError("the member \(hexadecimal(cluster.localID)) is not part of the cluster \(hexadecimal(cluster.id))")
         }
         record(.restoredConsistentIndex(0))
+        try note(cluster.origin, LogMetadata(memberID: cluster.localID, clusterID: cluster.id))
         let log: WriteAheadLog
         do throws(WALError) {
             log = try WriteAheadLog.create(
@@ -369,6 +380,7 @@ package struct Bootstrap {
             apply: Applier(state: state, localPrefix: localID & 0xffff),
             confState: snapshot.confState, snapshotIndex: snapshot.index,
             configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks))
+        replica.origin = OriginNote(settings.directory, fileSystem, cluster: clusterID, member: localID).origin
         if let corruption = repairFiles.corruptionNote.corruption { replica.condition.record(.outvoted(corruption)) }
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
         let commit = BackendWriter(

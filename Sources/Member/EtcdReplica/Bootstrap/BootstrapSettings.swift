@@ -47,6 +47,8 @@ package struct BootstrapSettings: Sendable {
     package var repairsDatabase = false
     /// The other one of two voters, which is lost; see `RestartPlan.recover`. A restart removes it without a quorum, and keeps the whole log.
     package var lostVoters: Set<MemberID> = []
+    /// The origin of the cluster that `forcesNewCluster` makes; nil to keep the old one.
+    package var forcedOrigin: ClusterOrigin?
     package var doubtPolicy = DoubtPolicy.ignore
 
     package init(
@@ -91,8 +93,11 @@ package struct ExistingCluster: Sendable {
     /// The new member's identifier. It cannot be found by URL, because the cluster may have the URLs in another spelling or
     /// with a host name.
     package var localID: MemberID
+    /// Nil if the member that has described the cluster does not know it.
+    package var origin: ClusterOrigin?
 
-    package init(id: ClusterID, members: [ClusterMember], localID: MemberID) {
+    package init(id: ClusterID, members: [ClusterMember], localID: MemberID, origin: ClusterOrigin? = nil) {
+        self.origin = origin
         self.id = id
         self.members = members
         self.localID = localID
@@ -106,6 +111,10 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package let damage: StartDamage?
     /// Set if the start has to be repeated when the voters have answered.
     let doubt: DoubtfulLog?
+
+    static let forcedRemovedMember: BootstrapError = BootstrapError(
+        "--force-new-cluster cannot use the data of a member that was removed. Use those of a member that was not, or restore "
+            + "member/snap/db as a snapshot. Nothing was changed")
 
     package init(_ description: String, damage: StartDamage? = nil, doubt: DoubtfulLog? = nil) {
         self.description = description

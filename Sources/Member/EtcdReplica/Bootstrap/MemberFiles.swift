@@ -2,19 +2,22 @@
 
 import EtcdBBolt
 import EtcdBackend
-import EtcdBase
+package import EtcdBase
 package import EtcdCondition
 package import EtcdFileIO
-import EtcdMembership
+package import EtcdMembership
+import EtcdMessages
 import EtcdStateMachine
 import EtcdWAL
+import EtcdWireFormat
 
 /// How far a start gets without the other members.
 package enum StartOutcome<Host> {
     case running(Host)
     /// - Parameter damage: why the files must be set aside before the member joins; nil if there are none.
     case searching(damage: String?)
-    case stayingOut
+    /// - Parameter claim: nil if the member has applied its removal.
+    case stayingOut(claim: RemovalClaim?)
     /// The start has to be repeated with the policy that `LogDoubt` finds.
     case inDoubt(DoubtfulLog)
 }
@@ -37,7 +40,8 @@ package struct MemberFiles: Sendable {
     package func start<Host>(
         _ settings: BootstrapSettings, didSetAside: (String) -> Void, bootstrap: (BootstrapSettings) throws -> Host
     ) throws -> StartOutcome<Host> {
-        if settings.forcesNewCluster, try note() != .superseded { try removeNote() }
+        let found: StandingNote? = try note()
+        if settings.forcesNewCluster ? found != .superseded && found != .removed : found == .saidToBeRemoved(nil) { try removeNote() }
         var situation: StartSituation = settings.situation(hasLog: try hasLog)
         (situation.mode, situation.note) = (.automatic, try note())
         var failure: BootstrapError?
@@ -59,7 +63,10 @@ package struct MemberFiles: Sendable {
         }
         situation.damage = failure?.damage
         switch StartDecision(situation) {
-        case .stayOut: return .stayingOut
+        case .stayOut:
+            guard case .saidToBeRemoved(let claim) = situation.note else { return .stayingOut(claim: nil) }
+            return .stayingOut(claim: claim)
+        case .refuse where situation.note == .removed: throw BootstrapError.forcedRemovedMember
         case .joinAnew: return .searching(damage: failure?.description)
         case .setAside: didSetAside(try setAside(as: .evicted))
         case .discard: try directory.discard(files)
@@ -92,6 +99,13 @@ package struct MemberFiles: Sendable {
 
     /// How many members the database lists. Nil if it cannot be read, or has none.
     package var storedMemberCount: Int? { readDatabase { try MembershipRows($0).members.count }.flatMap { $0 > 0 ? $0 : nil } }
+
+    /// The IDs in the log, with the members in the database if that can be read. Nil without a log that tells them.
+    package var storedMembership: Membership? {
+        guard let bytes = try? WriteAheadLog.metadata(files, directory.wal), let log = try? LogMetadata(decoding: bytes) else { return nil }
+        return readDatabase { try Membership(clusterID: log.clusterID, localID: log.memberID, rows: MembershipRows($0)) }
+            ?? Membership(clusterID: log.clusterID, localID: log.memberID)
+    }
 
     private func readDatabase<Value>(_ body: (ReadTransaction) throws -> Value) -> Value? {
         var options = DatabaseOptions()
@@ -127,13 +141,27 @@ package struct MemberFiles: Sendable {
     }
 
     /// A crash leaves the old note or the new one.
-    package func write(_ note: StandingNote) throws(FileError) {
+    package func write(_ note: StandingNote) throws(FileError) { try write(note.encoded, to: directory.standingNote) }
+
+    private func write(_ contents: Bytes, to path: String) throws(FileError) {
         try files.createDirectory(directory.member, mode: 0o700)
         try files.syncDirectory(directory.path)
-        try files.replaceContents(of: directory.standingNote, with: note.encoded)
+        try files.replaceContents(of: path, with: contents)
     }
 
     package func removeNote() throws(FileError) { try directory.removeStandingNote(files) }
+
+    package func originNote(cluster: ClusterID, member: MemberID) -> OriginNote {
+        OriginNote(directory, files, cluster: cluster, member: member)
+    }
+
+    /// Whether the last start had `--force-new-cluster`, too.
+    package var wasForced: Bool { get throws(FileError) { try files.exists(directory.forceMark) } }
+
+    package func markForced(_ isForced: Bool) throws(FileError) {
+        guard isForced else { return try directory.remove(note: directory.forceMark, files) }
+        if try !wasForced { try write(Bytes(), to: directory.forceMark) }
+    }
 
     // MARK: Copies
 

@@ -191,6 +191,7 @@ final class Peer {
                     "remote-peer-cluster-id": .text(response.headers.first(name: PeerHeader.cluster) ?? ""),
                     "local-member-cluster-id": .id(settings.clusterID), "error": .text(text),
                 ])
+        case .origin?: log(.warning, "request sent was ignored by remote peer due to cluster origin mismatch", ["error": .text(text)])
         case nil: return "unhandled error \"\(text)\" when precondition failed"
         }
         return text

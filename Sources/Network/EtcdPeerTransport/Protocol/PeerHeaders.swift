@@ -1,13 +1,15 @@
 // The HTTP headers by which members identify themselves, and the checks on them.
 
-import EtcdBase
-import NIOHTTP1
+package import EtcdBase
+package import NIOHTTP1
 
 enum PeerHeader {
     static let from = "X-Server-From"
     static let version = "X-Server-Version"
     static let minimumVersion = "X-Min-Cluster-Version"
     static let cluster = "X-Etcd-Cluster-ID"
+    /// The sender's `ClusterOrigin`, if it knows it. Go's members ignore this header.
+    static let origin = "X-Etcd-Cluster-Origin"
     static let to = "X-Raft-To"
     static let peerURLs = "X-PeerURLs"
     /// Identifies a snapshot that may continue over another connection. Go's members ignore this header.
@@ -40,6 +42,7 @@ struct PeerIdentity {
     var minimumVersion: SemanticVersion
     /// The cluster's identifier as the sender wrote it, because identifiers are compared as text.
     var clusterID: String
+    var origin: ClusterOrigin?
     var raftTo: String
     var peerURLs: [String]
 
@@ -49,6 +52,7 @@ struct PeerIdentity {
         version = headers.first(name: PeerHeader.version).flatMap { SemanticVersion($0) } ?? PeerHeader.oldestVersion
         minimumVersion = headers.first(name: PeerHeader.minimumVersion).flatMap { SemanticVersion($0) } ?? PeerHeader.oldestVersion
         clusterID = headers.first(name: PeerHeader.cluster) ?? ""
+        origin = ClusterOrigin(text: headers.first(name: PeerHeader.origin))
         raftTo = headers.first(name: PeerHeader.to) ?? ""
         let urls = headers.first(name: PeerHeader.peerURLs) ?? ""
         peerURLs = urls.isEmpty ? [] : urls.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
@@ -59,15 +63,36 @@ struct PeerIdentity {
 enum PeerMismatch: String, Error {
     case incompatibleVersion = "incompatible version"
     case clusterID = "cluster ID mismatch"
+    case origin = "cluster origin mismatch"
+}
+
+extension ClusterIdentity {
+    /// Names the cluster in a request or a response on the peer port.
+    package var headers: HTTPHeaders {
+        var headers: HTTPHeaders = [PeerHeader.cluster: hexadecimal(id)]
+        if let origin { headers.add(name: PeerHeader.origin, value: origin.description) }
+        return headers
+    }
+
+    /// Nil if the headers name no cluster.
+    package init?(headers: HTTPHeaders) {
+        guard let id = headers.first(name: PeerHeader.cluster).flatMap({ PeerHeader.identifier($0) }) else { return nil }
+        self.init(id: id, origin: ClusterOrigin(text: headers.first(name: PeerHeader.origin)))
+    }
+
+    package func isNamed(in headers: HTTPHeaders) -> Bool { ClusterIdentity(headers: headers)?.fits(self) == true }
 }
 
 extension PeerTransportSettings {
+    private var cluster: ClusterIdentity { ClusterIdentity(id: clusterID, origin: origin) }
+
     /// The reason why the sender cannot be a member of this cluster; nil if it can.
     func check(_ identity: PeerIdentity) -> PeerMismatch? {
         let remoteIsTooOld = identity.version.withoutPatch < minimumClusterVersion.withoutPatch
         let localIsTooOld = serverVersion.withoutPatch < identity.minimumVersion.withoutPatch
         if remoteIsTooOld || localIsTooOld { return .incompatibleVersion }
-        return identity.clusterID == hexadecimal(clusterID) ? nil : .clusterID
+        guard identity.clusterID == hexadecimal(clusterID) else { return .clusterID }
+        return cluster.fits(ClusterIdentity(id: clusterID, origin: identity.origin)) ? nil : .origin
     }
 
     /// The headers of every request between members.
@@ -77,7 +102,7 @@ extension PeerTransportSettings {
         headers.add(name: PeerHeader.from, value: hexadecimal(localID))
         headers.add(name: PeerHeader.version, value: serverVersion.description)
         headers.add(name: PeerHeader.minimumVersion, value: minimumClusterVersion.description)
-        headers.add(name: PeerHeader.cluster, value: hexadecimal(clusterID))
+        headers.add(contentsOf: cluster.headers)
         if let remote { headers.add(name: PeerHeader.to, value: hexadecimal(remote)) }
         if !peerURLs.isEmpty { headers.add(name: PeerHeader.peerURLs, value: peerURLs.joined(separator: ",")) }
         return headers

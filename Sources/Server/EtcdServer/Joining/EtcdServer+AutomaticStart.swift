@@ -35,6 +35,11 @@ extension EtcdServer {
             let step: StartStep<Running> = try start.next(after: result, host)
             if case .running(let running) = step { return running }
             waiting.takePeerPorts()
+            if case .check(let targets) = step {
+                result = .standings(try call(client) { $0.standings(of: targets, $1) })
+                waiting.returnPeerPorts()
+                continue
+            }
             waiting.takeClientPorts()
             result = .nothing
             switch step {
@@ -42,7 +47,7 @@ extension EtcdServer {
             case .send(let request, let voter, let cluster):
                 result = .answer(try call(client) { $0.send(request, to: voter, of: cluster, $1) })
             case .pause(let time): sleepThread(time)
-            case .running: break
+            case .running, .check: break
             }
         }
     }
@@ -108,6 +113,8 @@ extension JoinSettings {
             electionTimeout: .milliseconds(configuration.raft.electionMilliseconds))
         (isAutomatic, mayFound) = (cluster.looksAfterMembers, cluster.initialClusterState == .auto)
         (isReadReplica, usesRecords) = (cluster.isReadReplica, !cluster.discovery.srvDomain.isEmpty)
+        forcesNewCluster = cluster.forceNewCluster
+        listsOthers = usesRecords || ((try? configuration.listedMembers()) ?? []).contains { $0.name != configuration.name }
         trustsPeers = configuration.verifiesPeers || cluster.allowsUnverifiedJoin
     }
 }
@@ -120,7 +127,12 @@ extension ServerLogger {
     fileprivate func write(_ notice: StartNotice) {
         switch notice {
         case .evicted(let path):
-            warn("this member was removed before its promotion; set its data aside, to join again", [.string("path", path)])
+            warn(
+                "this member was removed before its promotion, or replaced while its data were away; set its data aside, to join again",
+                [.string("path", path)])
+        case .forceIgnored:
+            warn("--force-new-cluster is ignored, because the last start had it, too; remove it. It acts again after a start without it")
+        case .removalWithdrawn: warn("too few voters still list this member as removed; starting with its data")
         case .waitsForVoters(let finding, let reason):
             warn(LogDoubt.problem, [.error(finding.cause), .string("reason", reason)] + finding.fields)
         case .doubtSettled(let cause): warn("\(LogDoubt.problem); it votes for no log that is older than the voters'", [.error(cause)])

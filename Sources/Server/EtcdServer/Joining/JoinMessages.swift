@@ -63,7 +63,7 @@ extension Standing {
         let view = cluster.map { view in
             JSONValue.object([
                 "id": .unsigned(view.id), "members": .array(view.members.map(\.json)), "leader": .unsigned(view.leader),
-                "admits": .bool(view.admits),
+                "admits": .bool(view.admits), "origin": .string(view.origin?.description ?? "unknown"),
             ])
         }
         let others = heard.sorted { $0.key < $1.key }.map { JSONValue.Member(key: String($0.key), value: $0.value.json) }
@@ -86,8 +86,9 @@ extension Standing {
         case "removed": holding = .removedMember
         case "cluster":
             guard let view = json["cluster"], let id = view["id"]?.unsigned, let members = members(in: view["members"]) else { return nil }
-            holding = .cluster(
-                ClusterView(id: id, members: members, leader: view["leader"]?.unsigned ?? 0, admits: view["admits"]?.bool ?? false))
+            var told = ClusterView(id: id, members: members, leader: view["leader"]?.unsigned ?? 0, admits: view["admits"]?.bool ?? false)
+            (told.origin, told.notesOrigins) = (ClusterOrigin(text: view["origin"]?.string), view["origin"] != nil)
+            holding = .cluster(told)
         default: return nil
         }
         self.init(name: name, number: number, holding: holding, traits: traits)
@@ -102,10 +103,11 @@ extension Standing {
 
     /// The standing of a member of Go etcd, from its response to `/members`.
     fileprivate init?(memberList response: PeerResponse) {
-        guard let id = response.headers.first(name: "X-Etcd-Cluster-ID").flatMap({ UInt64($0, radix: 16) }),
-            let members = members(in: try? JSONValue(parsing: response.body))
+        guard let cluster = ClusterIdentity(headers: response.headers), let members = members(in: try? JSONValue(parsing: response.body))
         else { return nil }
-        self.init(name: "", number: 0, holding: .cluster(ClusterView(id: id, members: members)), traits: nil)
+        var view = ClusterView(id: cluster.id, members: members)
+        (view.origin, view.notesOrigins) = (cluster.origin, false)
+        self.init(name: "", number: 0, holding: .cluster(view), traits: nil)
     }
 }
 

@@ -27,6 +27,7 @@ extension MemberHost: TaskHost {
         let listed: [ListedMember] = ((try? configuration.listedMembers()) ?? []).map(ListedMember.init)
         let keeper: MembershipKeeper = try MembershipKeeper(self, JoinSettings(configuration), listed: listed, files, waiting?.answers)
         peerComponents?.keeper = keeper
+        schedule.every(TimeAmount(MembershipKeeper.interval)) { [weak keeper] in keeper?.tick() }
         guard let waiting else { return keeper }
         if keeper.isGateClosed { waiting.takeClientPorts() }
         if configuration.clientsMayUsePeerPort {
@@ -34,7 +35,6 @@ extension MemberHost: TaskHost {
                 "clients' certificates open the peer port, where they could join the cluster; use another --peer-trusted-ca-file, or set "
                     + "--peer-cert-allowed-cn")
         }
-        schedule.every(TimeAmount(MembershipKeeper.interval)) { [weak keeper] in keeper?.tick() }
         return keeper
     }
 
@@ -64,6 +64,17 @@ extension MemberHost: TaskHost {
         case .superseded:
             logger.warn("another cluster has been founded; this learner holds no client's write, and starts afresh")
             callbacks.removed()
+        case .saidToBeRemoved(let voters):
+            logger.warn("voters list this member as removed, and leave it no quorum", [.strings("voters", voters)])
+            callbacks.removed()
+        case .doubtsRemoval(let voters):
+            logger.warn(
+                "a peer or a proxy refuses this member as removed; it goes on, because too few voters confirm that",
+                [.strings("confirmed-by", voters)])
+        case .tookOrigin(let origin):
+            transport?.take(origin)
+            logger.info("noted the origin of the cluster", [.string("origin", origin.description)])
+        case .originNotWritten(let error): logger.warn("failed to note the origin of the cluster", [.error(error)])
         case .noteNotWritten(let error): logger.error("failed to note why this member stops", [.error(error)])
         case .noteNotRemoved(let error): logger.warn("failed to remove the note of this member's standing", [.error(error)])
         case .waitsForVoters(let reason): logger.warn("waiting for more voters", [.string("reason", reason)])
@@ -76,7 +87,7 @@ extension MemberHost: TaskHost {
                 [.string("voter", voter.label), .string("recovery", "start this member again with \(JoinService.recovery(without: id))")])
         case .otherCluster(let members):
             logger.warn(
-                "listed members are in another cluster; stop the members of the wrong one, and empty their data directories",
+                "listed members are in another cluster; stop the members of the wrong one, and move their data directories away",
                 [.string("cluster-id", hexadecimal(clusterID)), .strings("members", members)])
         case .admitsNobody:
             logger.warn(

@@ -5,6 +5,7 @@ import EtcdBackup
 import EtcdBackupThread
 import EtcdBase
 import EtcdFileIO
+import EtcdMember
 import EtcdMembership
 import EtcdPeerTransport
 import EtcdServerConfiguration
@@ -46,7 +47,7 @@ final class HistoryKeeper {
 
     func response(_ request: PeerRequest) -> PeerResponse {
         guard request.method == "GET" else { return .methodNotAllowed("GET") }
-        guard let member, request.headers.first(name: "X-Etcd-Cluster-ID") == hexadecimal(member.clusterID) else {
+        guard let member, member.state.identity.isNamed(in: request.headers) else {
             return .text(412, "cluster ID mismatch")
         }
         return PeerResponse(status: 200, headers: ["Content-Type": "application/octet-stream"], body: note.encoded)
@@ -69,7 +70,7 @@ final class HistoryKeeper {
     private func askOthers(adding own: HistoryNote) {
         guard let member, !member.lifecycle.ignoresEvents, let client = member.transport?.client else { return }
         let others = member.membership.members.filter { $0.id != member.memberID }
-        let headers: HTTPHeaders = ["X-Etcd-Cluster-ID": hexadecimal(member.clusterID)]
+        let headers: HTTPHeaders = member.state.identity.headers
         PeerFanout(client: client, timeout: Self.timeout).send(others, "GET", Self.path, headers: headers) { [self] responses in
             var merged = note
             merged.merge(own)

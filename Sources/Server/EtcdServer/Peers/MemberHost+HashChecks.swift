@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdMVCC
+import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership
 import EtcdPeerTransport
@@ -17,8 +18,10 @@ extension MemberHost {
 
     func hashes(at revision: Int64, of members: [ClusterMember], timeout: TimeAmount, _ done: @escaping ([HashOutcome]) -> Void) {
         guard let client = transport?.client else { return done([]) }
+        var headers: HTTPHeaders = state.identity.headers
+        headers.add(name: "Content-Type", value: "application/json")
         PeerFanout(client: client, timeout: timeout).send(
-            members, "GET", "/members/hashkv", headers: ["Content-Type": "application/json", "X-Etcd-Cluster-ID": hexadecimal(clusterID)],
+            members, "GET", "/members/hashkv", headers: headers,
             body: Bytes(JSONValue.object(["revision": .signed(revision)]).encoded)
         ) { responses in
             done(responses.map { HashOutcome($0.member.id, $0.response) })

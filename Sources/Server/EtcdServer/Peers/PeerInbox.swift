@@ -5,6 +5,7 @@ import EtcdBase
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdPeerTransport
 import EtcdRaftMessages
@@ -60,7 +61,7 @@ final class PeerInbox: PeerTransportDelegate {
 
     func isRemoved(_ id: MemberID) -> Bool { !member.state.replica.mayExchange(with: id) }
 
-    func localMemberWasRemoved() { member.localMemberWasRemoved() }
+    func localMemberWasRemoved() { member.peerComponents?.keeper?.refusedAsRemoved() }
 
     func openSnapshotSink(for message: Message) throws -> any SnapshotSink {
         snapshotsReceived += 1

@@ -47,7 +47,7 @@ extension MemberHost {
         switch query.query {
         case .digest(let request):
             peers.transport.client.request(
-                "POST", oneOf: target.peerURLs, path: DigestRequest.path, headers: ["X-Etcd-Cluster-ID": hexadecimal(clusterID)],
+                "POST", oneOf: target.peerURLs, path: DigestRequest.path, headers: state.identity.headers,
                 body: request.encoded, timeout: Self.digestTimeout
             ) { response in
                 if response?.status == 404 { return finish(.digest(.refused(.unsupported))) }
@@ -69,7 +69,7 @@ extension MemberHost {
             }
         case .copy(let request):
             peers.transport.client.request(
-                "POST", oneOf: target.peerURLs, path: CopyRequest.path, headers: ["X-Etcd-Cluster-ID": hexadecimal(clusterID)],
+                "POST", oneOf: target.peerURLs, path: CopyRequest.path, headers: state.identity.headers,
                 body: request.encoded, timeout: Self.copyTimeout
             ) { response in
                 guard let response else { return finish(.none) }

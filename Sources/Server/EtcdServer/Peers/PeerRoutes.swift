@@ -48,7 +48,7 @@ final class PeerRoutes {
         }
     }
 
-    private var clusterHeader: HTTPHeaders { ["X-Etcd-Cluster-ID": hexadecimal(member.clusterID)] }
+    private var clusterHeader: HTTPHeaders { member.state.identity.headers }
 
     private func json(_ value: JSONValue, _ headers: HTTPHeaders = [:]) -> PeerResponse {
         .json(200, Bytes(value.encoded + [UInt8(ascii: "\n")]), headers: headers)
@@ -139,7 +139,7 @@ final class PeerRoutes {
     /// Nil if the request is a POST from this cluster.
     private func refusal(of request: PeerRequest) -> PeerResponse? {
         guard request.method == "POST" else { return .methodNotAllowed("POST") }
-        return request.headers.first(name: "X-Etcd-Cluster-ID") == hexadecimal(member.clusterID) ? nil : .text(412, "cluster ID mismatch")
+        return member.state.identity.isNamed(in: request.headers) ? nil : .text(412, "cluster ID mismatch")
     }
 
     private func copy(_ request: PeerRequest, _ reply: PeerReply) {
@@ -156,7 +156,7 @@ final class PeerRoutes {
 
     private func hash(_ request: PeerRequest, _ reply: PeerReply) {
         guard request.method == "GET" else { return reply(.methodNotAllowed("GET")) }
-        if let requested = request.headers.first(name: "X-Etcd-Cluster-ID"), requested != hexadecimal(member.clusterID) {
+        if request.headers.contains(name: "X-Etcd-Cluster-ID"), !member.state.identity.isNamed(in: request.headers) {
             return reply(.text(412, "cluster ID mismatch"))
         }
         guard let revision = Self.hashRevision(request.body) else { return reply(.text(400, "error unmarshalling request")) }

@@ -35,12 +35,12 @@ struct ClusterLookup {
         _ members: [InitialMember], name: String, learnersMax: Int, requestTimeout: TimeAmount
     ) throws(ServerStartError) -> ExistingCluster {
         let urls = members.filter { $0.name != name }.flatMap { $0.peerURLs.map(\.description) }.sorted()
-        guard let (clusterID, known) = fetch(urls, Self.timeout, isLoud: true) else {
+        guard let (cluster, known) = fetch(urls, Self.timeout, isLoud: true) else {
             throw ServerStartError(
                 description: "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs")
         }
         let hosts = HostResolution(logger)
-        try match(members, known, clusterID, hosts)
+        try match(members, known, cluster.id, hosts)
         guard let id = known.first(where: { configured($0, members, hosts)?.name == name })?.id else {
             throw ServerStartError(
                 description: "couldn't find local name \"\(name)\" in the initial cluster configuration"
@@ -54,7 +54,7 @@ struct ClusterLookup {
             throw ServerStartError(
                 description: "max learner members limit (\(learnersMax)) exceeded, current learners: \(learners)")
         }
-        return ExistingCluster(id: clusterID, members: known, localID: id)
+        return ExistingCluster(id: cluster.id, members: known, localID: id, origin: cluster.origin)
     }
 
     /// Whether the cluster knows the client URLs of this member. The member has then run before, and its data must have been
@@ -69,7 +69,7 @@ struct ClusterLookup {
 
     private func fetch(
         _ urls: [String], _ timeout: TimeAmount, isLoud: Bool
-    ) -> (clusterID: ClusterID, members: [ClusterMember])? {
+    ) -> (cluster: ClusterIdentity, members: [ClusterMember])? {
         for text in urls {
             guard let url = PeerURL(text) else { continue }
             let address = LogField.string("address", text + "/members")
@@ -84,12 +84,12 @@ struct ClusterLookup {
                 if isLoud { logger.warn("failed to unmarshal cluster response", [address]) }
                 continue
             }
-            guard let header = response.headers.first(name: "X-Etcd-Cluster-ID"), let id = UInt64(header, radix: 16) else {
+            guard let cluster = ClusterIdentity(headers: response.headers) else {
                 if isLoud { logger.warn("failed to parse cluster ID", [address]) }
                 continue
             }
             let members = list.compactMap { ClusterMember(json: $0) }
-            return members.isEmpty ? nil : (clusterID: id, members: members)
+            return members.isEmpty ? nil : (cluster: cluster, members: members)
         }
         return nil
     }

@@ -68,7 +68,7 @@ extension Simulation {
         // Members that are down come back by themselves, and `callOperator` does what waiting members say.
         case .wait, .startMembers, .startVoters, .awaitMembers, .readLog, .judgeAlarm, .prepareHealing, .makePlace, .startNewMember:
             return false
-        case .freeSpace, .logIn, .renewCertificate, .alignSettings:
+        case .freeSpace, .logIn, .renewCertificate, .alignSettings, .chooseCluster, .updateMember:
             throw Violation(checker: "advice", text: "without a reason, \(member.name) advises: \(finding.remedy.line)")
         }
     }

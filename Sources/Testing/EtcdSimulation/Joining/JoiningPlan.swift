@@ -57,6 +57,16 @@ package enum JoiningPlan: Sendable, Equatable {
         case deletedLog
         /// The leader's values change just as a new member needs its snapshot, and as it compares hashes.
         case damagedLeader
+        /// For ten seconds, a proxy answers every request between members with 403.
+        case forbiddingProxy
+        /// A member replaces itself because its volume is missing, and then starts with that volume.
+        case returningVolume
+        /// Members start with each other's data directories.
+        case mixedUpDirectories
+        /// A member keeps `--force-new-cluster` after a recovery, and one of the old cluster returns.
+        case forgottenForce
+        /// No member knows the cluster's origin.
+        case unknownOrigin
     }
 
     /// Reads the value of `simulate --joining`.
@@ -131,6 +141,9 @@ struct JoiningMarks {
     /// Whether the operator has asked to remove it, and whether the operator keeps it down.
     var isGivenUp = false
     var isHeld = false
+    /// Whether it starts with the data of another member, or with those of a former self that the cluster has removed.
+    var hasForeignData = false
+    var hasFormerData = false
     /// Why its last start has failed.
     var refusal: Refusal?
     /// Whether the operator has removed `--auto-repair=false`.
@@ -151,6 +164,8 @@ struct SimulatedJoining {
     var haveClientsBegun = false
     /// Whether the history that clients know has ended, because all its voters have lost their disks.
     var isHistoryLost = false
+    /// Until then, members are told that they were removed.
+    var wrongStatusesEnd: VirtualTime = 0
     /// The administrator's token that a member has refused the operator.
     var refusedToken: String?
     /// What happens at each `Event.joining`.

@@ -52,11 +52,16 @@ final class SimulatedProcess: TaskHost {
         if member.isVoter { member.marks.wasVoter = true }
         if member.marks.hasLostRecords { simulation.noteCatchingUp(member) }
         if member.isVoter, !member.isGateClosed { simulation.beginClients() }
-        // The peer transport reports this.
-        let isRefused: Bool = simulation.members.contains {
-            !simulation.network.isCut($0.slot, member.slot) && $0.state?.membership.removed.contains(member.id) == true
+        if simulation.isRefusedAsRemoved(member) {
+            if simulation.settings.bug == .believeStatus { localMemberWasRemoved() } else { keeper?.refusedAsRemoved() }
         }
-        if isRefused { localMemberWasRemoved() } else { keeper?.tick() }
+        keeper?.tick()
+        simulation.checking { () throws(Violation) in
+            guard let finding = state.identityFindings.first, !simulation.members.contains(where: \.hasForceFlag),
+                simulation.counts.foundings <= 1, simulation.counts.recoveries == 0
+            else { return }
+            throw Violation(checker: "identity", text: "there is one cluster, but \(member.name) reports that \(finding.cause)")
+        }
     }
 
     private func checkHashes() {
@@ -98,12 +103,19 @@ final class SimulatedProcess: TaskHost {
         simulation.askForHashes(at: revision, of: members, by: member, end: done)
     }
 
+    /// Each message is checked when it is sent.
+    func reconnect(to member: MemberID) {}
+
     func localMemberWasRemoved() {
+        keeper?.removed()
+        endAsRemoved()
+    }
+
+    private func endAsRemoved() {
         simulation.checking { () throws(Violation) in
-            guard member.marks.wasVoter, !member.marks.isGivenUp else { return }
+            guard member.marks.wasVoter, !member.marks.isGivenUp, !member.marks.hasFormerData else { return }
             throw Violation(checker: "healing", text: "the voter \(member.name) has its log, but is removed")
         }
-        keeper?.removed()
         end()
     }
 
@@ -120,6 +132,7 @@ final class SimulatedProcess: TaskHost {
             simulation.counts.supersededLearners += 1
             simulation.reached("starts afresh", by: member)
             end()
+        case .saidToBeRemoved: endAsRemoved()
         case .gateOpens: simulation.reached("opens its gate", by: member)
         case .asksForPromotion: simulation.reached("asks for its promotion", by: member)
         case .proposes(let change, let asker): simulation.reached("proposes \(change.label) for \(asker.name)", by: member)

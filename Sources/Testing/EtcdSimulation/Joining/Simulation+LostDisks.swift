@@ -119,6 +119,7 @@ extension Simulation {
             let stored = victims[0].state.flatMap { try? MembershipRows($0.replica.apply.state.backend.fileReader) }
             let voters = stored.flatMap { try? Membership(clusterID: 0, localID: 0, rows: $0) }?.voters ?? []
             if victims[0].isVoter, voters.count >= 3, maySpoil(victims[0]) { loseLogSector(of: victims[0]) }
+        case 72..<78: answerWithWrongStatuses(for: .milliseconds(.random(in: 200...5000, using: &rng)))
         default:
             network.heal()
             record("network heals")
@@ -154,7 +155,7 @@ extension Simulation {
         }
     }
 
-    private func cutOff(_ member: SimulatedMember) {
+    func cutOff(_ member: SimulatedMember) {
         record("\(member.name) is cut off")
         for other in members where other !== member {
             network.cut(member.slot, other.slot)
@@ -189,6 +190,11 @@ extension Simulation {
         case .damagedBranch: try damageBranch()
         case .damagedLeader: try damageLeader()
         case .deletedLog: try deleteLog()
+        case .forbiddingProxy: try forbidAll()
+        case .returningVolume: try bringVolumeBack()
+        case .mixedUpDirectories: try mixUpDirectories()
+        case .forgottenForce: try forgetForceFlag()
+        case .unknownOrigin: try forgetOrigins()
         case .silentLearner:
             loseDisk(of: members[3])
             try wait("a learner has started") { members[3].isRunning }

@@ -20,6 +20,7 @@ extension Simulation {
         let traits: MemberTraits = MemberTraits(learnersMax: settings.setup.learnersMax, wantsVote: isAutomatic && !isReplica(member))
         var flags: JoinSettings = JoinSettings(local: member.listed, token: "simulated", traits: traits, electionTimeout: .seconds(1))
         (flags.isAutomatic, flags.isReadReplica, flags.trustsPeers) = (isAutomatic, isReplica(member), true)
+        flags.forcesNewCluster = member.hasForceFlag || settings.bug == .recoverByForce && !member.lostVoters.isEmpty
         return flags
     }
 
@@ -31,6 +32,7 @@ extension Simulation {
         guard flags.isAutomatic else { return try start(member) }
         try starting(member) {
             try prepareDirectory(of: member)
+            if settings.bug == .forceAgain { try member.files.markForced(false) }
             let answers: WaitingAnswers = WaitingAnswers()
             (member.answers, member.start) = (answers, AutomaticStart(bootstrapSettings(member), flags, member.files, answers))
         }
@@ -44,7 +46,7 @@ extension Simulation {
             switch step {
             case .running, nil: member.start = nil
             case .pause(let time): later(on: member, after: VirtualTime(time)) { [self] in try continueStart(of: member, after: .nothing) }
-            case .ask(let targets):
+            case .ask(let targets), .check(let targets):
                 askForStandings(of: targets, by: member) { [self] in try continueStart(of: member, after: .standings(planted($0, member))) }
             case .send(let request, let voter, let cluster):
                 if settings.bug == .takeFormerID, case .admission(let former?) = request.wish {
@@ -79,7 +81,7 @@ extension Simulation {
             if !member.marks.isSpoilt, !member.marks.hasLostRecords { member.marks.hasDatabaseCostLog = true }
             member.marks.isSpoilt = true
         case .staysOut:
-            guard member.marks.isGivenUp else {
+            guard member.marks.isGivenUp || member.marks.hasFormerData else {
                 throw Violation(checker: "healing", text: "\(member.name) stays out, but no operator has removed it")
             }
         case .evicted, .setAside:
@@ -91,7 +93,7 @@ extension Simulation {
             counts.foundings += 1
             if joining.haveClientsBegun { joining.isHistoryLost = true } else { reached("founds a cluster", by: member) }
         case .joined: reached("joins as a learner", by: member)
-        case .waitsForVoters, .waitsToJoin: break
+        case .waitsForVoters, .waitsToJoin, .forceIgnored, .removalWithdrawn: break
         }
     }
 
@@ -111,6 +113,7 @@ extension Simulation {
     /// To be called when the member has been started from its disk.
     func began(_ member: SimulatedMember, in cluster: ClusterID) throws(Violation) {
         if member.marks.isSpoilt { throw Violation(checker: "healing", text: "\(member.name) runs with a damaged log") }
+        if member.marks.hasForeignData { throw Violation(checker: "identity", text: "\(member.name) runs with another member's data") }
         try checkers.histories.started(member.id, in: member.slot)
         if cluster != joining.clusterID, !joining.earlierClusters.contains(cluster) {
             joining.earlierClusters.insert(joining.clusterID)

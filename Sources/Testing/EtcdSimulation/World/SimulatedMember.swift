@@ -21,6 +21,7 @@ final class SimulatedMember {
     var clock: SimulatedClock
     var id: MemberID = 0
     var incarnation = 0
+    var hasForceFlag = false
     /// The member itself, of the same type as in the server; nil while the process is down.
     var running: Member?
     /// The member's state, which the checkers read.

@@ -28,12 +28,14 @@ enum ClusterCheckCommand {
         guard [.simple, .json].contains(format) else {
             throw CommandExit(ExitCode.badFeature, "\(format.rawValue) not supported as output format")
         }
-        let reports: [MemberReport] = await inParallel(await members(context)) { await ask($0, context) }
+        let answers: [EndpointAnswer] = await inParallel(context.client.configuration.endpoints) { await ask(endpoint: $0, context) }
+        let reports: [MemberReport] = await inParallel(members(answers)) { await ask($0, context) }
         if reports.allSatisfy({ $0.failure != nil && $0.page?.isOfMember != true }) {
             let causes: [String] = reports.map { "\($0.name): \($0.failure ?? "")" }
             throw CommandExit(ExitCode.badConnection, "no member responds (\(causes.joined(separator: "; ")))")
         }
-        let findings: ClusterFindings = ClusterFindings(reports)
+        let findings: ClusterFindings = ClusterFindings(
+            reports, endpoints: answers.compactMap { answer in answer.cluster.map { (answer.endpoint, $0) } })
         Terminal.out(format == .json ? String(decoding: findings.json.encoded, as: UTF8.self) + "\n" : findings.text)
         let (all, critical): (Int, Int) = (findings.entries.count, findings.criticalCount)
         if all > 0 {
@@ -45,26 +47,34 @@ enum ClusterCheckCommand {
         Settings.isSet("command-timeout", context.invocation) ? nil : MemberQueries.statusTimeout
     }
 
+    private struct EndpointAnswer: Sendable {
+        let endpoint: String
+        var list: Etcdserverpb_MemberListResponse?
+        var appliedIndex: UInt64 = 0
+        var cluster: ClusterIdentity?
+    }
+
+    private static func ask(endpoint: String, _ context: Context) async -> EndpointAnswer {
+        let (client, timeout): (Client, Duration?) = (context.client, timeout(context))
+        async let status: Etcdserverpb_StatusResponse? = try? client.call(.status, .withFindings, at: endpoint, timeout: timeout)
+        var answer: EndpointAnswer = EndpointAnswer(endpoint: endpoint)
+        answer.list = try? await client.call(.memberList, .with { $0.linearizable = false }, at: endpoint, timeout: timeout)
+        answer.cluster = answer.list.map { ClusterIdentity(id: $0.header.clusterID, origin: nil) }
+        if let status = await status { (answer.appliedIndex, answer.cluster) = (status.raftAppliedIndex, status.cluster) }
+        return answer
+    }
+
     /// The list of the endpoint that has applied the most. If none gives one, each endpoint stands for a member.
-    private static func members(_ context: Context) async -> [Etcdserverpb_Member] {
-        let (client, endpoints, timeout): (Client, [String], Duration?) = (
-            context.client, context.client.configuration.endpoints, timeout(context)
-        )
-        let answers: [(list: Etcdserverpb_MemberListResponse, index: UInt64)?] = await inParallel(endpoints) { endpoint in
-            guard let list = try? await client.call(.memberList, .with { $0.linearizable = false }, at: endpoint, timeout: timeout) else {
-                return nil
-            }
-            return (list, (try? await client.call(.status, .init(), at: endpoint, timeout: timeout))?.raftAppliedIndex ?? 0)
-        }
-        guard var members = answers.compactMap(\.self).max(by: { $0.index < $1.index })?.list.members, !members.isEmpty else {
-            return endpoints.map { endpoint in .with { ($0.name, $0.clientUrls) = (endpoint, [endpoint]) } }
-        }
-        for (endpoint, answer) in zip(endpoints, answers) {
-            if let position = members.firstIndex(where: { $0.id == answer?.list.header.memberID }) {
+    private static func members(_ answers: [EndpointAnswer]) -> [Etcdserverpb_Member] {
+        guard var members = answers.filter({ $0.list != nil }).max(by: { $0.appliedIndex < $1.appliedIndex })?.list?.members,
+            !members.isEmpty
+        else { return answers.map { answer in .with { ($0.name, $0.clientUrls) = (answer.endpoint, [answer.endpoint]) } } }
+        for answer in answers {
+            if let position = members.firstIndex(where: { $0.id == answer.list?.header.memberID }) {
                 // The address that a member advertises may not be reachable from here.
-                members[position].clientUrls.insert(endpoint, at: 0)
-            } else if !members.flatMap(\.clientUrls).contains(where: { $0.hasSuffix(endpoint) }) {
-                Terminal.error("Warning: no member of this cluster answers at the endpoint \(endpoint)\n")
+                members[position].clientUrls.insert(answer.endpoint, at: 0)
+            } else if !members.flatMap(\.clientUrls).contains(where: { $0.hasSuffix(answer.endpoint) }) {
+                Terminal.error("Warning: no member of this cluster answers at the endpoint \(answer.endpoint)\n")
             }
         }
         return members.sorted { $0.name < $1.name }

@@ -15,10 +15,18 @@ struct ClusterFindings {
     private(set) var entries: [Entry] = []
     private let memberCount: Int
 
-    /// - Parameter reports: one for each member of the cluster.
-    init(_ reports: [MemberReport]) {
+    /// - Parameters:
+    ///   - reports: one for each member of the cluster.
+    ///   - endpoints: the clusters that answer at the tool's endpoints.
+    init(_ reports: [MemberReport], endpoints: [(address: String, cluster: ClusterIdentity)] = []) {
         memberCount = reports.count
         let responding: [MemberReport] = reports.filter { $0.failure == nil }
+        let places: [(address: String, cluster: ClusterIdentity)] =
+            endpoints + responding.map { ($0.endpoint ?? $0.name, $0.status.cluster) }
+        if let (one, other) = ClusterIdentity.conflict(among: places.map(\.cluster)) {
+            let texts: [String] = [places[one], places[other]].map { "\($0.address) is in the cluster \($0.cluster)" }
+            add(FindingReport(Finding(.twoClusters, cause: texts.joined(separator: ", but "))), nil)
+        }
         let leaders: [Bool] =
             responding.map { $0.status.leader != 0 } + reports.compactMap { $0.page?.value(of: "etcd_server_has_leader") }.map { $0 == 1 }
         if !leaders.isEmpty, !leaders.contains(true) {
@@ -54,8 +62,10 @@ struct ClusterFindings {
                 }
             found.append(FindingReport(finding))
             for code in report.page?.findingCodes ?? [] {
-                // The remedy for damage depends on what only the member knows.
-                let known: Finding.Code? = Finding.Code(rawValue: code).flatMap { $0.isCritical ? nil : $0 }
+                // The remedy for damage or another peer URL depends on what only the member knows.
+                let known: Finding.Code? = Finding.Code(rawValue: code).flatMap {
+                    $0 == .twoClusters || !$0.isCritical && $0 != .peerURLDiffers ? $0 : nil
+                }
                 var shown: FindingReport = FindingReport(Finding(known ?? .memberWaiting, cause: "its metrics show this finding"))
                 shown.code = code
                 found.append(shown)

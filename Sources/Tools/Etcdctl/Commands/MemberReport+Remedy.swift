@@ -8,23 +8,10 @@ import SwiftProtobuf
 
 extension MemberReport {
     /// The member's own verdict on its data; nil if they are sound, and for Go etcd and earlier releases.
-    var code: Finding.Code? { extra(Finding.Code.statusField).first.flatMap { Finding.Code(rawValue: $0.description) } }
+    var code: Finding.Code? { status.extra(Finding.Code.statusField).first.flatMap { Finding.Code(rawValue: $0.description) } }
 
     /// All findings of the member, if it was asked `withFindings`.
-    var findings: [FindingReport] { extra(FindingReport.statusField).compactMap(FindingReport.init(decoding:)) }
-
-    /// The fields of the status with this number, which etcd's message does not have.
-    private func extra(_ number: Int) -> [Bytes] {
-        var (reader, found): (WireReader, [Bytes]) = (WireReader(Bytes(status.unknownFields.data)), [])
-        while let field = try? reader.next() {
-            if field.number == number, let bytes = try? reader.bytes(field) {
-                found.append(bytes)
-            } else if (try? reader.skip(field)) == nil {
-                break
-            }
-        }
-        return found
-    }
+    var findings: [FindingReport] { status.extra(FindingReport.statusField).compactMap(FindingReport.init(decoding:)) }
 
     /// What it means if a majority has another hash. The member may not have compared yet.
     var codeIfOutvoted: Finding.Code { code ?? (page?.value(of: "etcd_server_unconfirmed_rows") == 0 ? .dataDisputed : .dataDiffer) }
@@ -43,11 +30,31 @@ extension MemberReport {
         // Any learner may be one, and must not come back as a voter.
         circumstances.isReadReplica = member.isLearner
         if member.name.isEmpty, failure != nil { circumstances.process = .neverStarted }
-        let limits: [Int] = reports.flatMap { $0.extra(FindingReport.learnersMaxField) }.compactMap { Int($0.description) }
+        let limits: [Int] = reports.flatMap { $0.status.extra(FindingReport.learnersMaxField) }.compactMap { Int($0.description) }
         circumstances.hasLearnerPlace = Circumstances.hasLearnerPlace(
             startedLearners: reports.filter { $0.member.isLearner && $0.member.id != member.id }.map { !$0.member.name.isEmpty },
             limit: limits.min())
         return circumstances
+    }
+}
+
+extension Etcdserverpb_StatusResponse {
+    /// The origin is known only if the member was asked `withFindings`.
+    var cluster: ClusterIdentity {
+        ClusterIdentity(id: header.clusterID, origin: ClusterOrigin(text: extra(FindingReport.originField).first?.description))
+    }
+
+    /// The fields with this number, which etcd's message does not have.
+    fileprivate func extra(_ number: Int) -> [Bytes] {
+        var (reader, found): (WireReader, [Bytes]) = (WireReader(Bytes(unknownFields.data)), [])
+        while let field = try? reader.next() {
+            if field.number == number, let bytes = try? reader.bytes(field) {
+                found.append(bytes)
+            } else if (try? reader.skip(field)) == nil {
+                break
+            }
+        }
+        return found
     }
 }
 

@@ -31,9 +31,12 @@ enum RecoverCommand {
             Terminal.out(try text(plan, format))
             if call.bool("dry-run") { return }
             let history = history(after: survivors[plan.newest].summary)
-            try SnapshotRestore(call, source: state.databasePath, skipsHashCheck: true, bump: bump).run(history: history) { database in
-                try state.replay(onto: database)
-            }
+            // With the old IDs, a lost member that returns would overwrite the new cluster's log with its longer one.
+            let newest = survivors[plan.newest].summary
+            let restore = try SnapshotRestore(
+                call, source: state.databasePath, skipsHashCheck: true, bump: bump,
+                state: "/\(hexadecimal(newest.clusterID))/\(newest.end.term)/\(newest.end.index)")
+            try restore.run(history: history) { database in try state.replay(onto: database) }
         }
         return command
     }()

@@ -15,7 +15,9 @@ import EtcdGoCompatibility
 import EtcdMembership
 import EtcdMessages
 import EtcdRaftMessages
+import EtcdReplica
 import EtcdServerConfiguration
+import EtcdStateMachine
 import EtcdWAL
 
 struct SnapshotRestore {
@@ -106,7 +108,7 @@ struct SnapshotRestore {
                 try complete(new.staged.database)
                 try changeDatabase(new.staged.database)
                 try history?.write(in: new.staged, disk)
-                try writeLog(new)
+                try writeLog(new, origin: origin(of: new.staged.database))
             }
         }
         ConsoleLog.info("restored snapshot", fields)
@@ -228,16 +230,36 @@ struct SnapshotRestore {
         try transaction.createBucketIfMissing(Bucket.meta.name).put(MetaKey.scheduledCompactRevision, key)
     }
 
+    /// Members that are restored one by one must get the same origin, also from different files with equal data.
+    private func origin(of path: String) -> ClusterOrigin? {
+        guard members.count > 1 else { return ClusterOrigin(.random(in: 1...UInt64.max)) }
+        do {
+            var options: DatabaseOptions = DatabaseOptions()
+            (options.readOnly, options.reservedMapBytes) = (true, Int(mapBytes))
+            let database: Database = try Database.open(path, fileSystem: disk, options: options)
+            defer { database.close() }
+            let origin: ClusterOrigin = try ClusterOrigin(restored: database.beginRead())
+            ConsoleLog.info(
+                "all members must be restored to this origin; to restore the same data again later, use a new --initial-cluster-token",
+                ["origin": .text(origin.description)])
+            return origin
+        } catch {
+            ConsoleLog.warn("members cannot tell whether they were restored to the same data", ["error": .text("\(error)")])
+            return nil
+        }
+    }
+
     // MARK: The log
 
     static let term: Term = 1
 
     private var clusterID: ClusterID { ClusterMember.clusterIdentifier(of: members.map(\.id)) }
 
-    private func writeLog(_ new: NewDataDirectory) throws {
+    private func writeLog(_ new: NewDataDirectory, origin: ClusterOrigin?) throws {
         guard let local = members.first(where: { $0.name == name }), let first = members.first else {
             throw failure("couldn't find local name \(name.quoted) in the initial cluster configuration")
         }
+        try OriginNote(new.staged, disk, cluster: clusterID, member: local.id).write(origin)
         var log = try new.createLog(metadata: LogMetadata(memberID: local.id, clusterID: clusterID).encoded())
         let entries = members.enumerated().map { position, member in
             let change = ConfChange(type: .addNode, nodeID: member.id, context: Bytes(member.json.encoded))

@@ -1,0 +1,70 @@
+// Holds what a running member knows about itself against the answers of the others: its cluster, its origin and its peer URLs.
+
+import EtcdBase
+import EtcdCondition
+import EtcdFileIO
+import EtcdMember
+import EtcdMembership
+import EtcdRaft
+import EtcdReplica
+
+struct IdentityWatch {
+    let flags: JoinSettings
+    let files: MemberFiles
+
+    /// - Parameters:
+    ///   - equalVoters: see `MemberState.equalVoters`. Nil unless the round has asked all members after that comparison.
+    ///   - report: gets a notice, and the key by which it counts as a repetition.
+    func review(_ round: StandingRound, equalVoters: Set<MemberID>?, _ host: any TaskHost, report: (KeeperNotice, String) -> Void) {
+        let member: MemberState = host.state
+        var answers: [MemberID: Standing] = [:]
+        for other in member.membership.members where other.id != host.localID { answers[other.id] = round.answers[ListedMember(other)] }
+        if member.identity.origin == nil, let equalVoters,
+            let origin = ClusterOrigin(equalVoters: equalVoters, answers: answers, member.membership)
+        {
+            do throws(FileError) {
+                try files.originNote(cluster: member.identity.id, member: host.localID).write(origin)
+                member.replica.origin = origin
+                host.report(.tookOrigin(origin))
+            } catch {
+                report(.originNotWritten(error), "origin")
+            }
+        }
+        // A connection may be from the time when one of the two knew no origin.
+        for id in answers.keys.sorted() where member.joinSituation.connections[id] != nil {
+            if answers[id]?.cluster?.identity.fits(member.identity) == false { host.reconnect(to: id) }
+        }
+        let strangers: [(label: String, cluster: ClusterIdentity)] = strangers(in: round, member)
+        if !strangers.isEmpty { report(.otherCluster(members: strangers.map(\.label)), "other cluster") }
+        member.identityFindings = [twoClusters(strangers, member), otherPeerURLs(member)].compactMap(\.self)
+    }
+
+    private func strangers(in round: StandingRound, _ member: MemberState) -> [(label: String, cluster: ClusterIdentity)] {
+        let (identity, localID, leader): (ClusterIdentity, MemberID, MemberID) = (
+            member.identity, member.membership.localID, member.raftStatus.lead
+        )
+        // A member that was forced without `auto` keeps its origin. It has removed this one, whose leader knows nothing of that.
+        let isKept: Bool =
+            leader == localID || round.answers.values.contains { $0.number == leader && $0.log?.removed.contains(localID) == false }
+        return round.answers.compactMap { other, answer in
+            guard let view = answer.cluster else { return nil }
+            let hasSplitOff: Bool = isKept && answer.log?.removed.isSuperset(of: [localID, leader]) == true && view.leader != 0
+            return !view.identity.fits(identity) || hasSplitOff ? (other.label, view.identity) : nil
+        }.sorted { $0.label < $1.label }
+    }
+
+    private func twoClusters(_ strangers: [(label: String, cluster: ClusterIdentity)], _ member: MemberState) -> Finding? {
+        guard !strangers.isEmpty else { return nil }
+        let others: [String] = strangers.map { "\($0.label) is in " + ($0.cluster == member.identity ? "a split of it" : "\($0.cluster)") }
+        return Finding(.twoClusters, cause: "it is in the cluster \(member.identity), but " + others.joined(separator: ", and "))
+    }
+
+    /// etcd ignores the flag after the first start, so without `auto` many members do not get it.
+    private func otherPeerURLs(_ member: MemberState) -> Finding? {
+        guard flags.isAutomatic, let own = member.membership.local, !flags.local.sharesURL(with: own.peerURLs) else { return nil }
+        let (stored, given): (String, String) = (own.peerURLs.joined(separator: ","), flags.local.peerURLs.joined(separator: ","))
+        return Finding(
+            .peerURLDiffers, cause: "the cluster calls it at \(stored), but its --initial-advertise-peer-urls is \(given)",
+            Circumstances(name: flags.local.name, id: own.id, peerURLs: flags.local.peerURLs, others: .unknown))
+    }
+}

@@ -1,0 +1,112 @@
+// The mistakes of an operator with data directories and flags, and a proxy that answers for the members.
+
+import EtcdBase
+import EtcdCondition
+import EtcdFileIO
+import EtcdMember
+import EtcdMemberTasks
+import EtcdMembership
+import EtcdReplica
+import EtcdSimulatedDisk
+
+extension Simulation {
+    /// Whether the peer transport lets the two exchange Raft messages.
+    func areOfOneCluster(_ one: SimulatedMember, _ other: SimulatedMember) -> Bool {
+        guard let first = one.state?.identity, let second = other.state?.identity else { return true }
+        return first.fits(second)
+    }
+
+    /// Whether a peer, or something on the way to it, answers the member with 403 or 410.
+    func isRefusedAsRemoved(_ member: SimulatedMember) -> Bool {
+        // Without `auto`, that ends a member, as it ends one of Go etcd.
+        if now < joining.wrongStatusesEnd, joinSettings(member).isAutomatic { return true }
+        return members.contains { other in
+            !network.isCut(other.slot, member.slot) && areOfOneCluster(other, member)
+                && other.state?.membership.removed.contains(member.id) == true
+        }
+    }
+
+    func answerWithWrongStatuses(for time: VirtualTime) {
+        record("a proxy answers with 403")
+        joining.wrongStatusesEnd = now + time
+    }
+
+    func forbidAll() throws(Violation) {
+        answerWithWrongStatuses(for: .milliseconds(10_000))
+        for member in members { cutOff(member) }
+        try run(until: joining.wrongStatusesEnd)
+        for member in members { crash(member, "power") }
+    }
+
+    /// A machine boots once without its volume.
+    func bringVolumeBack() throws(Violation) {
+        let member: SimulatedMember = members[2]
+        shutDown(member)
+        let (volume, former): (SimulatedDisk, MemberID) = (member.disk.copy(), member.id)
+        forgetID(of: member)
+        member.disk = SimulatedDisk(seed: rng.next(), faults: DiskFaults(tearsSectors: false))
+        try wait("the member has replaced itself") { isWhole }
+        stop(member)
+        forgetID(of: member)
+        (member.disk, member.marks.hasFormerData) = (volume, true)
+        scheduleRestart(member)
+        try wait("the old data are set aside") { (try? member.files.newestCopy()) != nil }
+        try require("the former ID stays removed", newestMembership?.removed.contains(former) == true)
+    }
+
+    /// Two members start with each other's directories, and one of them with a copy while its owner runs.
+    func mixUpDirectories() throws(Violation) {
+        let (one, other): (SimulatedMember, SimulatedMember) = (members[1], members[2])
+        for member in [one, other] { shutDown(member) }
+        let disks: [SimulatedDisk] = [one.disk.copy(), other.disk.copy()]
+        (one.disk, other.disk) = (disks[1].copy(), disks[0].copy())
+        (one.marks.hasForeignData, other.marks.hasForeignData) = (true, true)
+        try run(until: now + .milliseconds(7000))
+        stop(one)
+        (one.disk, one.marks.hasForeignData) = (disks[0], false)
+        scheduleRestart(one)
+        try run(until: now + .milliseconds(7000))
+        stop(other)
+        (other.disk, other.marks.hasForeignData) = (disks[1], false)
+        scheduleRestart(other)
+    }
+
+    /// The leader is forced into a cluster of its own, and keeps the flag. A member that was thought lost returns.
+    func forgetForceFlag() throws(Violation) {
+        areClientsPaused = true
+        try run(until: now + .milliseconds(2000))
+        let others: [SimulatedMember] = members.filter { !$0.isLeader }
+        guard let forced = members.first(where: \.isLeader) else { return try require("a member leads", false) }
+        let (lost, returning): (SimulatedMember, SimulatedMember) = (others[0], others[1])
+        forced.hasForceFlag = true
+        shutDown(forced)
+        for other in others {
+            other.marks.isHeld = true
+            shutDown(other)
+        }
+        try wait("the forced member leads alone") { forced.isLeader && forced.state?.membership.members.count == 1 }
+        loseDisk(of: lost)
+        try wait("a second voter has joined") { lost.isVoter }
+        returning.marks.isHeld = false
+        scheduleRestart(returning)
+        try wait("all report two clusters") { members.allSatisfy { $0.state?.findings.contains { $0.code == .twoClusters } == true } }
+        loseDisk(of: returning)
+        try wait("all are voters") { isWhole }
+        areClientsPaused = false
+        scheduler.schedule(.client(0), after: .milliseconds(1))
+        // Nobody answers, so nothing but its own mark keeps the member from forcing again.
+        shutDown(forced)
+        cutOff(forced)
+        try run(until: now + .milliseconds(8000))
+        try require("the flag has no effect", forced.state?.membership.members.count == members.count)
+    }
+
+    /// Every member loses the note of its origin, as if an earlier release had written the directories.
+    func forgetOrigins() throws(Violation) {
+        for member in members {
+            shutDown(member)
+            member.disk.lose(SimulatedMember.directory.originNote, keepsName: false)
+        }
+        try wait("all know the origin again") { members.allSatisfy { $0.state?.identity.origin == .nothing } }
+    }
+}
