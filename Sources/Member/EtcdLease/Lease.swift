@@ -21,6 +21,8 @@ package struct Lease: Sendable, Equatable {
     var checkpointDue: Instant?
     /// Whether the primary has proposed a checkpoint with less than the granted time that is not applied yet.
     var isCheckpointUnderWay = false
+    /// Whether it was loaded from a database that keeps no checkpoints. Members that have run since may still have one.
+    package var mayLackCheckpoint: Bool = false
 
     package init(id: LeaseID, grantedTTL: Int64, checkpointedTTL: Int64 = 0) {
         self.id = id

@@ -248,7 +248,7 @@ package struct Lessor: Sendable {
     /// - Returns: the changed lease; nil if there is no such lease.
     package mutating func checkpoint(_ id: LeaseID, remainingTTL: Int64, now: Instant) -> Lease? {
         guard var lease = leases[id] else { return nil }
-        lease.checkpointedTTL = max(0, remainingTTL)
+        (lease.checkpointedTTL, lease.mayLackCheckpoint) = (max(0, remainingTTL), false)
         // Without an interval, only checkpoints with the full time are still proposed, after all others.
         if remainingTTL > 0 || checkpointInterval == nil { lease.isCheckpointUnderWay = false }
         if remainingTTL > 0, let expiry = lease.expiry, expiry - now > .seconds(remainingTTL) {
@@ -259,9 +259,10 @@ package struct Lessor: Sendable {
         return lease
     }
 
-    /// Whether the lease has a checkpoint with less than the granted time, either applied or proposed.
+    /// Whether the lease may have a checkpoint with less than the granted time on some member, either applied or proposed.
     package func hasCheckpoint(_ id: LeaseID) -> Bool {
-        leases[id]?.hasCheckpoint ?? false
+        guard let lease = leases[id] else { return false }
+        return lease.hasCheckpoint || lease.mayLackCheckpoint && checkpointInterval.map { .seconds(lease.grantedTTL) > $0 } == true
     }
 
     /// The most leases that one call of `dueCheckpoints` examines. Most of a million leases may have just been renewed.

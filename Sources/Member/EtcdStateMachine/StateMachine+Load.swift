@@ -32,7 +32,7 @@ extension StateMachine {
         for (key, value) in try rows(of: .lease, reader) {
             guard var lease = try? Lease(row: value) else { throw .malformedRow(bucket: "lease", key: "\(key)") }
             // The row may have a checkpoint that was stored under a higher cluster version and is outdated.
-            if !keepsCheckpoints { lease.checkpointedTTL = 0 }
+            if !keepsCheckpoints { (lease.checkpointedTTL, lease.mayLackCheckpoint) = (0, true) }
             lessor.load(lease)
         }
         // Leases are loaded before keys, because a key can be attached only to a lease that exists.

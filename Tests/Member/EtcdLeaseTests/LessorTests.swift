@@ -269,6 +269,19 @@ struct LessorTests {
         #expect(lessor.remainingTTL(1, now: after(20)) == 101)
     }
 
+    @Test("a primary that has lost its checkpoints in a restart ends those of the others at the first renewal")
+    func forgottenCheckpoint() {
+        var lessor = Lessor(minimumTTL: 2, checkpointInterval: .seconds(300))
+        for (id, ttl) in [(1, 1000), (2, 100)] as [(LeaseID, Int64)] {
+            var lease = Lease(id: id, grantedTTL: ttl)
+            lease.mayLackCheckpoint = true
+            lessor.load(lease)
+        }
+        #expect(lessor.hasCheckpoint(1) && !lessor.hasCheckpoint(2))
+        _ = lessor.checkpoint(1, remainingTTL: 0, now: start)
+        #expect(!lessor.hasCheckpoint(1))
+    }
+
     @Test("a checkpoint with less than the remaining TTL is corrected by another one")
     func staleCheckpoint() throws {
         var lessor = Lessor(minimumTTL: 2, checkpointInterval: .seconds(300))
