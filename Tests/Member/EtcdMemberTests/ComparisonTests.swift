@@ -59,6 +59,18 @@ struct ComparisonTests {
         #expect(round(other { $0.mark.compactRevision = 0 }).keys == .agreed)
     }
 
+    @Test("unconfirmed rows give way if they are compacted further than the majority's")
+    func furtherCompaction() {
+        func compacted(at own: Int64, isConfirmed: Bool) -> DigestRound {
+            let majority = other { $0.mark.compactRevision = 3 }
+            var round = round(majority, majority)
+            (round.own?.mark.compactRevision, round.hasConfirmedRows) = (own, isConfirmed)
+            return round
+        }
+        #expect(compacted(at: 4, isConfirmed: false).keys == .outvoted(by: [2, 3]) && !compacted(at: 4, isConfirmed: false).hasOnlyCopy)
+        #expect(!compacted(at: 4, isConfirmed: true).keys.isOutvoted && !compacted(at: 2, isConfirmed: false).keys.isOutvoted)
+    }
+
     @Test("leases, members, passwords and differences without a majority are only findings")
     func mismatches() {
         let parts: [(DigestAnswer, Finding.Code)] = [

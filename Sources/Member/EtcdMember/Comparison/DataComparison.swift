@@ -116,7 +116,9 @@ final class DataComparison {
         else { return }
         judgedAlarms = staleAlarms
         let request: DigestRequest = DigestRequest(index: member.appliedIndex, since: member.replica.apply.state.loaded.index)
-        begin(.digests(DigestRound(localID: localID, voters: voters, request: request)), with: connected)
+        let digests: DigestRound = DigestRound(
+            localID: localID, voters: voters, request: request, hasConfirmedRows: member.condition.hasConfirmedRows)
+        begin(.digests(digests), with: connected)
         guard source.begin(request, for: .comparison(number: number)) == nil else { return end() }
         ask(connected)
     }

@@ -8,6 +8,7 @@ struct DigestRound: Sendable {
     let localID: MemberID
     let voters: [MemberID]
     let request: DigestRequest
+    var hasConfirmedRows: Bool = true
     var own: DataDigest?
     var answers: [MemberID: DigestAnswer] = [:]
 
@@ -19,15 +20,24 @@ struct DigestRound: Sendable {
     /// Whether all other voters either have this member's data, or can say nothing until they get a copy. No majority could ever agree
     /// then, so nobody would give one.
     var hasOnlyCopy: Bool {
-        voters.contains(localID) && others.allSatisfy { answers[$0] == .refused(.noDatabase) || digests[$0].map(hasSameData) == true }
+        voters.contains(localID)
+            && others.allSatisfy { id in
+                answers[id] == .refused(.noDatabase) || digests[id].map { hasSameData($0) && $0.compaction == own?.compaction } == true
+            }
     }
 
     /// Rows after different compactions cannot be compared. Go etcd 3.5 can lose a compaction in a crash, and the next one mends that.
     var keys: Verdict {
         let revisions: Verdict = self.revisions
         if revisions.isOutvoted { return revisions }
+        // Only damage gives a later compaction than the majority's. It has removed rows, and an alarm may prevent the next compaction.
+        if !hasConfirmedRows, case .outvoted(let majority) = verdict(\.compaction),
+            majority.allSatisfy({ digests[$0]?.compaction ?? .max < own?.compaction ?? 0 })
+        {
+            return .outvoted(by: majority)
+        }
         return verdict { digest in
-            max(digest.mark.compactRevision, 0) == max(own?.mark.compactRevision ?? 0, 0) || digest.mark.revision != own?.mark.revision
+            digest.compaction == own?.compaction || digest.mark.revision != own?.mark.revision
                 ? [UInt64(bitPattern: digest.mark.revision), digest.rows] : nil
         }
     }
@@ -75,4 +85,9 @@ struct DigestRound: Sendable {
         guard let own = own.flatMap(part) else { return .undecided(differing: []) }
         return Verdict(own: own, of: localID, others: digests.compactMapValues(part), voters: voters)
     }
+}
+
+extension DataDigest {
+    /// 0 without a compaction, as on the wire.
+    fileprivate var compaction: Int64 { max(mark.compactRevision, 0) }
 }

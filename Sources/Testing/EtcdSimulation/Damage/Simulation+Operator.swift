@@ -51,6 +51,7 @@ extension Simulation {
         case .compare, .compareMembers, .compareLeases, .setPasswords:
             // A person can tell whose data are right. In the scripts, the operator gets no further than that.
             guard settings.joining == .harm, let wrong = ([member] + members).first(where: \.harm.isWrong) else { return false }
+            if wrong !== member, case .initialCheck = member.marks.refusal { member.marks.skipsInitialCheck = true }
             guard repairsDatabase(wrong), !wrong.marks.isGivenUp else { return try replace(wrong, for: finding) }
             try checkGivingUp(wrong, for: finding)
             moveDatabaseAway(of: wrong)
@@ -68,6 +69,8 @@ extension Simulation {
         // Members that are down come back by themselves, and `callOperator` does what waiting members say.
         case .wait, .startMembers, .startVoters, .awaitMembers, .readLog, .judgeAlarm, .prepareHealing, .makePlace, .startNewMember:
             return false
+        // A flipped bit can change the member's own row, and the command only writes the right URL again.
+        case .updateMember where member.hasDamage: return false
         case .freeSpace, .logIn, .renewCertificate, .alignSettings, .chooseCluster, .updateMember:
             throw Violation(checker: "advice", text: "without a reason, \(member.name) advises: \(finding.remedy.line)")
         }

@@ -148,6 +148,8 @@ struct JoiningMarks {
     var refusal: Refusal?
     /// Whether the operator has removed `--auto-repair=false`.
     var repairsDatabase = false
+    /// Whether the operator has turned the initial check off, because another member is the wrong one.
+    var skipsInitialCheck = false
 
     enum Refusal {
         case damage(StartDamage)

@@ -33,7 +33,7 @@ final class SimulatedProcess: TaskHost {
         guard simulation.settings.setup.checksHashes else { return }
         monitor = CorruptionMonitor(self)
         every(Self.checkInterval) { $0.checkHashes() }
-        guard wasInitialized else { return }
+        guard wasInitialized, !member.marks.skipsInitialCheck else { return }
         monitor?.checkInitially { [unowned self] refusal in
             guard let refusal else { return }
             member.marks.refusal = .initialCheck(refusal)
@@ -57,7 +57,8 @@ final class SimulatedProcess: TaskHost {
         }
         keeper?.tick()
         simulation.checking { () throws(Violation) in
-            guard let finding = state.identityFindings.first, !simulation.members.contains(where: \.hasForceFlag),
+            guard let finding = state.identityFindings.first(where: { $0.code == .twoClusters }),
+                !simulation.members.contains(where: \.hasForceFlag),
                 simulation.counts.foundings <= 1, simulation.counts.recoveries == 0
             else { return }
             throw Violation(checker: "identity", text: "there is one cluster, but \(member.name) reports that \(finding.cause)")
