@@ -102,6 +102,8 @@ extension Member {
         // A learner that is down may have what the only voter has lost.
         case .absent where state.condition.code == .databaseUnusable:
             return state.membership.learners.contains { state.activeSince($0.id) == nil } ? .tooFew : .absent
+        // The entries that the log has lost may have added a sound voter.
+        case .damaged where state.replica.consensus.isLogInDoubt: return .tooFew
         // Connections show neither that the others hear each other, nor that one of them can be elected.
         case .sound where services.hasLostLeader, .unknown where services.hasLostLeader: return .tooFew
         // Voters may have been replaced since this member has stopped applying.

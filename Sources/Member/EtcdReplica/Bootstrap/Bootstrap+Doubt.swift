@@ -12,7 +12,7 @@ import EtcdWAL
 package enum DoubtPolicy: Sendable, Equatable {
     /// Start with a warning.
     case ignore
-    /// Change nothing, so that the caller can ask the voters, if there are three or more.
+    /// Change nothing, so that the caller can ask the other voters, if there are any.
     case ask
     /// The same, except for a learner, because this one has never asked for a vote.
     case askAsVoter
@@ -108,7 +108,8 @@ extension Bootstrap {
         if settings.forcesNewCluster || !settings.lostVoters.isDisjoint(with: voters) { return false }
         // A learner may have lost its promotion.
         let mayVote: Bool = settings.doubtPolicy == .ask || settings.doubtPolicy == .askAsVoter && voters.contains(local)
-        return mayVote && voters.count { $0 != local } >= 2
+        // The lost entries may have added a third voter. If there is none, the second one is needed for a quorum in any case.
+        return mayVote && voters.contains { $0 != local }
     }
 
     /// False if the file is damaged.
