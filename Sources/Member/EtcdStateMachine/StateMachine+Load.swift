@@ -30,7 +30,10 @@ extension StateMachine {
         var lessor = Lessor(minimumTTL: minimumTTL, checkpointInterval: limits.leaseCheckpointInterval)
         let keepsCheckpoints = limits.keepsCheckpoints(membership.clusterVersion)
         for (key, value) in try rows(of: .lease, reader) {
-            guard var lease = try? Lease(row: value) else { throw .malformedRow(bucket: "lease", key: "\(key)") }
+            // A row under another key would outlive its revocation, and come back with the next start or snapshot.
+            guard var lease = try? Lease(row: value), Lease.rowKey(lease.id) == key else {
+                throw .malformedRow(bucket: "lease", key: "\(key)")
+            }
             // The row may have a checkpoint that was stored under a higher cluster version and is outdated.
             if !keepsCheckpoints { (lease.checkpointedTTL, lease.mayLackCheckpoint) = (0, true) }
             lessor.load(lease)
@@ -106,12 +109,12 @@ extension StateMachine {
         }
         var users: [User] = []
         for (key, value) in try rows(of: .authUsers, reader) {
-            guard let user = try? User(decoding: value) else { throw .malformedRow(bucket: "authUsers", key: "\(key)") }
+            guard let user = try? User(decoding: value), user.name == key else { throw .malformedRow(bucket: "authUsers", key: "\(key)") }
             users.append(user)
         }
         var roles: [Role] = []
         for (key, value) in try rows(of: .authRoles, reader) {
-            guard let role = try? Role(decoding: value) else { throw .malformedRow(bucket: "authRoles", key: "\(key)") }
+            guard let role = try? Role(decoding: value), role.name == key else { throw .malformedRow(bucket: "authRoles", key: "\(key)") }
             roles.append(role)
         }
         return AuthStore(isEnabled: isEnabled, revision: revision, users: users, roles: roles)

@@ -2,10 +2,14 @@
 
 import re
 
+import pytest
+
+import harness
 from boltfile import database
 from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
 from harness import wait_for
 from support.members import RIGHT, automatic, call, findings, overwrite, voters, wait_remedy, wait_served
+from test_auto import listed, start, waits, whole
 
 INITIAL_CHECK = ["--feature-gates", "InitialCorruptCheck=true"]
 
@@ -75,3 +79,32 @@ def test_the_only_member_is_first_told_what_loses_nothing(tmp_path):
         (member.directory / path).rename(tmp_path / "damaged.db")
         member.start()
         wait_served(member)
+
+
+def test_a_log_in_doubt_waits_for_the_second_of_two_voters(tmp_path):
+    """The entries that it has lost may have added a third."""
+    with listed(tmp_path, 2) as cluster:
+        first, second = cluster.members
+        start(first, second)
+        before = whole(cluster)
+        for member in cluster.members:
+            member.kill()
+        (first.directory / "member/vote-floor").write_text("")
+        start(first)
+        waits(first, "the log may lack entries", "waiting for m1")
+        start(second)
+        assert whole(cluster) == before
+
+
+@pytest.mark.parametrize(("bucket", "row"), [("lease", "leaseid0"), ("authUsers", "alice\n"), ("authRoles", "admin\n")])
+def test_a_row_under_another_key_is_damage(tmp_path, bucket, row):
+    with harness.Member(tmp_path / "m") as member:
+        assert member.post("/v3/lease/grant", {"TTL": 600, "ID": str(int.from_bytes(b"leaseid0", "big"))})[0] == 200
+        for words in (["user", "add", "alice:pw"], ["role", "add", "admin"]):
+            harness.etcdctl(member, *words)
+        member.stop()
+        (member.directory / "member/key-index").unlink()
+        overwrite(member.directory / "member/snap/db", row, "b" + row[1:])
+        member.start(wait=False)
+        assert member.process.wait(60) != 0
+        assert bucket in member.log().splitlines()[-1]

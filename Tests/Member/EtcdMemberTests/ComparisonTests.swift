@@ -64,7 +64,8 @@ struct ComparisonTests {
         func compacted(at own: Int64, isConfirmed: Bool) -> DigestRound {
             let majority = other { $0.mark.compactRevision = 3 }
             var round = round(majority, majority)
-            (round.own?.mark.compactRevision, round.hasConfirmedRows) = (own, isConfirmed)
+            round.own?.mark.compactRevision = own
+            round.hasConfirmedRows = isConfirmed
             return round
         }
         #expect(compacted(at: 4, isConfirmed: false).keys == .outvoted(by: [2, 3]) && !compacted(at: 4, isConfirmed: false).hasOnlyCopy)

@@ -51,7 +51,9 @@ extension Simulation {
         case .compare, .compareMembers, .compareLeases, .setPasswords:
             // A person can tell whose data are right. In the scripts, the operator gets no further than that.
             guard settings.joining == .harm, let wrong = ([member] + members).first(where: \.harm.isWrong) else { return false }
-            if wrong !== member, case .initialCheck = member.marks.refusal { member.marks.skipsInitialCheck = true }
+            if case .initialCheck = member.marks.refusal {
+                if wrong === member { member.marks.repairsDatabase = true } else { member.marks.skipsInitialCheck = true }
+            }
             guard repairsDatabase(wrong), !wrong.marks.isGivenUp else { return try replace(wrong, for: finding) }
             try checkGivingUp(wrong, for: finding)
             moveDatabaseAway(of: wrong)
