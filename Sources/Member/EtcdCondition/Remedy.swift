@@ -162,7 +162,8 @@ extension Remedy.Action {
             "If an address is wrong, correct it. Otherwise find out which cluster your clients need, and stop the members of the other. "
                 + "Keep their data, which may have writes of their own (\(Self.twoClusters))"
         case .updateMember:
-            "If this member has moved, tell the cluster before the next one moves. Otherwise correct --initial-advertise-peer-urls"
+            "If this member has not moved, correct its flag. If a majority has moved at once, go back to the old addresses. Move one "
+                + "member at a time: change --initial-cluster on all machines, and tell the cluster"
         case .compareMembers: "Add and remove no member, and compare the list of members at each endpoint (\(Finding.manual))"
         case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
         case .compareLeases:
@@ -231,7 +232,7 @@ extension Circumstances {
         case .compare, .judgeAlarm: ["etcdctl endpoint hashkv --cluster -w table"]
         case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers: ["etcdctl check cluster"]
         case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
-        case .chooseCluster: ["etcdctl endpoint status -w table"]
+        case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
         case .updateMember: ["etcdctl member update \(id == 0 ? "ID" : hexadecimal(id))" + peers]
         case .compareMembers: ["etcdctl member list --consistency=s -w table"]
         case .startNewMember, .makePlace: ["etcdctl member list -w table"]

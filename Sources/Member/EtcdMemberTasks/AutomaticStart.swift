@@ -86,7 +86,7 @@ package final class AutomaticStart {
     package func next<Host: StartHost>(after result: StartStepResult, _ host: Host) throws -> StartStep<Host.Running> {
         switch (phase, result) {
         case (.beginning, _): try begin(host)
-        case (.checking(let ownership), .standings(let round)): try open(unless: ownership.refusal(round.answers), host)
+        case (.checking(let ownership), .standings(let round)): try open(ownership, after: round, host)
         case (.checking(let ownership), _): .check(ownership.targets)
         case (.inDoubt(let doubt, let cause), .standings(let round)): try settle(doubt, cause, round, host)
         case (.inDoubt(let doubt, _), _): .ask(doubt.targets)
@@ -120,8 +120,17 @@ package final class AutomaticStart {
         return .check(ownership.targets)
     }
 
+    private func open<Host: StartHost>(
+        _ ownership: DataOwnership, after round: StandingRound, _ host: Host
+    ) throws -> StartStep<Host.Running> {
+        let reason: String? = ownership.refusalOfForce(round.answers)
+        // A supervisor would repeat the start until one of the others happens to be down.
+        if reason != nil { try files.markForced(true) }
+        return try open(unless: ownership.refusal(round.answers) ?? reason, host)
+    }
+
     private func open<Host: StartHost>(unless refusal: String?, _ host: Host) throws -> StartStep<Host.Running> {
-        if let refusal { throw ForeignData(description: "cannot use \(settings.directory.path): \(refusal). Nothing was changed") }
+        if let refusal { throw ForeignData(description: "cannot use \(settings.directory.path): \(refusal). The data are unchanged") }
         return try open(policy: flags.isReadReplica ? .askAsVoter : .ask, host)
     }
 

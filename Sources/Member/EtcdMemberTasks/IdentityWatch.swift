@@ -1,4 +1,4 @@
-// Holds what a running member knows about itself against the answers of the others: its cluster, its origin and its peer URLs.
+// Holds what a running member knows about itself against the answers of the others: its cluster and its origin.
 
 import EtcdBase
 import EtcdCondition
@@ -9,7 +9,6 @@ import EtcdRaft
 import EtcdReplica
 
 struct IdentityWatch {
-    let flags: JoinSettings
     let files: MemberFiles
 
     /// - Parameters:
@@ -36,7 +35,7 @@ struct IdentityWatch {
         }
         let strangers: [(label: String, cluster: ClusterIdentity)] = strangers(in: round, member)
         if !strangers.isEmpty { report(.otherCluster(members: strangers.map(\.label)), "other cluster") }
-        member.identityFindings = [twoClusters(strangers, member), otherPeerURLs(member)].compactMap(\.self)
+        member.otherCluster = twoClusters(strangers, member)
     }
 
     private func strangers(in round: StandingRound, _ member: MemberState) -> [(label: String, cluster: ClusterIdentity)] {
@@ -57,14 +56,5 @@ struct IdentityWatch {
         guard !strangers.isEmpty else { return nil }
         let others: [String] = strangers.map { "\($0.label) is in " + ($0.cluster == member.identity ? "a split of it" : "\($0.cluster)") }
         return Finding(.twoClusters, cause: "it is in the cluster \(member.identity), but " + others.joined(separator: ", and "))
-    }
-
-    /// etcd ignores the flag after the first start, so without `auto` many members do not get it.
-    private func otherPeerURLs(_ member: MemberState) -> Finding? {
-        guard flags.isAutomatic, let own = member.membership.local, !flags.local.sharesURL(with: own.peerURLs) else { return nil }
-        let (stored, given): (String, String) = (own.peerURLs.joined(separator: ","), flags.local.peerURLs.joined(separator: ","))
-        return Finding(
-            .peerURLDiffers, cause: "the cluster calls it at \(stored), but its --initial-advertise-peer-urls is \(given)",
-            Circumstances(name: flags.local.name, id: own.id, peerURLs: flags.local.peerURLs, others: .unknown))
     }
 }

@@ -65,6 +65,7 @@ package final class MembershipKeeper {
             progress.lastRound = host.now
             return
         }
+        host.state.advertisedPeerURLs = flags.local.peerURLs
         newestCopy = try files.newestCopy()
         let note: StandingNote? = try files.note()
         hasNeverAsked = note == .learner
@@ -146,7 +147,8 @@ package final class MembershipKeeper {
         if isVoter { progress.isJoining = false }
         checkGate(host)
         let wantsPromotion: Bool = membership.isLocalLearner && membership.local?.isStarted == true && !flags.isReadReplica
-        let isSettled: Bool = host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0
+        let isSettled: Bool =
+            host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0 && host.state.otherCluster == nil
         let interval: Duration =
             progress.isRefused ? Self.roundIntervals.refused : isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise
         let isDue: Bool = progress.lastRound.map { now - $0 >= interval } ?? true || host.state.equalVoters != nil
@@ -158,7 +160,7 @@ package final class MembershipKeeper {
         }
         let (wasRefused, equalVoters): (Bool, Set<MemberID>?) = (exchange(&progress.isRefused, with: false), host.state.equalVoters.take())
         joins.askMembers(and: more) { [self] host, round in
-            IdentityWatch(flags: flags, files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
+            IdentityWatch(files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
             act(on: round, wasRefused: wasRefused, host) { [self] in (progress.isAsking, progress.lastRound) = (false, self.host?.now) }
         }
     }
@@ -179,7 +181,7 @@ package final class MembershipKeeper {
         host.standings(of: others.map(ListedMember.init)) { [self] round in
             guard let host = self.host, !host.isStopping else { return }
             (progress.isAsking, progress.lastRound) = (false, host.now)
-            IdentityWatch(flags: flags, files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
+            IdentityWatch(files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
         }
     }
 

@@ -79,7 +79,8 @@ def test_a_member_that_was_restored_from_another_state_stays_apart(tmp_path):
         advice = wait_remedy(first, "which cluster your clients need")
         assert "two-clusters" in findings(first) and "cluster origin mismatch" in third.log()
         assert value(third) is None
-        assert first.endpoint in finish(paste(advice, first))
+        shown = finish(paste(advice, first))
+        assert first.endpoint in shown and "ClusterID" in shown and "Revision" in shown
 
         third.stop()
         wait_for(lambda: "two-clusters" not in findings(first))
@@ -134,6 +135,9 @@ def test_a_lost_member_that_returns_after_recover_is_in_another_cluster(tmp_path
         wait_for(lambda: "two-clusters" in findings(first))
         wait_served(first, second)
         assert value(third) is None
+        # Advice for one side could give the other one its majority.
+        shown = tool("etcdctl", f"--endpoints={first.endpoint}", "check", "cluster").stdout
+        assert "two-clusters" in shown and "member-silent" not in shown
 
 
 def test_a_proxy_that_answers_403_removes_nobody(tmp_path):
@@ -218,6 +222,13 @@ def test_force_new_cluster_spares_a_majority_and_acts_once(tmp_path):
         assert "are a majority" in refusal(first)
 
         second.kill()
+        # As a supervisor would.
+        first.start()
+        assert len(voters(first)) == 3
+        first.stop()
+        first.extra.pop()
+        first.start().stop()
+        first.extra.append("--force-new-cluster")
         lose_disk(third)
         first.start()
         assert len(voters(first)) == 1 and origin(first) != "0"
@@ -230,7 +241,7 @@ def test_force_new_cluster_spares_a_majority_and_acts_once(tmp_path):
         for member in cluster.members:
             member.kill()
         start(first)
-        wait_for(lambda: "--force-new-cluster is ignored" in first.log())
+        wait_for(lambda: first.log().count("--force-new-cluster is ignored") == 2)
         start(second, third)
         assert whole(cluster) == before
 

@@ -88,8 +88,8 @@ private func standing(_ id: MemberID, origin: UInt64? = nil, voters: [MemberID] 
 
     @Test func forceIsRefusedOnlyBesideAMajorityOfThisCluster() {
         let forced = ownership(name: 1, address: 1, forces: true)
-        #expect(forced.refusal([listed(2): standing(2), listed(3): standing(3)]) != nil)
-        #expect(forced.refusal([listed(2): standing(2)]) == nil)
-        #expect(forced.refusal([listed(2): standing(2), listed(3): standing(3, origin: 7)]) == nil)
+        #expect(forced.refusalOfForce([listed(2): standing(2), listed(3): standing(3)]) != nil)
+        #expect(forced.refusalOfForce([listed(2): standing(2)]) == nil)
+        #expect(forced.refusalOfForce([listed(2): standing(2), listed(3): standing(3, origin: 7)]) == nil)
     }
 }

@@ -11,7 +11,19 @@ extension MemberState {
     package var findings: [Finding] { [finding].compactMap(\.self) + otherFindings }
 
     /// Those that do not count as damage.
-    package var otherFindings: [Finding] { identityFindings + [mismatch].compactMap(\.self) + hostFindings + readiness.findings(condition) }
+    package var otherFindings: [Finding] {
+        [otherCluster, mismatch, otherPeerURLs].compactMap(\.self) + hostFindings + readiness.findings(condition)
+    }
+
+    private var otherPeerURLs: Finding? {
+        guard let urls = advertisedPeerURLs, let own = membership.local,
+            !ListedMember(name: settings.name, peerURLs: urls).sharesURL(with: own.peerURLs)
+        else { return nil }
+        let (stored, given): (String, String) = (own.peerURLs.joined(separator: ","), urls.joined(separator: ","))
+        return Finding(
+            .peerURLDiffers, cause: "the cluster calls it at \(stored), but its --initial-advertise-peer-urls is \(given)",
+            Circumstances(name: settings.name, id: own.id, peerURLs: urls, others: .unknown))
+    }
 
     private var readiness: Readiness {
         let localID: MemberID = settings.services.memberID

@@ -41,17 +41,23 @@ package struct DataOwnership: Sendable {
 
     /// Why the answers of `targets` forbid the start; nil if they do not. The starting process itself gives none.
     package func refusal(_ answers: [ListedMember: Standing]) -> String? {
-        if let twin = answers[ownAddress], twin.number == stored.localID, twin.cluster?.identity.fits(cluster) ?? true {
-            return "another process runs as the member \(hexadecimal(stored.localID)) at \(ownAddress.label), so these data are a copy "
-                + "of its data. Stop one of the two. A new member needs an empty data directory, and a name and peer URL of its own"
+        guard let twin = answers[ownAddress], twin.number == stored.localID, twin.cluster?.identity.fits(cluster) ?? true else {
+            return nil
         }
+        return "another process runs as the member \(hexadecimal(stored.localID)) at \(ownAddress.label), so these data are a copy "
+            + "of its data. Stop one of the two. A new member needs an empty data directory, and a name and peer URL of its own"
+    }
+
+    /// The same for `--force-new-cluster`.
+    package func refusalOfForce(_ answers: [ListedMember: Standing]) -> String? {
         let living: [ListedMember] = otherVoters.filter { voter in
             guard let answer = answers[voter], let view = answer.cluster, view.identity.fits(cluster) else { return false }
             return !view.members.contains { $0.id == answer.number && $0.isLearner }
         }
         guard forcesNewCluster, 2 * living.count > stored.voters.count else { return nil }
         return "--force-new-cluster would drop " + living.map(\.label).joined(separator: " and ")
-            + ", which run, are a majority, and may have newer writes. Start without the flag. To give up their data, stop them first"
+            + ", which run, are a majority, and may have newer writes. Remove the flag, which further starts ignore. To give up "
+            + "their data, stop them, and start this member once without the flag and then with it"
     }
 
     private static func label(_ member: ClusterMember) -> String {

@@ -62,8 +62,10 @@ package final class MemberState {
     package internal(set) var mismatch: Finding?
     /// What only the host can see: certificates that end.
     package var hostFindings: [Finding] = []
-    /// What only the answers of other members show: another cluster, or another peer URL.
-    package var identityFindings: [Finding] = []
+    /// Nil unless the last answers of other members have named another cluster.
+    package var otherCluster: Finding?
+    /// Nil without `auto`. etcd ignores the flag after the first start, so many such members do not get it.
+    package var advertisedPeerURLs: [String]?
     /// While the origin is unknown, the other voters with equal data after each comparison. Whoever uses them takes them.
     package var equalVoters: Set<MemberID>?
     /// The other members that are connected, and since when.

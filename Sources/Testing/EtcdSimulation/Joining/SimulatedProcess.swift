@@ -57,7 +57,7 @@ final class SimulatedProcess: TaskHost {
         }
         keeper?.tick()
         simulation.checking { () throws(Violation) in
-            guard let finding = state.identityFindings.first(where: { $0.code == .twoClusters }),
+            guard let finding = state.otherCluster,
                 !simulation.members.contains(where: \.hasForceFlag),
                 simulation.counts.foundings <= 1, simulation.counts.recoveries == 0
             else { return }

@@ -42,6 +42,10 @@ struct ClusterFindings {
             let cause: String = "the alarm \(alarm) stops writes. It names " + names.joined(separator: ", ")
             add(FindingReport(Finding(code, cause: cause, circumstances)), nil)
         }
+        // These judge one of the clusters, and their commands may reach the other one.
+        if entries.contains(where: { $0.report.code == Finding.Code.twoClusters.rawValue }) {
+            entries.removeAll { [.memberSilent, .noLeader].contains(Finding.Code(rawValue: $0.report.code)) }
+        }
         entries = entries.filter(\.report.isCritical) + entries.filter { !$0.report.isCritical }
     }
 
