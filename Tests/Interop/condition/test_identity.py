@@ -170,7 +170,7 @@ def test_a_member_stays_out_only_while_the_voters_say_so(tmp_path):
         start(first, second)
         retry(lambda: cluster.attempt("member not found", "member", "remove", f"{number:x}", member=first))
         start(third)
-        waits(third, "was removed according to m0")
+        waits(third, "was removed according to", first.peer_url, second.peer_url)
         for member in (first, second):
             lose_disk(member)
             (tmp_path / f"{member.name}.earlier").rename(member.directory)
