@@ -451,8 +451,8 @@ BUGS = [
         file="../EtcdCondition/Condition.swift",
         text="case .giveCopy: isUnsuspected && isConfirmed",
         replacement="case .giveCopy: isUnsuspected && (isConfirmed || PLANTED)",
-        checker="state equality",
-        first_seed=179,
+        checker="doubt",
+        first_seed=181,
         flags=HARM,
     ),
     Bug(
