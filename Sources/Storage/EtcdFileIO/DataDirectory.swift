@@ -31,7 +31,7 @@ package struct DataDirectory: Sendable, Equatable {
     package var historyNote: String { member + "/history" }
     package var standingNote: String { member + "/standing" }
     package var originNote: String { member + "/origin" }
-    /// Exists from a start with `auto` and `--force-new-cluster` until one without that flag.
+    /// Exists from a start with `--force-new-cluster` until one without that flag. Only `auto` and `join` heed it.
     package var forceMark: String { member + "/forced" }
     /// Exists from a start with a log in doubt until one with a log that has caught up.
     package var voteFloor: String { member + "/vote-floor" }

@@ -30,7 +30,8 @@ struct DigestRound: Sendable {
     var keys: Verdict {
         let revisions: Verdict = self.revisions
         if revisions.isOutvoted { return revisions }
-        // Only damage gives a later compaction than the majority's. It has removed rows, and an alarm may prevent the next compaction.
+        // A flipped bit can give a later compaction than the majority's, whose copy then has more history.
+        // An alarm may prevent the next compaction, which would mend it.
         if !hasConfirmedRows, case .outvoted(let majority) = verdict(\.compaction),
             majority.allSatisfy({ digests[$0]?.compaction ?? .max < own?.compaction ?? 0 })
         {

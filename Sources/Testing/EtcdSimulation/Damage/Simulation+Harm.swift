@@ -177,7 +177,7 @@ extension Simulation {
         guard path.hasSuffix(".wal") else { return true }
         // Without `auto`, a log that ends early only causes a warning.
         guard joinSettings(member).isAutomatic else { return [.flipBit, .unreadableSector].contains(blow) }
-        // With fewer than three voters, too.
+        // The promise holds from three voters on.
         guard (member.state?.membership ?? newestMembership)?.voters.count ?? 0 >= 3 else {
             return [.flipBit, .unreadableSector].contains(blow)
         }
