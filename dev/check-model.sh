@@ -63,4 +63,12 @@ search 0 -DN=3
 search 1 -DSTATUS_IS_PROOF
 search 1 -DONE_WORD_SUFFICES
 search 1 -DNEVER_ASKS_AGAIN
+model=gate.pml
+search 0 -DSOUND
+search 1 -DONLY_FOUNDER_WAITS
+search 1 -DOPENS_BEFORE_COMMIT
+search 1 -DHEARS_WITHOUT_READ_INDEX
+search 1 -DPROPOSES_WITHOUT_READ_INDEX
+search 1 -DFORGETS_CLIENTS
+search 1 -DNEVER_HEARS
 [ -n "$known" ] || { echo "There is no search $chosen: the numbers are 1 to $count." >&2; exit 2; }

@@ -144,6 +144,7 @@ def main() -> None:
         Part("planted-bugs", 2, planted_bugs),
         Part("fuzz", 2, fuzz),
         Part("simulate-joining", 1, simulations("--joining random ", options.simulations)),
+        Part("simulate-mistakes", 1, simulations("--joining mistakes ", options.simulations)),
         Part("simulate-harm", 2, simulations("--joining harm ", options.simulations)),
         Part("simulate", 2, simulations("", options.simulations)),
     ]

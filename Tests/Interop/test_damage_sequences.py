@@ -1,5 +1,5 @@
-"""Draws sequences of writes, kills, empty starts, restores, wrong clocks, full disks, lost files and flipped bytes, and holds members and
-tools to one rule: they give the recorded history, or a refusal that names the cause.
+"""Draws sequences of writes, kills, empty starts, restores, wrong clocks, full disks, lost files, flipped bytes and an operator's
+mistakes, and holds members and tools to one rule: they give the recorded history, or a refusal that names the cause.
 
 A refusal counts only if the sequence has a fault that explains it. The seed fixes the steps, but not the bytes of the files.
 """
@@ -454,6 +454,80 @@ class Sequence:
         if self.tool(*words, excuse=self.excuses()):
             self.history.states[self.history.last + 1] = before | later
         self.check_members()
+
+    def step_mistake(self):
+        """The members run with `auto` meanwhile. The victim must serve the recorded history or nothing, and the others go on."""
+        self.stop()
+        for member in self.members:
+            member.state = "auto"
+        self.start()
+        kinds = ["move", "restore", "recover", "copy", "old copy", "force"]
+        for kind in self.random.sample(kinds, 3) if len(self.members) > 1 else ["move"]:
+            victim, *others = self.random.sample(self.members, len(self.members))
+            print(f"  {kind} of {victim.name}")
+            victim.stop()
+            shutil.copytree(victim.directory, self.folder / "old")
+            victim.start()
+            self.write_some()
+            self.check_members()
+            victim.stop()
+            if kind == "move":
+                old, victim.peer = victim.peer_url, harness.free_port()
+                for member in self.members:
+                    member.initial = member.initial.replace(old, victim.peer_url)
+                victim.start()
+                wait_for(lambda victim=victim: "moved to the new peer URLs" in victim.log())
+            else:
+                self.misuse(victim, kind, self.folder / "old", others)
+            shutil.rmtree(self.folder / "old")
+            self.cluster.wait_ready_all()
+            self.check_members()
+        self.stop()
+        for member in self.members:
+            member.state = "new"
+        self.start()
+
+    def misuse(self, victim, kind, old, others):
+        """Starts a stopped member with wrong data or flags, and then with its own."""
+        kept, flags = self.folder / "kept", victim.extra
+        # Its backups would be a further history.
+        victim.extra = [flag for flag in flags if not flag.startswith("--backup")]
+        shutil.copytree(victim.directory, kept)
+        if kind != "force":
+            shutil.rmtree(victim.directory)
+        if kind == "restore":
+            self.build(victim, victim.directory, "snapshot", "restore", database(old), "--skip-hash-check")
+        elif kind == "recover":
+            self.build(victim, victim.directory, "recover", f"--survivors={old}")
+        elif kind == "old copy":
+            # Without a leader that knows its log, the member catches up.
+            for member in others:
+                member.kill()
+            shutil.copytree(old, victim.directory)
+            victim.extra = flags
+            self.start()
+        elif kind == "copy":
+            others[0].stop()
+            shutil.copytree(others[0].directory, victim.directory)
+            others[0].start()
+        else:
+            victim.extra.append("--force-new-cluster")
+        if kind != "old copy":
+            victim.log_path.unlink()
+            victim.start(wait=False)
+            cause = {"copy": "whose address belongs to", "force": "are a majority"}.get(kind, "another cluster")
+            wait_for(lambda: cause in victim.log())
+            for member in others:
+                member.wait_ready()
+            self.write(others[0], *self.draw_write())
+            assert all(self.read(member) is None for member in others)
+            victim.kill()
+            shutil.rmtree(victim.directory)
+            shutil.copytree(kept, victim.directory)
+        shutil.rmtree(kept)
+        victim.kill()
+        victim.extra = flags
+        victim.start()
 
     def damage_directory(self, victim, kind):
         """Returns the pattern for the cause; None if the damage must do no harm."""

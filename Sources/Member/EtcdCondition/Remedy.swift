@@ -15,6 +15,8 @@ package struct Remedy: Sendable, Equatable {
         /// Only a person can tell which cluster is the right one, and both may have acknowledged writes.
         case chooseCluster
         case updateMember
+        /// Without a leader, nobody can tell the cluster of a new address.
+        case moveOneAtATime
         case compareMembers
         case setPasswords
         case compareLeases
@@ -50,6 +52,7 @@ package struct Remedy: Sendable, Equatable {
                 case (.dataDisputed, _), (.dataUndecided, _): .compare
                 case (.corruptAlarm, _): .judgeAlarm
                 case (.twoClusters, _): .chooseCluster
+                case (.peerURLDiffers, .tooFew): .moveOneAtATime
                 case (.peerURLDiffers, _): .updateMember
                 case (.membersDiffer, _): .compareMembers
                 case (.passwordsDiffer, _): .setPasswords
@@ -162,8 +165,10 @@ extension Remedy.Action {
             "If an address is wrong, correct it. Otherwise find out which cluster your clients need, and stop the members of the other. "
                 + "Keep their data, which may have writes of their own (\(Self.twoClusters))"
         case .updateMember:
-            "If this member has not moved, correct its flag. If a majority has moved at once, go back to the old addresses. Move one "
-                + "member at a time: change --initial-cluster on all machines, and tell the cluster"
+            "If this member has not moved, correct its flag. Otherwise change --initial-cluster on all machines, and tell the cluster"
+        case .moveOneAtATime:
+            "Start the members that are down. If a majority has moved at once, start the members at their old addresses, and move one at a "
+                + "time. If these addresses are gone, make a new cluster with `etcdutl recover` (\(Self.lostMajority))"
         case .compareMembers: "Add and remove no member, and compare the list of members at each endpoint (\(Finding.manual))"
         case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
         case .compareLeases:
@@ -207,24 +212,34 @@ extension Remedy.Action {
         case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
             .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
-            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember:
+            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime:
             nil
         }
     }
 }
 
 extension Circumstances {
+    /// Restores the backup of a member without data into its directories, as a cluster of one.
+    package func restoreCommand(token: String) -> String {
+        "etcdutl snapshot restore" + backup + flag("data-dir", paths.data) + flag("wal-dir", paths.wal) + clusterOfOne
+            + flag("initial-cluster-token", token)
+    }
+
+    private var backup: String { flag("from", paths.backup.isEmpty ? "BACKUP" : paths.backup) + flag("backup-key-file", paths.backupKey) }
+
+    private var clusterOfOne: String {
+        let urls: [String] = peerURLs.isEmpty ? ["URL"] : peerURLs
+        return flag("name", name) + flag("initial-cluster", urls.map { "\(name)=\($0)" }.joined(separator: ","))
+            + flag("initial-advertise-peer-urls", urls.joined(separator: ","))
+    }
+
     fileprivate func commands(for action: Remedy.Action, _ code: Finding.Code) -> [String] {
         // A member that is lost for good gets another machine. But no second command may fail after a first one has removed it.
         let urls: [String] = peerURLs.isEmpty || code == .memberSilent && action == .replace ? ["URL"] : peerURLs
         let peers: String = flag("peer-urls", urls.joined(separator: ","))
-        let backup: String = flag("from", paths.backup.isEmpty ? "BACKUP" : paths.backup) + flag("backup-key-file", paths.backupKey)
+        // With the old token, the new cluster could have the old one's ID.
         let cluster: String =
-            flag("data-dir", paths.data.trimmingFinalSlashes + ".restored") + flag("name", name)
-            + flag("initial-cluster", urls.map { "\(name)=\($0)" }.joined(separator: ","))
-            + flag("initial-advertise-peer-urls", urls.joined(separator: ","))
-            // With the old token, the new cluster could have the old one's ID.
-            + " --initial-cluster-token=restored-$(date +%s)"
+            flag("data-dir", paths.data.trimmingFinalSlashes + ".restored") + clusterOfOne + " --initial-cluster-token=restored-$(date +%s)"
         return switch action {
         case .wait, .startVoters: []
         case .startMembers: ["etcdctl endpoint health --cluster"]
@@ -234,7 +249,7 @@ extension Circumstances {
         case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
         case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
         case .updateMember: ["etcdctl member update \(id == 0 ? "ID" : hexadecimal(id))" + peers]
-        case .compareMembers: ["etcdctl member list --consistency=s -w table"]
+        case .compareMembers, .moveOneAtATime: ["etcdctl member list --consistency=s -w table"]
         case .startNewMember, .makePlace: ["etcdctl member list -w table"]
         case .saveOpenFile: ["cp \"$(find \(paths.process)/fd -lname '*/db (deleted)' -print -quit)\" saved.db"]
         case .setPasswords: ["etcdctl user list"]

@@ -4,7 +4,7 @@ package import EtcdBase
 
 /// What a member must remember over a restart, beside its log. Most of the time there is nothing, and no file.
 package enum StandingNote: Sendable, Equatable {
-    /// The member has founded its cluster, and serves no clients until it has this many voters.
+    /// The `Gate` of an earlier release.
     case founder(votersAwaited: Int)
     /// The member has joined as a learner, and never asked for its promotion.
     case learner

@@ -16,8 +16,8 @@ package protocol StartHost {
     var now: Instant { get }
     /// Of `--initial-cluster`, or of the SRV records as they are now.
     func listedMembers() throws -> [ListedMember]
-    /// A backup that shows that this is no first start, as `Standing.obstacle` words it.
-    func backupObstacle() -> String?
+    /// A backup that shows that this is no first start, as `Standing.obstacle` words it, and its newest revision if that can be read.
+    func backupObstacle() -> (text: String, revision: Int64?)?
     /// What the flags say about the member.
     var circumstances: Circumstances { get }
     /// Nil if it is unknown.
@@ -64,7 +64,8 @@ package final class AutomaticStart {
         case stayingOut(RemovalClaim?, assuredBy: ListedMember?)
         case seekingAssurance(RemovalClaim, of: ListedMember)
         case searching(since: Instant)
-        case asking(ListedMember, ClusterIdentity, JoinRequest, since: Instant)
+        /// - Parameter gate: that of the voter's cluster.
+        case asking(ListedMember, ClusterIdentity, JoinRequest, gate: Gate?, since: Instant)
     }
 
     /// Gets the cluster that a new log belongs to.
@@ -94,9 +95,9 @@ package final class AutomaticStart {
         case (.seekingAssurance(let claim, let voter), .answer(.removed)): try stayOut(claim, assuredBy: voter, after: .nothing, host)
         case (.seekingAssurance(let claim, _), _): waitOutside(claim, host)
         case (.searching(let begun), .standings(let round)): try decide(round, begun, host)
-        case (.asking(let voter, let cluster, let request, let begun), .answer(let answer)):
-            try answered(answer, request, by: voter, of: cluster, begun, host)
-        case (.searching(let begun), _), (.asking(_, _, _, let begun), _): askAround(begun, host)
+        case (.asking(let voter, let cluster, let request, let gate, let begun), .answer(let answer)):
+            try answered(answer, request, by: voter, of: cluster, gate: gate ?? .ofOpenCluster, begun, host)
+        case (.searching(let begun), _), (.asking(_, _, _, _, let begun), _): askAround(begun, host)
         }
     }
 
@@ -242,7 +243,12 @@ package final class AutomaticStart {
             local: listed.first { $0.name == flags.local.name } ?? flags.local, listed: listed,
             mayFound: flags.mayFound && !flags.usesRecords && !flags.isReadReplica, token: flags.token, traits: flags.traits,
             electionTimeout: flags.electionTimeout)
-        search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:)) ?? host.backupObstacle()
+        search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:))
+        if search.obstacle == nil, let (text, revision) = host.backupObstacle() {
+            let command: String = host.circumstances.restoreCommand(token: "restored-" + hexadecimal(randomNumber(host)))
+            (search.obstacle, search.backup) = (text, revision.map { ($0, command) })
+        }
+        search.wantsRoot = flags.rootPassword != nil
         (search.hasDamagedLog, search.comparesNames) = (damage != nil, !flags.usesRecords)
         search.wasJoining = try !flags.isReadReplica && files.note() == .learner
         let (number, begun): (UInt64, Instant) = (randomNumber(host), host.now)
@@ -278,14 +284,16 @@ package final class AutomaticStart {
         switch decision.step {
         case .wait(let text): return wait(round.adding(failuresOf: asked, to: text), begun, host)
         case .ask(let voter, let cluster, let request):
-            phase = .asking(voter, cluster, request, since: begun)
+            phase = .asking(voter, cluster, request, gate: round.answers[voter]?.gate, since: begun)
             return .send(request, to: voter, of: cluster.id)
         case .setAside:
             if let found = damage.take() { try setAside(found, host) }
             return askAround(begun, host)
         case .found(let gate):
-            host.report(.founds(votersAwaited: gate.votersAwaited))
-            try files.write(.founder(votersAwaited: gate.votersAwaited))
+            _ = try flags.rootPassword?().get()
+            host.report(.founds(votersAwaited: gate.voters))
+            try files.write(gate: gate)
+            try files.removeNote()
             settings.isNewCluster = true
             settings.initialMembers = [(decision.local.name, decision.local.peerURLs)]
             settings.token = hexadecimal(randomNumber(host)) + hexadecimal(randomNumber(host))
@@ -294,7 +302,7 @@ package final class AutomaticStart {
     }
 
     private func answered<Host: StartHost>(
-        _ answer: JoinAnswer?, _ request: JoinRequest, by voter: ListedMember, of cluster: ClusterIdentity, _ begun: Instant,
+        _ answer: JoinAnswer?, _ request: JoinRequest, by voter: ListedMember, of cluster: ClusterIdentity, gate: Gate, _ begun: Instant,
         _ host: Host
     ) throws -> StartStep<Host.Running> {
         let fresh: UInt64 = randomNumber(host)
@@ -303,18 +311,20 @@ package final class AutomaticStart {
         case .refused(let text): return wait("\(voter.label) \(text)", begun, host)
         case .removed: return wait("\(voter.label) has removed this member's place; asking again", begun, host)
         case nil: return wait("waiting for an answer from \(voter.label)", begun, host)
-        case .granted(let members):
+        case .granted(let members, let removed):
             if let found = damage.take() {
                 try setAside(found, host)
                 return askAround(begun, host)
             }
             answers.withSearch { $0 = nil }
             answers.explain("catching up with the cluster \(hexadecimal(cluster.id)) as a learner")
+            try files.write(gate: Gate(.joined, voters: gate.voters, needsRoot: gate.needsRoot))
             try files.write(.learner)
             host.report(.joined(cluster.id, as: request.number))
             (settings.isNewCluster, settings.existingCluster) = (
                 false, ExistingCluster(id: cluster.id, members: members, localID: request.number, origin: cluster.origin)
             )
+            settings.existingCluster?.removed = removed
             return try beginLog(host)
         }
     }
@@ -331,6 +341,7 @@ package final class AutomaticStart {
         answers.withSearch { search in
             search?.settings.hasDamagedLog = false
             search?.settings.obstacle = Standing.obstacle(ofCopy: path)
+            search?.settings.backup = nil
         }
     }
 

@@ -1,6 +1,7 @@
 // Takes the requests of members that want to join through the steps of `Doorkeeper`.
 
 package import EtcdBase
+import EtcdCondition
 package import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -11,22 +12,21 @@ package final class JoinService {
     private static let requestsMax: Int = 16
 
     package var doorkeeper: Doorkeeper
-    /// Whether this member is a founder that serves no clients yet.
-    var isGateClosed: Bool = false
+    private let gates: GateWatch
     private weak var host: (any TaskHost)?
     private let isAutomatic: Bool
     private var isChanging: Bool = false
     private var requests: Int = 0
     private var repeats: RepeatFilter = RepeatFilter()
 
-    init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember]) {
-        (self.host, isAutomatic) = (host, flags.isAutomatic)
+    init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ gates: GateWatch) {
+        (self.host, isAutomatic, self.gates) = (host, flags.isAutomatic, gates)
         doorkeeper = Doorkeeper(token: flags.token, learnersMax: flags.traits.learnersMax, trustsPeers: flags.trustsPeers, listed: listed)
     }
 
     private func situation(_ host: any TaskHost) -> JoinSituation {
         var situation: JoinSituation = host.state.joinSituation
-        situation.isGateClosed = isGateClosed
+        situation.isGateClosed = gates.gate?.holdsCluster == true
         return situation
     }
 

@@ -1,6 +1,6 @@
-// What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, opens the founder's gate, asks
-// for its promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, and looks
-// for members in another cluster.
+// What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, asks for its promotion or its
+// move, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, and looks for members in another
+// cluster.
 
 import EtcdBBolt
 import EtcdBase
@@ -20,6 +20,10 @@ package final class MembershipKeeper {
         .seconds(10), .seconds(2), .milliseconds(400)
     )
 
+    /// A member that moves serves no clients for up to this many election timeouts, because an operator takes that as the sign to move the
+    /// next one.
+    private static let movingTimeouts: Int = 5
+
     package let joins: JoinService
     private weak var host: (any TaskHost)?
     private let flags: JoinSettings
@@ -28,7 +32,10 @@ package final class MembershipKeeper {
     private let answers: WaitingAnswers?
     /// Set when the note says why the member has to start over.
     private var startsOver: Bool = false
-    private var gate: FounderGate? { didSet { joins.isGateClosed = gate != nil } }
+    private let gates: GateWatch
+    private var memory: FlagMemory?
+    /// Set while the cluster does not have the member's new peer URLs.
+    private var move: (former: [String], since: Instant)?
     private var whenOpen: (() -> Void)?
     private var hasNeverAsked: Bool = false
     private var newestCopy: String?
@@ -57,33 +64,53 @@ package final class MembershipKeeper {
         throws
     {
         (self.host, self.flags, self.listed, self.files, self.answers) = (host, flags, listed, files, answers)
-        joins = JoinService(host, flags, listed: listed)
-        // The note would be outdated at a later start with `auto`.
+        gates = try GateWatch(host, flags, listed: listed, files, answers)
+        joins = JoinService(host, flags, listed: listed, gates)
+        // The notes would be outdated at a later start with `auto`.
         guard flags.isAutomatic else {
             try files.removeNote()
+            try files.flagsNote.write(nil)
             try files.markForced(flags.forcesNewCluster)
             progress.lastRound = host.now
             return
         }
         host.state.advertisedPeerURLs = flags.local.peerURLs
         newestCopy = try files.newestCopy()
-        let note: StandingNote? = try files.note()
-        hasNeverAsked = note == .learner
+        hasNeverAsked = try files.note() == .learner
         progress.isJoining = !flags.isReadReplica && host.state.membership.local?.isLearner ?? hasNeverAsked
-        if case .founder(let voters) = note {
-            // An operator who has shortened the list would wait for ever otherwise.
-            gate = FounderGate(listedVoters: listed.isEmpty ? voters : min(voters, listed.count))
-            joins.isGateClosed = true
-        }
+        memory = FlagMemory(json: files.flagsNote.contents)
+        joins.doorkeeper.traits = memory?.traits ?? [:]
+        if let former = memory?.peerURLs, !flags.local.hasSameURLs(as: former) { move = (former, host.now) }
+        saveFlags()
+        gates.whenOpen = { [weak self] in self?.checkOpen() }
     }
 
-    /// Whether this member is a founder that serves no clients yet.
-    package var isGateClosed: Bool { gate != nil }
+    /// Whether this member serves no clients yet, because it joins or its cluster is new.
+    package var isGateClosed: Bool { gates.gate != nil }
 
     /// Calls `body` when the member may serve clients.
     package func afterGate(_ body: @escaping () -> Void) {
         whenOpen = body
-        if let host { checkGate(host) }
+        gates.tick()
+        checkOpen()
+    }
+
+    private var hasJustMoved: Bool {
+        guard let move, let now = host?.now else { return false }
+        return now - move.since < flags.electionTimeout * Self.movingTimeouts
+    }
+
+    private func checkOpen() { if !isGateClosed, !hasJustMoved { whenOpen.take()?() } }
+
+    private func saveFlags() {
+        let current: FlagMemory = FlagMemory(peerURLs: move?.former ?? flags.local.peerURLs, traits: joins.doorkeeper.traits)
+        guard current != memory else { return }
+        do throws(FileError) {
+            try files.flagsNote.write(current.json)
+            memory = current
+        } catch {
+            report(.flagsNotNoted(error), once: "flags")
+        }
     }
 
     // MARK: The standing
@@ -107,7 +134,7 @@ package final class MembershipKeeper {
         standing.obstacle = newestCopy.map(Standing.obstacle(ofCopy:))
         standing.databaseBytes = member.statistics.sizeBytes
         standing.log = member.replica.logStanding
-        standing.heard = joins.doorkeeper.traits
+        (standing.heard, standing.gate) = (joins.doorkeeper.traits, gates.gate ?? .ofOpenCluster)
         return standing
     }
 
@@ -145,14 +172,17 @@ package final class MembershipKeeper {
         if membership.removed.contains(host.localID) { return host.localMemberWasRemoved() }
         let isVoter: Bool = membership.local?.isLearner == false
         if isVoter { progress.isJoining = false }
-        checkGate(host)
+        gates.tick()
+        checkOpen()
         let wantsPromotion: Bool = membership.isLocalLearner && membership.local?.isStarted == true && !flags.isReadReplica
         let isSettled: Bool =
-            host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0 && host.state.otherCluster == nil
+            host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0 && host.state.otherCluster == nil && move == nil
+            && !isGateClosed
         let interval: Duration =
-            progress.isRefused ? Self.roundIntervals.refused : isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise
+            progress.isRefused || hasJustMoved
+            ? Self.roundIntervals.refused : isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise
         let isDue: Bool = progress.lastRound.map { now - $0 >= interval } ?? true || host.state.equalVoters != nil
-        guard !progress.isAsking, isDue || (wantsPromotion && !progress.isUnheard) else { return }
+        guard !progress.isAsking, isDue || (wantsPromotion && !progress.isUnheard && move == nil) else { return }
         progress.isAsking = true
         // A learner whose log is still empty knows no members, and a listed member may be in another cluster.
         let more: [ListedMember] = listed.filter { one in
@@ -161,6 +191,8 @@ package final class MembershipKeeper {
         let (wasRefused, equalVoters): (Bool, Set<MemberID>?) = (exchange(&progress.isRefused, with: false), host.state.equalVoters.take())
         joins.askMembers(and: more) { [self] host, round in
             IdentityWatch(files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
+            gates.review(round)
+            saveFlags()
             act(on: round, wasRefused: wasRefused, host) { [self] in (progress.isAsking, progress.lastRound) = (false, self.host?.now) }
         }
     }
@@ -185,25 +217,6 @@ package final class MembershipKeeper {
         }
     }
 
-    private func checkGate(_ host: any TaskHost) {
-        if let gate {
-            let membership: Membership = host.state.membership
-            guard gate.opens(with: membership) else {
-                let missing: [ListedMember] = listed.filter { one in !membership.voters.contains { one.sharesURL(with: $0.peerURLs) } }
-                let reason: String =
-                    "the new cluster serves clients when it has \(gate.votersAwaited) voters; waiting for "
-                    + missing.map(\.label).joined(separator: " and ")
-                answers?.explain(reason)
-                return report(.waitsForVoters(reason: reason), once: reason)
-            }
-            guard removeNote() else { return }
-            self.gate = nil
-            answers?.explain("waiting for a leader")
-            host.report(.gateOpens)
-        }
-        whenOpen.take()?()
-    }
-
     private func act(on round: StandingRound, wasRefused: Bool, _ host: any TaskHost, _ done: @escaping () -> Void) {
         let member: MemberState = host.state
         if isDisposable(member), Standing.supersede(member.identity, Array(round.answers.values)) {
@@ -221,6 +234,7 @@ package final class MembershipKeeper {
         // After the loss of a disk, the restart of a voter with other flags would cost the quorum.
         if member.isAuthEnabled, !flags.trustsPeers, !exchange(&progress.hasWarnedOfDoor, with: true) { host.report(.admitsNobody) }
         if member.membership.local?.isStarted == true { tidyUp(host) }
+        if move != nil, member.membership.local != nil { return seekMove(round, host, done) }
         if member.membership.local?.isLearner == false { done() } else { seekPromotion(round, host, done) }
     }
 
@@ -244,13 +258,60 @@ package final class MembershipKeeper {
         return true
     }
 
+    private func admittingVoters(_ round: StandingRound, of cluster: ClusterIdentity) -> [ListedMember] {
+        round.answers.filter { $0.value.cluster.map { $0.admits && $0.identity.fits(cluster) } == true }
+            .sorted { ($0.value.number, $0.key.label) < ($1.value.number, $1.key.label) }.map(\.key)
+    }
+
+    private func seekMove(_ round: StandingRound, _ host: any TaskHost, _ done: @escaping () -> Void) {
+        let membership: Membership = host.state.membership
+        if membership.local.map({ flags.local.hasSameURLs(as: $0.peerURLs) }) == true { return finishMove(host, done) }
+        // Only another voter's call shows that the others reach the new address.
+        let isOnlyVoter: Bool = membership.voters.map(\.id) == [host.localID]
+        let voters: [ListedMember] =
+            isOnlyVoter
+            ? [flags.local] : admittingVoters(round, of: host.state.identity).filter { round.answers[$0]?.number != host.localID }
+        guard !voters.isEmpty else {
+            waitToMove(Self.noVoter)
+            return done()
+        }
+        let voter: ListedMember = voters[progress.requests % voters.count]
+        progress.requests += 1
+        host.send(JoinRequest(.move, asker: flags.local, number: host.localID, token: flags.token, traits: flags.traits), to: voter) {
+            [self] answer in
+            guard let host = self.host, !host.isStopping else { return }
+            switch answer {
+            case .granted: return finishMove(host, done)
+            case .refused(let reason): waitToMove("\(voter.label) \(reason)")
+            case .removed: break
+            case nil: waitToMove("waiting for an answer from \(voter.label), which may run an earlier release")
+            }
+            done()
+        }
+    }
+
+    private func finishMove(_ host: any TaskHost, _ done: @escaping () -> Void) {
+        host.catchUp { [self] error in
+            defer { done() }
+            guard error == nil, let host = self.host, let own = host.state.membership.local, flags.local.hasSameURLs(as: own.peerURLs)
+            else { return }
+            move = nil
+            saveFlags()
+            host.report(.moved(to: own.peerURLs))
+            checkOpen()
+        }
+    }
+
+    private func waitToMove(_ reason: String) { report(.waitsToMove(reason: reason), once: "move: " + reason) }
+
+    private static let noVoter: String = "no voter answers that runs with --initial-cluster-state=auto or join"
+
     private func seekPromotion(_ round: StandingRound, _ host: any TaskHost, _ done: @escaping () -> Void) {
         let (member, cluster): (MemberState, ClusterIdentity) = (host.state, host.state.identity)
-        let voters: [ListedMember] = round.answers.filter { $0.value.cluster.map { $0.admits && $0.identity.fits(cluster) } == true }
-            .sorted { ($0.value.number, $0.key.label) < ($1.value.number, $1.key.label) }.map(\.key)
+        let voters: [ListedMember] = admittingVoters(round, of: cluster)
         progress.isUnheard = voters.isEmpty
         guard !voters.isEmpty else {
-            if !flags.isReadReplica { waitForPromotion("no voter answers that runs with --initial-cluster-state=auto or join") }
+            if !flags.isReadReplica { waitForPromotion(Self.noVoter) }
             return done()
         }
         // A voter that lags may only seem to have removed this learner. It answers a request after a read index.
@@ -285,7 +346,10 @@ package final class MembershipKeeper {
         }
     }
 
-    private func waitForPromotion(_ reason: String) { report(.waitsForPromotion(reason: reason), once: reason) }
+    private func waitForPromotion(_ reason: String) {
+        if isGateClosed { answers?.explain("waiting to be promoted: \(reason)") }
+        report(.waitsForPromotion(reason: reason), once: reason)
+    }
 
     private func removeNote() -> Bool {
         // The note is another one then.

@@ -77,14 +77,18 @@ package struct JoinSettings: Sendable {
     package var listsOthers: Bool = true
     /// Whether the peer port verifies certificates, or the operator has said that it need not.
     package var trustsPeers: Bool = false
+    /// Hashes the password of `--initial-root-password-file`, which takes long. Nil without that flag.
+    package var rootPassword: (@Sendable () -> Result<Bytes, RootPasswordProblem>)?
 
     package init(local: ListedMember, token: String, traits: MemberTraits, electionTimeout: Duration) {
         (self.local, self.token, self.traits, self.electionTimeout) = (local, token, traits, electionTimeout)
     }
 }
 
-extension ListedMember {
-    init(_ member: ClusterMember) { self.init(name: member.name, peerURLs: member.peerURLs) }
+package struct RootPasswordProblem: Error, CustomStringConvertible {
+    package let description: String
+
+    package init(_ description: String) { self.description = description }
 }
 
 extension Standing {

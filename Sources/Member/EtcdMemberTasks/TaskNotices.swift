@@ -39,8 +39,11 @@ package enum KeeperNotice: Sendable {
     case originNotWritten(FileError)
     case noteNotWritten(FileError)
     case noteNotRemoved(FileError)
-    case waitsForVoters(reason: String)
+    case flagsNotNoted(FileError)
+    case gateStaysClosed(reason: String)
     case gateOpens
+    case waitsToMove(reason: String)
+    case moved(to: [String])
     /// For the first time.
     case asksForPromotion
     case waitsForPromotion(reason: String)

@@ -36,9 +36,10 @@ extension Membership {
     package init(clusterID: ClusterID, localID: MemberID, rows: MembershipRows) throws(MembershipRowError) {
         self.init(clusterID: clusterID, localID: localID)
         for (key, value) in rows.members {
-            let member: ClusterMember?
-            do { member = ClusterMember(json: try JSONValue(parsing: value)) } catch { member = nil }
-            guard let member, member.rowKey == key else {
+            // Every release writes the field for the peer URLs, so only damage can take it away.
+            guard let json = try? JSONValue(parsing: value), json["peerURLs"] != nil, let member = ClusterMember(json: json),
+                member.rowKey == key
+            else {
                 throw MembershipRowError(bucket: "members", key: key.description, reason: "not a member's JSON")
             }
             insert(member)

@@ -15,7 +15,11 @@ package enum MembershipChange: Sendable, Equatable {
 
 extension Membership {
     /// Checks a change and carries it out.
-    package mutating func apply(_ change: ConfChange, learnersMax: Int) throws(MembershipError) -> MembershipChange {
+    /// - Parameter known: the IDs that the cluster had or had removed when this member joined; empty if they are unknown. The others have
+    ///   refused any earlier learner that is not among them, perhaps under a lower limit than this member's.
+    package mutating func apply(_ change: ConfChange, learnersMax: Int, known: Set<MemberID> = []) throws(MembershipError)
+        -> MembershipChange
+    {
         switch change.type {
         case .addNode, .addLearnerNode:
             let context = try Self.context(of: change)
@@ -25,7 +29,8 @@ extension Membership {
             }
             var member = context.member
             member.isLearner = change.type == .addLearnerNode
-            try checkAddition(of: member, learnersMax: learnersMax)
+            let wasRefused: Bool = local == nil && known.contains(localID) && !known.contains(member.id)
+            try checkAddition(of: member, learnersMax: wasRefused ? min(learnersMax, 1) : learnersMax)
             insert(member)
             return .added(member)
         case .removeNode:

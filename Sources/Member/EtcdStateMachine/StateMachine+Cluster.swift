@@ -34,7 +34,7 @@ extension StateMachine {
     }
 
     private mutating func carryOut(_ change: ConfChange, _ applied: inout Applied) throws(MembershipError) {
-        switch try membership.apply(change, learnersMax: limits.learnersMax) {
+        switch try membership.apply(change, learnersMax: limits.learnersMax, known: limits.knownMembers) {
         case .added(let member):
             save(member)
             events.append(.memberAdded(member))

@@ -303,6 +303,8 @@ package struct StateMachineLimits: Sendable {
     /// The quota for the size of the database, `--quota-backend-bytes`; 0 for no quota.
     package var quotaBytes: UInt64
     package var learnersMax: Int
+    /// See `Membership.apply`.
+    package var knownMembers: Set<MemberID> = []
     /// How many keys one slice of an entry writes, which takes about a millisecond. Members may use different values.
     package var keysPerSlice = 500
     /// Another thread encodes the response to a transaction with more operations, and members that do not respond keep none.

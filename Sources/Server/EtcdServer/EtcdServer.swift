@@ -114,14 +114,14 @@ package final class EtcdServer {
         settings.hashPassword = { password, salt in authenticator.hash(password, salt: salt) }
         let (ready, isStopped, callbacks) = (ready, isStopped, callbacks.startingOver)
         let (configuration, logger, loop) = (configuration, logger, loop)
-        let peerAddress = peerAddress
+        let (peerAddress, joinSettings) = (peerAddress, JoinSettings(configuration, authenticator))
         let bootstrap = { (chosen: BootstrapSettings) in
             try loop.submit {
                 NIOLoopBound(try MemberHost.bootstrap(chosen, configuration, authenticator, logger, loop), eventLoop: loop)
             }.wait()
         }
         let bootstrapped = try loggingFailure {
-            try waiting.map { try startAutomatically(&settings, $0, peerTLS, bootstrap: bootstrap) } ?? bootstrap(settings)
+            try waiting.map { try startAutomatically(&settings, joinSettings, $0, peerTLS, bootstrap: bootstrap) } ?? bootstrap(settings)
         }
         let (joined, certificates) = (settings.existingCluster, watchedCertificates)
         member = try loop.submit {
@@ -129,7 +129,7 @@ package final class EtcdServer {
             member.callbacks = callbacks
             member.start()
             member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: joined?.members ?? [])
-            let keeper = try member.startKeeper(waiting)
+            let keeper = try member.startKeeper(joinSettings, waiting)
             member.findingMonitor = FindingMonitor(member, certificates)
             member.findingMonitor?.run()
             member.schedule.every(FindingMonitor.interval) { member.findingMonitor?.run() }

@@ -111,6 +111,7 @@ extension MemberHost {
     /// Begins to serve clients if a restarted member has found no leader. Clients can then read, take a snapshot and see the
     /// member's state, even if the majority of the cluster is lost for good.
     /// A member that applies nothing would never see itself published either.
+    /// One that has never been published serves nobody, because its state may be from before authentication was enabled.
     func serveWithoutLeader() {
         // During a repair, clients only wait a little. After that, tools must not take the member for lost.
         if whenReady != nil, !condition.allows(.showState), let finding = state.finding,
@@ -119,7 +120,7 @@ extension MemberHost {
             whileStuck?("\(finding.code.rawValue): \(finding.cause). \(finding.remedy.text)")
         }
         guard let whenReady, services.hasLostLeader || !condition.allows(.apply) && !condition.awaitsCopy,
-            membership.clusterVersion != nil, condition.allows(.showState)
+            membership.clusterVersion != nil, membership.local?.isStarted == true, condition.allows(.showState)
         else { return }
         logger.warn(
             services.hasLostLeader

@@ -46,7 +46,7 @@ extension MemberSettings {
             "auth-token": authenticator.kind == .signed ? "jwt" : authenticator.kind == .simple ? "simple" : "none",
         ]
         heals = configuration.cluster.looksAfterMembers
-        trustsPeers = configuration.verifiesPeers || configuration.cluster.allowsUnverifiedJoin
+        trustsPeers = configuration.trustsPeers
         repairsDatabase = configuration.storage.autoRepair
         paths = Circumstances(configuration).paths
         comparisonInterval = .seconds(3600)

@@ -26,6 +26,7 @@ struct ConfigurationChecks {
         try checkBootstrap(configuration.cluster)
         try checkRole(configuration.cluster)
         try configuration.cluster.checkJoining()
+        try configuration.checkRootPassword()
         try checkTiming(configuration.raft)
         if !configuration.listen.clientURLs.isEmpty, configuration.listen.advertiseClientURLs.isEmpty {
             throw .unsetAdvertiseClientURLs

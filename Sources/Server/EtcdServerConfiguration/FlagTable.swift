@@ -223,6 +223,12 @@ enum FlagTable {
             "Admit members although authentication is enabled and the peer port verifies no certificates. Not a flag of Go's etcd."
         ),
         .init(
+            "initial-root-password-file",
+            .string(\.cluster.rootPasswordFile),
+            .clustering,
+            "File with the password of root. A new cluster enables authentication before it serves clients. Not a flag of Go's etcd."
+        ),
+        .init(
             "recover-without",
             .string(\.cluster.lostVoterText),
             .clustering,

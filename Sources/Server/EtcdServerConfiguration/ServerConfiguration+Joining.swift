@@ -21,6 +21,9 @@ extension ClusterConfiguration {
         }
         guard looksAfterMembers else {
             if allowsUnverifiedJoin { throw ConfigurationError("--allow-unverified-join needs --initial-cluster-state=auto or join") }
+            if !rootPasswordFile.isEmpty {
+                throw ConfigurationError("--initial-root-password-file needs --initial-cluster-state=auto or join")
+            }
             return
         }
         let state = "--initial-cluster-state=\(initialClusterStateText)"
@@ -60,6 +63,23 @@ extension ServerConfiguration {
     package var verifiesPeers: Bool {
         let tls = security.peer
         return listen.peerURLs.allSatisfy(\.isTLS) && !tls.certFile.isEmpty && !tls.trustedCAFile.isEmpty
+    }
+
+    /// Whether members may join although authentication is enabled.
+    package var trustsPeers: Bool { verifiesPeers || cluster.allowsUnverifiedJoin }
+
+    /// Whether `--initial-cluster` names other members, or SRV records may.
+    package var listsOthers: Bool {
+        !cluster.discovery.srvDomain.isEmpty || ((try? listedMembers()) ?? []).contains { $0.name != name }
+    }
+
+    func checkRootPassword() throws(ConfigurationError) {
+        // The default list does not have the member's name yet.
+        guard !cluster.rootPasswordFile.isEmpty, cluster.initialCluster != ClusterConfiguration().initialCluster, listsOthers, !trustsPeers
+        else { return }
+        throw ConfigurationError(
+            "with several members, --initial-root-password-file needs https peer URLs with --peer-trusted-ca-file, or "
+                + "--allow-unverified-join: otherwise no member could join once authentication is enabled")
     }
 
     /// Whether the authority of the clients' certificates is also that of the members, without a limit to certain names.

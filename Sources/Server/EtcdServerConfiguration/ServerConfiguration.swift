@@ -68,6 +68,7 @@ package struct ClusterConfiguration: Sendable, Equatable {
     /// Text of `--recover-without`, empty if not set.
     package var lostVoterText = ""
     package var allowsUnverifiedJoin = false
+    package var rootPasswordFile: String = ""
     /// Whether this member stays a learner, and serves all client calls.
     package var isReadReplica = false
     /// Leadership moves to the voter with the highest priority.

@@ -31,6 +31,10 @@ package struct DataDirectory: Sendable, Equatable {
     package var historyNote: String { member + "/history" }
     package var standingNote: String { member + "/standing" }
     package var originNote: String { member + "/origin" }
+    package var gateNote: String { member + "/gate" }
+    package var flagsNote: String { member + "/flags" }
+    /// The IDs that the cluster had when this member joined.
+    package var joinNote: String { member + "/joined" }
     /// Exists from a start with `--force-new-cluster` until one without that flag. Only `auto` and `join` heed it.
     package var forceMark: String { member + "/forced" }
     /// Exists from a start with a log in doubt until one with a log that has caught up.
@@ -56,6 +60,7 @@ package struct DataDirectory: Sendable, Equatable {
         if file == repairedDatabase || file.hasPrefix(keptDatabasePrefix) { return true }
         if directory == member {
             return [keyIndex, historyNote, corruptionNote, voteFloor, readFailureMark, originNote, forceMark].contains(file)
+                || [gateNote, flagsNote, joinNote].contains(file)
         }
         return name == "db" || name.hasPrefix("db.tmp") || [".snap", ".snap.db", ".snap.broken"].contains(where: name.hasSuffix)
     }

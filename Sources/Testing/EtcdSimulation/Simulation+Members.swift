@@ -114,6 +114,12 @@ extension Simulation {
                 record("\(member.name) refuses its data: \(error)")
                 return scheduleRestart(member)
             }
+            if settings.joining == .mistakes, member.hasForceFlag, "\(error)".contains("--force-new-cluster") {
+                record("\(member.name) refuses the force: \(error)")
+                // Further starts ignore the flag, except on the data of a removed member.
+                member.hasForceFlag = error is ForeignData
+                return scheduleRestart(member)
+            }
             if !member.lostVoters.isEmpty {
                 member.lostVoters = []
                 counts.refusedRecoveries += 1
@@ -344,7 +350,7 @@ extension Simulation {
         for other in members where other.slot != member.slot {
             let isConnected =
                 other.isRunning && other.pausedUntil <= now && !network.isCut(other.slot, member.slot)
-                && !network.isCut(member.slot, other.slot) && areOfOneCluster(member, other)
+                && !network.isCut(member.slot, other.slot) && areConnected(member, other)
             if !isConnected {
                 member.connections[other.id] = nil
             } else if member.connections[other.id] == nil {

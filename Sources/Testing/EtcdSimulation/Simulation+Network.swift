@@ -22,7 +22,7 @@ extension Simulation {
         let isForAppends = message.type == .append
         let id = LinkID(source: source.slot, target: target.slot, isForAppends: isForAppends)
         var link = network.links[id] ?? Link(source: source.id, target: target.id)
-        if !target.isRunning || network.isCut(source.slot, target.slot) || !areOfOneCluster(source, target)
+        if !target.isRunning || network.isCut(source.slot, target.slot) || !areConnected(source, target)
             || network.roll(network.resetChance)
         {
             link.reset()
@@ -61,6 +61,7 @@ extension Simulation {
             throw Violation(checker: "peer streams", text: "from \(id.source) to \(id.target): \(error)")
         }
         network.links[id] = link
+        if settings.joining == .mistakes { try checkEqualData(members[id.source], target) }
         var received: [Message] = []
         for message in messages {
             let numbers = (
@@ -127,7 +128,7 @@ extension Simulation {
         guard target.isRunning, target.pausedUntil <= now, !network.isCut(post.source, post.target), !network.roll(0.1) else {
             return report(false)
         }
-        guard target.id == message.to, areOfOneCluster(source, target) else { return report(false) }
+        guard target.id == message.to, areOfOneCluster(source, target), knowsAddress(source, of: target) else { return report(false) }
         do throws(FileError) {
             try receive(post.database, message, on: target, number: UInt64(number))
         } catch {

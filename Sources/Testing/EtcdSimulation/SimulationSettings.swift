@@ -76,6 +76,16 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case believeStatus
     /// `--force-new-cluster` acts at every start.
     case forceAgain
+    /// Members with the same cluster ID exchange messages.
+    case ignoreOrigins
+    /// A member does not report another cluster.
+    case overlookOtherCluster
+    /// A member that hears another cluster deletes its data.
+    case giveWayToOtherCluster
+    /// A restore from a member's settings writes no gate.
+    case restoreWithoutGate
+    /// `--initial-root-password-file` has no effect.
+    case forgetRootPassword
 
     /// The kind of token that runs with this bug need.
     package var tokenKind: TokenKind {
@@ -326,6 +336,10 @@ package struct SimulationCounts: Sendable, Hashable {
     package var refusedRecoveries = 0
     /// Starts on another member's data.
     package var refusedStarts = 0
+    package var restores: Int = 0
+    package var moves: Int = 0
+    /// How often members were seen to report two clusters.
+    package var splitsReported: Int = 0
     /// 1 if all members of a `JoiningPlan` were voters in the end, and served.
     package var healedClusters = 0
 }

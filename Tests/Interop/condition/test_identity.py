@@ -1,10 +1,7 @@
 """Mistakes with restores, flags, addresses and data directories must neither split nor mix a cluster."""
 
-import contextlib
 import json
 import shutil
-import subprocess
-from pathlib import Path
 
 import pytest
 
@@ -13,12 +10,8 @@ from cluster import QUICK_ELECTIONS, Cluster, retry
 from harness import wait_for
 from network import PartitionedCluster
 from support.members import RIGHT, call, findings, finish, paste, value, voters, wait_remedy, wait_served
+from support.operating import refusal, running, save, tool
 from test_auto import ask, listed, lose_disk, newcomer, start, waits, whole
-
-
-def tool(name, *words):
-    command = [Path(harness.OURS).with_name(name), *map(str, words)]
-    return subprocess.run(command, capture_output=True, text=True, timeout=90, env=harness.clean_environment(), check=False)
 
 
 def place(member, initial=None):
@@ -26,11 +19,6 @@ def place(member, initial=None):
     return [
         f"--name={member.name}", f"--data-dir={member.directory}", f"--initial-cluster={initial or member.initial}",
         f"--initial-advertise-peer-urls={member.peer_url}"]
-
-
-def save(member, path):
-    harness.etcdctl(member, "snapshot", "save", str(path))
-    return path
 
 
 def restore(member, snapshot, initial=None):
@@ -42,24 +30,6 @@ def restore(member, snapshot, initial=None):
 
 def origin(member):
     return ask(member, "/members/standing")[1]["cluster"]["origin"]
-
-
-def refusal(member):
-    """The last line of a start that fails."""
-    start(member)
-    assert member.process.wait(60) != 0
-    return member.log().splitlines()[-1]
-
-
-@contextlib.contextmanager
-def running(folder):
-    """Three voters with `auto` that have the key."""
-    with listed(folder) as cluster:
-        start(*cluster.members)
-        whole(cluster)
-        retry(lambda: cluster.members[0].put("k", RIGHT))
-        wait_served(*cluster.members)
-        yield cluster
 
 
 def test_a_member_that_was_restored_from_another_state_stays_apart(tmp_path):
@@ -257,19 +227,6 @@ def test_the_data_of_a_removed_member_cannot_be_forced(tmp_path, state):
         leader.state = state
         leader.extra.append("--force-new-cluster")
         assert "a member that was removed" in refusal(leader)
-
-
-def test_a_member_that_has_moved_names_the_command_that_tells_the_cluster(tmp_path):
-    with running(tmp_path) as cluster:
-        first, _, moved = cluster.members
-        moved.stop()
-        old, moved.peer = moved.peer_url, harness.free_port()
-        moved.initial = moved.initial.replace(old, moved.peer_url)
-        start(moved)
-        finish(paste(wait_remedy(moved, "member update"), first))
-        assert moved.peer_url in json.dumps(call(first, "cluster/member/list", linearizable=True))
-        wait_served(moved)
-        wait_for(lambda: "peer-url-differs" not in findings(moved))
 
 
 def test_a_wrong_address_leads_into_no_other_cluster(tmp_path):

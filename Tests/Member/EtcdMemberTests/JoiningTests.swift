@@ -1,6 +1,7 @@
 // The decisions of `--initial-cluster-state=auto`: those of a member without data, and those of the voter that it asks.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMembership
 import Testing
 
@@ -41,7 +42,7 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
     }
 
     private func founds(_ search: inout ClusterSearch, _ answers: [ListedMember: Standing], at seconds: UInt64...) -> [Bool] {
-        seconds.map { search.decide(answers, now: at($0)) == .found(FounderGate(listedVoters: 3)) }
+        seconds.map { search.decide(answers, now: at($0)) == .found(Gate(.founded, voters: 3)) }
     }
 
     @Test func onlyTheFirstFoundsAndOnlyAfterListening() {
@@ -135,7 +136,7 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
         var after = situation(voters: [1, 2], connected: [2])
         #expect(keeper.decide(request, after) == .propose(.addLearner(added)))
         after.membership.insert(added)
-        #expect(keeper.decide(request, after) == .answer(.granted(after.membership.members)))
+        #expect(keeper.decide(request, after) == .answer(.granted(after.membership.members, removed: after.membership.removed)))
         // The late request of an earlier process must not remove this one.
         #expect(refusal(self.request(.admission(replacing: 3), number: 99), after).contains("changed"))
         #expect(keeper.decide(self.request(.admission(replacing: nil), number: 66), after) == .answer(.removed))

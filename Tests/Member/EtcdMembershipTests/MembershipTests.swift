@@ -39,6 +39,9 @@ struct MembershipTests {
         rows.clusterVersion = "3.5.0"
         rows.downgrade = membership.downgrade.rowValue
         #expect(try Membership(clusterID: 1, localID: 10, rows: rows) == membership)
+
+        rows.members = [("a", #"{"id":10,"peerUSLs":["http://a:2380"]}"#)]
+        #expect(throws: MembershipRowError.self) { try Membership(clusterID: 1, localID: 10, rows: rows) }
     }
 
     @Test("membership changes in the v2 requests of 3.5 are understood")

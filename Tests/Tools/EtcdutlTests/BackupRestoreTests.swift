@@ -52,7 +52,7 @@ struct BackupRestoreTests {
         let words = ["snapshot", "restore", "--from=\(folder)/backup", "--data-dir=\(folder)/\(target)", "--name=m1"]
         let call = Parser.parse(Etcdutl.root, words + ["--initial-cluster=m1=http://localhost:2380"] + flags)
         guard case .run(let call) = call else { throw CommandExit(1, "\(call)") }
-        try BackupRestore.run(call)
+        try BackupRestore.run(RestoreSite(call))
     }
 
     @Test("a backup whose newest log has no full snapshot before it is not in order, although no file is missing")

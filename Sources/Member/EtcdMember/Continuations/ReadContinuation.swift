@@ -1,6 +1,7 @@
 // The requests that wait in `ReadIndexQueue`, except ranges.
 
 import EtcdBase
+import EtcdMembership
 import EtcdMessages
 
 /// What follows when everything is applied here that was committed when the wait began.
@@ -12,6 +13,7 @@ indirect enum ReadContinuation {
     case authQuery(AuthQuery)
     case login(Login)
     case memberList(any ResponseWriter)
+    case memberAdd(ClusterMember, any ResponseWriter)
     case promotion(Promotion)
     case timeToLive(TimeToLiveCall)
     /// The leader has returned the keys of a lease in `body`.
@@ -34,6 +36,7 @@ extension MemberServices {
         case .authQuery(let query): auth.respond(to: query)
         case .login(let login): auth.checkPassword(of: login)
         case .memberList(let writer): cluster.respondWithMembers(writer)
+        case .memberAdd(let added, let writer): cluster.add(added, writer)
         case .promotion(let promotion): cluster.attempt(promotion, isCurrent: true)
         case .timeToLive(let call): leases.respondAsLeader(to: call)
         case .leaseKeys(let call, let body): leases.respond(to: call, withKeysIn: body)
@@ -49,7 +52,8 @@ extension MemberServices {
     func fail(_ continuation: ReadContinuation, _ error: EtcdError) {
         switch continuation {
         case .txn(let call): call.writer.finish(error)
-        case .rangeStream(_, _, let writer), .memberList(let writer), .alarms(_, let writer): writer.finish(error)
+        case .rangeStream(_, _, let writer), .memberList(let writer), .memberAdd(_, let writer), .alarms(_, let writer):
+            writer.finish(error)
         case .probe(let probe): probe.finish(error)
         case .refusedWrite(let write): authorizer.fail(write, error)
         case .authQuery(let query): query.writer.finish(error)

@@ -4,6 +4,7 @@ import EtcdAuth
 import EtcdBase
 package import EtcdCondition
 import EtcdMembership
+import EtcdRaft
 import EtcdReplica
 import EtcdStateMachine
 
@@ -22,7 +23,7 @@ extension MemberState {
         let (stored, given): (String, String) = (own.peerURLs.joined(separator: ","), urls.joined(separator: ","))
         return Finding(
             .peerURLDiffers, cause: "the cluster calls it at \(stored), but its --initial-advertise-peer-urls is \(given)",
-            Circumstances(name: settings.name, id: own.id, peerURLs: urls, others: .unknown))
+            Circumstances(name: settings.name, id: own.id, peerURLs: urls, others: raftStatus.lead == 0 ? .tooFew : .unknown))
     }
 
     private var readiness: Readiness {

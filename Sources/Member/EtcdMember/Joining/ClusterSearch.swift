@@ -19,6 +19,10 @@ package struct ClusterSearch: Sendable {
         package var electionTimeout: Duration
         /// See `Standing.obstacle`.
         package var obstacle: String?
+        /// The newest revision in the backup that is the obstacle, and the command that restores it for this member.
+        package var backup: (revision: Int64, command: String)?
+        /// Whether the member has `--initial-root-password-file`.
+        package var wantsRoot: Bool = false
         /// Whether the member has a damaged log, which it has not set aside yet.
         package var hasDamagedLog = false
         /// Whether that log is of a learner that was about to become a voter.
@@ -42,7 +46,7 @@ package struct ClusterSearch: Sendable {
 
     package enum Step: Sendable, Equatable {
         /// Found a cluster of one with a random token, and store the gate before the log.
-        case found(FounderGate)
+        case found(Gate)
         /// Send the request to this voter, and pass its answer to `answered`.
         case ask(ListedMember, ClusterIdentity, JoinRequest)
         /// Set the damaged files aside without an assurance, and go on searching.
@@ -91,7 +95,8 @@ package struct ClusterSearch: Sendable {
         var standing = Standing(
             name: settings.local.name, number: number, holding: settings.hasDamagedLog ? .damagedLog : .nothing, traits: settings.traits)
         standing.wouldFound = wouldFound
-        standing.obstacle = settings.obstacle
+        (standing.obstacle, standing.backupRevision) = (settings.obstacle, settings.backup?.revision)
+        standing.gate = Gate(.joined, voters: 0, needsRoot: settings.wantsRoot)
         return standing
     }
 
@@ -163,7 +168,7 @@ package struct ClusterSearch: Sendable {
         unlisted = []
         for member in members where !member.isLearner {
             if (targets + [settings.local]).contains(where: { $0.sharesURL(with: member.peerURLs) }) { continue }
-            unlisted.append(ListedMember(name: member.name, peerURLs: member.peerURLs))
+            unlisted.append(ListedMember(member))
         }
     }
 
@@ -174,7 +179,7 @@ package struct ClusterSearch: Sendable {
         let missing = silent.isEmpty ? nil : "waiting for an answer from " + silent.map(\.label).joined(separator: " and ")
         if settings.hasDamagedLog, let reason = misnaming(answers) { return .wait(reason) }
         if settings.hasDamagedLog { return .wait(missing ?? "waiting for other members that have a quorum") }
-        if let reason = objection(answers) { return .wait(missing.map { "\($0); \(reason)" } ?? reason) }
+        if let reason = objection(answers) { return .wait(missing.map { "\($0); \(reason)" } ?? reason + restoreAdvice(answers)) }
         if let missing { return .wait(missing) }
         guard wouldFound else {
             let founder = others.first { answers[$0]?.wouldFound == true }
@@ -195,7 +200,26 @@ package struct ClusterSearch: Sendable {
         guard emptyNumbers == earlierNumbers, now - begun >= settings.electionTimeout * Self.listeningTimeouts else {
             return .wait("no listed member has data; listening for other members before founding the cluster")
         }
-        return .found(FounderGate(listedVoters: 1 + others.count { answers[$0]?.traits?.wantsVote == true }))
+        let voters: Int = 1 + others.count { answers[$0]?.traits?.wantsVote == true }
+        return .found(Gate(foundingWith: voters, needsRoot: settings.wantsRoot || others.contains { answers[$0]?.gate?.needsRoot == true }))
+    }
+
+    /// Only one member names a command, because a restore on each would make several clusters. And none does while a member has anything
+    /// that may be newer than the backups.
+    private func restoreAdvice(_ answers: [ListedMember: Standing]) -> String {
+        let all: [(member: ListedMember, standing: Standing)] = settings.listed.compactMap { member in
+            (member.name == settings.local.name ? standing : answers[member]).map { (member, $0) }
+        }
+        guard !hasHeardOthers, misnaming(answers) == nil,
+            (all.map(\.standing) + [standing]).allSatisfy({ $0.holding == .nothing && ($0.obstacle == nil || $0.backupRevision != nil) }),
+            let revision = all.compactMap(\.standing.backupRevision).max(),
+            let newest = all.first(where: { $0.standing.backupRevision == revision && $0.standing.traits?.wantsVote == true })?.member
+        else { return "" }
+        guard newest.name == settings.local.name, let command = settings.backup?.command else {
+            return ". Restore nothing on this machine: \(newest.label) has the newest backup, and names the command"
+        }
+        return
+            ". This member has the newest backup: stop it, run `\(command)` on this machine only, and start it again. The others then join"
     }
 
     private func misnaming(_ answers: [ListedMember: Standing]) -> String? {

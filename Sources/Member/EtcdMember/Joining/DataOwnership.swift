@@ -33,7 +33,7 @@ package struct DataOwnership: Sendable {
 
     private var ownAddress: ListedMember { ListedMember(name: "", peerURLs: stored.local?.peerURLs ?? local.peerURLs) }
     private var otherVoters: [ListedMember] {
-        stored.voters.filter { $0.id != stored.localID }.map { ListedMember(name: $0.name, peerURLs: $0.peerURLs) }
+        stored.voters.filter { $0.id != stored.localID }.map(ListedMember.init)
     }
 
     /// Those to ask once, before Raft starts.
@@ -61,6 +61,6 @@ package struct DataOwnership: Sendable {
     }
 
     private static func label(_ member: ClusterMember) -> String {
-        "the member \(hexadecimal(member.id)) (\(ListedMember(name: member.name, peerURLs: member.peerURLs).label))"
+        "the member \(hexadecimal(member.id)) (\(ListedMember(member).label))"
     }
 }

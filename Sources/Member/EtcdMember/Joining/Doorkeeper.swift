@@ -1,4 +1,4 @@
-// What a voter does with a request to admit or promote a member. Its host takes one request at a time through these steps:
+// What a voter does with a request to admit, promote or move a member. Its host takes one request at a time through these steps:
 //
 // 1. `refusal(of:_:)`, which needs nobody else.
 // 2. It calls each peer URL of the asker, for `refusal(of:heardAt:)`, and asks the other members for their traits, for `heard`.
@@ -16,7 +16,7 @@ package struct JoinSituation: Sendable {
     package var connections: [MemberID: Instant]
     package var isAuthEnabled: Bool
     package var now: Instant
-    /// Whether this member is a founder that serves no clients yet.
+    /// Whether the cluster serves no clients yet.
     package var isGateClosed = false
 
     package init(membership: Membership, connections: [MemberID: Instant], isAuthEnabled: Bool, now: Instant) {
@@ -38,6 +38,7 @@ package struct Doorkeeper: Sendable {
     package enum Change: Sendable, Equatable {
         case addLearner(ClusterMember)
         case promote(MemberID)
+        case move(ClusterMember)
         case removeFormerSelf(MemberID)
         case removeSilentLearner(MemberID)
 
@@ -47,6 +48,7 @@ package struct Doorkeeper: Sendable {
             case .promote(let id):
                 let context = ConfigurationChangeContext(member: ClusterMember(id: id, peerURLs: []), isPromotion: true)
                 return ConfChange(type: .addNode, nodeID: id, context: Bytes(context.json.encoded))
+            case .move(let member): return ConfChange(type: .updateNode, nodeID: member.id, context: Bytes(member.json.encoded))
             case .removeFormerSelf(let id), .removeSilentLearner(let id): return ConfChange(type: .removeNode, nodeID: id)
             }
         }
@@ -55,7 +57,7 @@ package struct Doorkeeper: Sendable {
     /// How long a joining learner may be silent before it loses its place to another one. A restart of its machine takes less.
     package var silenceMax = Duration.seconds(300)
     /// The traits that were last heard of the other members.
-    package private(set) var traits: [MemberID: MemberTraits] = [:]
+    package var traits: [MemberID: MemberTraits] = [:]
     private let token: String
     private let learnersMax: Int
     private let trustsPeers: Bool
@@ -130,6 +132,7 @@ package struct Doorkeeper: Sendable {
         switch request.wish {
         case .admission(let former): return admit(request, replacing: former, situation)
         case .promotion(let members): return promote(request, seeing: members, situation)
+        case .move: return move(request, membership)
         case .assurance:
             // A member that was removed while it was down must not return by way of its damage.
             guard membership.members.contains(where: { request.asker.sharesURL(with: $0.peerURLs) }) else {
@@ -146,7 +149,7 @@ package struct Doorkeeper: Sendable {
         if let added = membership.member(request.number) {
             guard added.isLearner, added.peerURLs == asker.peerURLs.sorted() else { return .answer(.removed) }
             traits[added.id] = request.traits
-            return .answer(.granted(membership.members))
+            return .answer(.granted(membership.members, removed: membership.removed))
         }
         let holders = membership.members.filter { asker.sharesURL(with: $0.peerURLs) }
         if holders.count > 1 { return Self.refuse("has several members with the peer URLs of this one") }
@@ -156,7 +159,9 @@ package struct Doorkeeper: Sendable {
             return Self.refuse("is still connected to the member \(hexadecimal(former.id)), which has this peer URL")
         }
         let rest = membership.members.filter { $0.id != former?.id }
-        if let namesake = rest.first(where: { $0.name == asker.name }) {
+        // `member replace` adds a learner for the successor of a member that still runs, and removes that member in the end.
+        let hasPlace: Bool = former.map { !$0.isStarted || $0.name == asker.name } ?? named.map(membership.removed.contains) ?? false
+        if !hasPlace, let namesake = rest.first(where: { $0.name == asker.name }) {
             return Self.refuse(
                 "has a member named \"\(asker.name)\" at \(namesake.peerURLs.joined(separator: ",")); choose another --name, or if that "
                     + "member is gone for good, run: etcdctl member remove \(hexadecimal(namesake.id))")
@@ -214,6 +219,15 @@ package struct Doorkeeper: Sendable {
         }
         guard situation.quorumChecks.refusalOfPromotion == nil else { return Self.refuse("has too few started voters") }
         return .propose(.promote(learner.id))
+    }
+
+    private func move(_ request: JoinRequest, _ membership: Membership) -> Decision {
+        guard let member = membership.member(request.number) else { return Self.refuse("does not know this member") }
+        if request.asker.hasSameURLs(as: member.peerURLs) { return .answer(.granted(membership.members)) }
+        if let holder = membership.members.first(where: { $0.id != member.id && request.asker.sharesURL(with: $0.peerURLs) }) {
+            return Self.refuse("has the member \(Self.label(holder)) at this peer URL")
+        }
+        return .propose(.move(ClusterMember(id: member.id, peerURLs: request.asker.peerURLs.sorted(), isLearner: member.isLearner)))
     }
 
     private static func label(_ member: ClusterMember) -> String { member.isStarted ? member.name : hexadecimal(member.id) }

@@ -14,6 +14,8 @@ package struct JoinRequest: Sendable, Equatable {
         case promotion(members: [MemberID])
         /// To hear that the others have a quorum and have not removed the asker, before it sets its damaged log aside.
         case assurance
+        /// To be called at the asker's peer URLs from now on.
+        case move
     }
 
     package var wish: Wish
@@ -39,7 +41,8 @@ package struct JoinRequest: Sendable, Equatable {
 
 package enum JoinAnswer: Sendable, Equatable {
     /// The wish is fulfilled, and these are the members now.
-    case granted([ClusterMember])
+    /// - Parameter removed: only after an admission, and not from earlier releases.
+    case granted([ClusterMember], removed: Set<MemberID>? = nil)
     /// The asker's number is the ID of a removed member.
     case removed
     /// The reason is the end of a sentence that begins with the voter's name. The asker may try again.

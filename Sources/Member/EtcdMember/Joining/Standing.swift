@@ -1,6 +1,7 @@
 // What a member tells another one about itself on the peer port, for `--initial-cluster-state=auto` and `join`.
 
 package import EtcdBase
+package import EtcdCondition
 package import EtcdMembership
 package import EtcdReplica
 
@@ -14,6 +15,8 @@ package struct ListedMember: Sendable, Hashable {
         self.peerURLs = peerURLs
     }
 
+    package init(_ member: ClusterMember) { self.init(name: member.name, peerURLs: member.peerURLs) }
+
     /// The name and the URLs, for messages.
     package var label: String { (name.isEmpty ? "" : name + " at ") + peerURLs.joined(separator: ",") }
 
@@ -21,6 +24,10 @@ package struct ListedMember: Sendable, Hashable {
     package func sharesURL(with urls: [String]) -> Bool {
         let own = Set(peerURLs.map { IPAddress.normalized(inURL: $0) })
         return urls.contains { own.contains(IPAddress.normalized(inURL: $0)) }
+    }
+
+    package func hasSameURLs(as urls: [String]) -> Bool {
+        Set(peerURLs.map { IPAddress.normalized(inURL: $0) }) == Set(urls.map { IPAddress.normalized(inURL: $0) })
     }
 }
 
@@ -34,6 +41,23 @@ package struct MemberTraits: Sendable, Equatable {
     package init(learnersMax: Int, wantsVote: Bool) {
         self.learnersMax = learnersMax
         self.wantsVote = wantsVote
+    }
+
+    package var json: JSONValue { .object(["learnersMax": .unsigned(UInt64(max(0, learnersMax))), "wantsVote": .bool(wantsVote)]) }
+
+    package init?(json: JSONValue?) {
+        guard let limit = json?["learnersMax"]?.unsigned, let wantsVote = json?["wantsVote"]?.bool else { return nil }
+        self.init(learnersMax: Int(clamping: limit), wantsVote: wantsVote)
+    }
+
+    package static func json(of all: [MemberID: MemberTraits]) -> JSONValue {
+        .object(all.sorted { $0.key < $1.key }.map { JSONValue.Member(key: String($0.key), value: $0.value.json) })
+    }
+
+    package static func byMember(json: JSONValue?) -> [MemberID: MemberTraits] {
+        var all: [MemberID: MemberTraits] = [:]
+        for entry in json?.members ?? [] { if let id = UInt64(entry.key) { all[id] = MemberTraits(json: entry.value) } }
+        return all
     }
 }
 
@@ -82,6 +106,10 @@ package struct Standing: Sendable, Equatable {
     package var wouldFound = false
     /// What this member has that forbids a new cluster, as the end of a sentence that begins with its name.
     package var obstacle: String?
+    /// The newest revision in its backup, if that is the obstacle and can be read.
+    package var backupRevision: Int64?
+    /// The gate of its cluster. Of a member without data, only `needsRoot` counts. Nil for Go etcd and earlier releases.
+    package var gate: Gate?
     /// The size of the member's database; nil if it does not tell.
     package var databaseBytes: UInt64?
     /// Nil without a log, and for Go etcd and earlier releases.

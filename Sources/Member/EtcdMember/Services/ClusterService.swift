@@ -5,6 +5,7 @@ import EtcdMembership
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
+import EtcdReplica
 import EtcdStateMachine
 import EtcdWireFormat
 
@@ -66,9 +67,24 @@ final class ClusterService {
         let added = ClusterMember(id: id, peerURLs: urls.sorted(), isLearner: isLearner)
         try checkAddition(of: added)
         if member.membership.hasEquivalentPeerURL(to: urls) { throw .peerURLExist }
-        let change = ConfChange(
-            type: isLearner ? .addLearnerNode : .addNode, nodeID: id, context: Bytes(added.json.encoded))
+        // Another member may just have removed or promoted a learner.
+        if exceedsLimit(added) { reads.wait(then: .memberAdd(added, writer), now: member.now) } else { add(added, writer) }
+    }
+
+    /// A refused learner must not enter the log, because a member that replays it with a higher limit would accept it.
+    func add(_ added: ClusterMember, _ writer: any ResponseWriter) {
+        if exceedsLimit(added) { return writer.finish(.tooManyLearners) }
+        let change = ConfChange(type: added.isLearner ? .addLearnerNode : .addNode, nodeID: added.id, context: Bytes(added.json.encoded))
         proposer.propose(change, then: .memberAdded(added, writer))
+    }
+
+    private func exceedsLimit(_ added: ClusterMember) -> Bool {
+        do throws(MembershipError) {
+            try member.membership.checkAddition(of: added, learnersMax: member.replica.apply.state.limits.learnersMax)
+            return false
+        } catch {
+            return error == .tooManyLearners
+        }
     }
 
     func added(_ added: ClusterMember, _ writer: any ResponseWriter, _ outcome: Result<Reply, EtcdError>) {

@@ -239,6 +239,8 @@ package struct Bootstrap {
         }
     }
 
+    private var joinNote: CheckedNote { CheckedNote(\.joinNote, in: settings.directory, fileSystem) }
+
     // MARK: A new cluster
 
     private func startNew(_ committer: consuming Committer) throws(BootstrapError) -> BootstrappedMember {
@@ -291,6 +293,11 @@ package struct Bootstrap {
         }
         record(.restoredConsistentIndex(0))
         try note(cluster.origin, LogMetadata(memberID: cluster.localID, clusterID: cluster.id))
+        do throws(FileError) {
+            try joinNote.write(cluster.removed.map { .array($0.union(cluster.members.map(\.id)).sorted().map { .unsigned($0) }) })
+        } catch {
+            throw BootstrapError("failed to note the cluster's members: \(error)")
+        }
         let log: WriteAheadLog
         do throws(WALError) {
             log = try WriteAheadLog.create(
@@ -318,16 +325,22 @@ package struct Bootstrap {
         return assemble(committer, log, raft, state, snapshot: storage.snapshot.metadata, applied: 0, wasInitialized: false)
     }
 
-    /// - Parameter restoreKeyIndex: fills the store from the key index file. If it returns nil, all rows are read.
-    func loadState(
-        _ reader: ReadTransaction, localID: MemberID, clusterID: ClusterID,
-        restoreKeyIndex: (inout Store, ReadTransaction) throws(MVCCError) -> [LeaseAttachment]? = { _, _ in nil }
-    ) throws(BootstrapError) -> StateMachine {
+    var limits: StateMachineLimits {
         var limits = StateMachineLimits(
             quotaBytes: settings.quotaBytes, learnersMax: settings.learnersMax,
             leaseCheckpointInterval: settings.leaseCheckpointInterval,
             persistsLeaseCheckpoints: settings.persistsLeaseCheckpoints)
         limits.hashPassword = settings.hashPassword
+        limits.knownMembers = Set(joinNote.contents?.array?.compactMap(\.unsigned) ?? [])
+        return limits
+    }
+
+    /// - Parameter restoreKeyIndex: fills the store from the key index file. If it returns nil, all rows are read.
+    func loadState(
+        _ reader: ReadTransaction, localID: MemberID, clusterID: ClusterID,
+        restoreKeyIndex: (inout Store, ReadTransaction) throws(MVCCError) -> [LeaseAttachment]? = { _, _ in nil }
+    ) throws(BootstrapError) -> StateMachine {
+        let limits = limits
         do throws(StateLoadError) {
             return try StateMachine.load(
                 reader, clusterID: clusterID, localID: localID, minimumTTL: settings.minimumLeaseTTL, limits: limits

@@ -95,6 +95,8 @@ package struct ExistingCluster: Sendable {
     package var localID: MemberID
     /// Nil if the member that has described the cluster does not know it.
     package var origin: ClusterOrigin?
+    /// The IDs that it had removed when it added the new member; nil if they are unknown.
+    package var removed: Set<MemberID>?
 
     package init(id: ClusterID, members: [ClusterMember], localID: MemberID, origin: ClusterOrigin? = nil) {
         self.origin = origin

@@ -41,6 +41,14 @@ package struct MemberFiles: Sendable {
         _ settings: BootstrapSettings, didSetAside: (String) -> Void, bootstrap: (BootstrapSettings) throws -> Host
     ) throws -> StartOutcome<Host> {
         let found: StandingNote? = try note()
+        if case .founder(let voters) = found {
+            try write(gate: Gate(.founded, voters: voters))
+            try removeNote()
+        }
+        // The operator wants a cluster of one, but not one without a password.
+        if settings.forcesNewCluster, let gate = Gate(json: gateNote.contents) {
+            try write(gate: Gate(.founded, voters: 1, needsRoot: gate.needsRoot))
+        }
         if settings.forcesNewCluster ? found != .superseded && found != .removed : found == .saidToBeRemoved(nil) { try removeNote() }
         var situation: StartSituation = settings.situation(hasLog: try hasLog)
         (situation.mode, situation.note) = (.automatic, try note())
@@ -154,6 +162,15 @@ package struct MemberFiles: Sendable {
     package func originNote(cluster: ClusterID, member: MemberID) -> OriginNote {
         OriginNote(directory, files, cluster: cluster, member: member)
     }
+
+    private var gateNote: CheckedNote { CheckedNote(\.gateNote, in: directory, files) }
+    package var flagsNote: CheckedNote { CheckedNote(\.flagsNote, in: directory, files) }
+
+    /// - Parameter damaged: stands for a note that cannot be read.
+    package func gate(otherwise damaged: Gate) throws(FileError) -> Gate? {
+        try gateNote.exists ? Gate(json: gateNote.contents) ?? damaged : nil
+    }
+    package func write(gate: Gate?) throws(FileError) { try gateNote.write(gate?.json) }
 
     /// Whether the last start had `--force-new-cluster`, too.
     package var wasForced: Bool { get throws(FileError) { try files.exists(directory.forceMark) } }

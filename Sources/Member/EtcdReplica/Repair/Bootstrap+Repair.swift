@@ -35,7 +35,7 @@ extension Bootstrap {
         }
         var log = try openLog(scanned, at: snapshot, ahead: nil) { [members] contents in
             var committed = members
-            _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, learnersMax: settings.learnersMax)
+            _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, limits)
             return (committed, contents.hardState.commit)
         }
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
@@ -43,7 +43,7 @@ extension Bootstrap {
         // The committed entries count as applied: the copy will contain them, and Raft needs the newest members to find a leader.
         let committed = contents.entries.prefix { $0.index <= contents.hardState.commit }
         let last = committed.last.map { (index: $0.index, term: $0.term) } ?? (index: snapshot.index, term: snapshot.term)
-        _ = members.apply(committed, learnersMax: settings.learnersMax)
+        _ = members.apply(committed, limits)
         if members.removed.contains(identity.memberID) {
             throw BootstrapError("this member was removed from its cluster: \(problem)", damage: .databaseOfRemovedMember)
         }

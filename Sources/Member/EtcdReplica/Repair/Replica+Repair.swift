@@ -43,7 +43,7 @@ extension Replica {
         var (index, members) = repair.committed.flatMap { $0.index > applied ? $0 : nil } ?? (applied, apply.state.membership)
         guard index < commit, index + 1 >= consensus.window.first else { return members }
         let entries = consensus.entries(from: index + 1, through: commit)
-        _ = members.apply(entries, learnersMax: apply.state.limits.learnersMax)
+        _ = members.apply(entries, apply.state.limits)
         index = entries.last?.index ?? index
         repair.committed = (index, members)
         return members
@@ -91,7 +91,7 @@ extension Replica {
         }
         var members = apply.state.membership
         let first = max(nextEntryIndex, repair.copiedIndex + 1)
-        let changes = members.apply(consensus.entries(from: first, through: copy.index), learnersMax: apply.state.limits.learnersMax)
+        let changes = members.apply(consensus.entries(from: first, through: copy.index), apply.state.limits)
         guard members.has(metadata.confState) else { return .refused("its members are not those in this member's log") }
         collectApplied()
         apply.beginReplacement()
@@ -135,12 +135,17 @@ extension Replica {
 }
 
 extension Membership {
+    mutating func apply(_ entries: some Sequence<Entry>, _ limits: StateMachineLimits) -> [ConfChangeV2] {
+        apply(entries, learnersMax: limits.learnersMax, known: limits.knownMembers)
+    }
+
     /// Applies the changes of the configuration among the entries, as the state machine does.
     /// - Returns: the accepted ones.
-    mutating func apply(_ entries: some Sequence<Entry>, learnersMax: Int) -> [ConfChangeV2] {
+    mutating func apply(_ entries: some Sequence<Entry>, learnersMax: Int, known: Set<MemberID> = []) -> [ConfChangeV2] {
         var accepted: [ConfChangeV2] = []
         for entry in entries where entry.type != .normal {
-            guard let change = try? ConfChange(decoding: entry.data), (try? apply(change, learnersMax: learnersMax)) != nil else {
+            guard let change = try? ConfChange(decoding: entry.data), (try? apply(change, learnersMax: learnersMax, known: known)) != nil
+            else {
                 continue
             }
             accepted.append(change.asV2)

@@ -6,6 +6,7 @@ import EtcdCondition
 import EtcdFileIO
 import EtcdMember
 import EtcdMemberTasks
+import EtcdMessages
 import EtcdPeerTransport
 import EtcdReplica
 import EtcdServerConfiguration
@@ -18,11 +19,11 @@ extension EtcdServer {
     ///   - settings: gets the cluster that a new log belongs to.
     ///   - bootstrap: reads or creates the data.
     func startAutomatically<Running>(
-        _ settings: inout BootstrapSettings, _ waiting: WaitingPorts, _ tls: NIOLoopBound<PeerTLS>,
+        _ settings: inout BootstrapSettings, _ flags: JoinSettings, _ waiting: WaitingPorts, _ tls: NIOLoopBound<PeerTLS>,
         bootstrap: @escaping (BootstrapSettings) throws -> Running
     ) throws -> Running {
         let start: AutomaticStart = AutomaticStart(
-            settings, JoinSettings(configuration), MemberFiles(configuration.layout, POSIXFileSystem()), waiting.answers)
+            settings, flags, MemberFiles(configuration.layout, POSIXFileSystem()), waiting.answers)
         let host: ServerStartHost<Running> = ServerStartHost(configuration: configuration, logger: logger, run: bootstrap)
         let client: NIOLoopBound<PeerHTTPClient> = try peerClient(tls)
         defer {
@@ -84,28 +85,31 @@ private struct ServerStartHost<Running>: StartHost {
     }
 
     /// A backup with a client's write shows that this is no first start. So may one that cannot be read.
-    func backupObstacle() -> String? {
+    func backupObstacle() -> (text: String, revision: Int64?)? {
         guard configuration.backup.isEnabled else { return nil }
         let (directory, keyFile): (String, String) = (configuration.backup.directory, configuration.backup.keyFile)
         let advice: String =
-            "restore it with `etcdutl snapshot restore --from=\(directory)`, or to start empty, move the files of \(directory) away and "
-            + "start the member again"
+            "restore a backup on one machine (Documentation/Operations/Auto.md#restore), or to start empty, move the files of \(directory) "
+            + "away and start the member again"
         do {
             let disk: POSIXFileSystem = POSIXFileSystem()
             guard try disk.exists(directory) else { return nil }
             let key: BackupKey? = try keyFile.isEmpty ? nil : BackupKey(contents: disk.read(keyFile), path: keyFile, salt: { [] })
             let catalog: BackupCatalog = try BackupDirectory(directory, fileSystem: disk, key: key).catalog()
-            let hasWrite: Bool = catalog.chains.contains { $0.end.mark.revision > 1 }
-            guard hasWrite || !catalog.damaged.isEmpty || catalog.chains.isEmpty && !catalog.snapshotFiles.isEmpty else { return nil }
-            return "has a backup of an earlier cluster in \(directory); \(advice)"
+            let revision: Int64? = catalog.chains.map(\.end.mark.revision).max()
+            guard revision ?? 0 > 1 || !catalog.damaged.isEmpty || catalog.chains.isEmpty && !catalog.snapshotFiles.isEmpty else {
+                return nil
+            }
+            return ("has a backup of an earlier cluster in \(directory); \(advice)", catalog.damaged.isEmpty ? revision : nil)
         } catch {
-            return "may have a backup of an earlier cluster, but cannot read it (\(error)); \(advice)"
+            return ("may have a backup of an earlier cluster, but cannot read it (\(error)); \(advice)", nil)
         }
     }
 }
 
 extension JoinSettings {
-    init(_ configuration: ServerConfiguration) {
+    /// Reads the root password. A cluster that has opened needs none, so a problem counts only when the hash is needed.
+    init(_ configuration: ServerConfiguration, _ authenticator: Authenticator) {
         let cluster: ClusterConfiguration = configuration.cluster
         self.init(
             local: ListedMember(name: configuration.name, peerURLs: configuration.listen.advertisePeerURLs.map(\.description)),
@@ -114,8 +118,12 @@ extension JoinSettings {
         (isAutomatic, mayFound) = (cluster.looksAfterMembers, cluster.initialClusterState == .auto)
         (isReadReplica, usesRecords) = (cluster.isReadReplica, !cluster.discovery.srvDomain.isEmpty)
         forcesNewCluster = cluster.forceNewCluster
-        listsOthers = usesRecords || ((try? configuration.listedMembers()) ?? []).contains { $0.name != configuration.name }
-        trustsPeers = configuration.verifiesPeers || cluster.allowsUnverifiedJoin
+        (listsOthers, trustsPeers) = (configuration.listsOthers, configuration.trustsPeers)
+        if cluster.rootPasswordFile.isEmpty { return }
+        let password: Result<String, RootPasswordProblem> = Result {
+            try RootPassword.read(cluster.rootPasswordFile) { try POSIXFileSystem().read($0) }
+        }.mapError { RootPasswordProblem("\($0)") }
+        rootPassword = { password.flatMap { authenticator.hash($0).mapError { RootPasswordProblem($0.message) } } }
     }
 }
 

@@ -4,6 +4,7 @@
 //     POST /members/join        a `JoinRequest`; the response is a `JoinAnswer`
 
 import EtcdBase
+import EtcdCondition
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership
@@ -16,13 +17,6 @@ import NIOHTTP1
 extension MemberTraits {
     init(_ cluster: ClusterConfiguration) {
         self.init(learnersMax: Int(cluster.maxLearners), wantsVote: cluster.looksAfterMembers && !cluster.isReadReplica)
-    }
-
-    fileprivate var json: JSONValue { .object(["learnersMax": .unsigned(UInt64(max(0, learnersMax))), "wantsVote": .bool(wantsVote)]) }
-
-    fileprivate init?(json: JSONValue?) {
-        guard let limit = json?["learnersMax"]?.unsigned, let wantsVote = json?["wantsVote"]?.bool else { return nil }
-        self.init(learnersMax: Int(clamping: limit), wantsVote: wantsVote)
     }
 }
 
@@ -66,12 +60,13 @@ extension Standing {
                 "admits": .bool(view.admits), "origin": .string(view.origin?.description ?? "unknown"),
             ])
         }
-        let others = heard.sorted { $0.key < $1.key }.map { JSONValue.Member(key: String($0.key), value: $0.value.json) }
         return Bytes(
             JSONValue.object([
                 "name": .string(name), "number": .unsigned(number), "holds": .string(holds), "cluster": view ?? .null,
                 "traits": traits?.json ?? .null, "wouldFound": .bool(wouldFound), "obstacle": obstacle.map { .string($0) } ?? .null,
-                "heard": .object(others), "databaseBytes": databaseBytes.map { .unsigned($0) } ?? .null, "log": log?.json ?? .null,
+                "backupRevision": backupRevision.map { .signed($0) } ?? .null, "gate": gate?.json ?? .null,
+                "heard": MemberTraits.json(of: heard), "databaseBytes": databaseBytes.map { .unsigned($0) } ?? .null,
+                "log": log?.json ?? .null,
             ]).encoded)
     }
 
@@ -96,9 +91,8 @@ extension Standing {
         obstacle = json["obstacle"]?.string
         databaseBytes = json["databaseBytes"]?.unsigned
         log = LogStanding(json: json["log"])
-        for entry in json["heard"]?.members ?? [] {
-            if let id = UInt64(entry.key) { heard[id] = MemberTraits(json: entry.value) }
-        }
+        (backupRevision, gate) = (json["backupRevision"]?.unsigned.map { Int64(clamping: $0) }, Gate(json: json["gate"]))
+        heard = MemberTraits.byMember(json: json["heard"])
     }
 
     /// The standing of a member of Go etcd, from its response to `/members`.
@@ -122,6 +116,7 @@ extension JoinRequest {
             case .admission(let former): ("admission", former.map { [$0] } ?? [])
             case .promotion(let members): ("promotion", members)
             case .assurance: ("assurance", [])
+            case .move: ("move", [])
             }
         return Bytes(
             JSONValue.object([
@@ -142,6 +137,7 @@ extension JoinRequest {
         case "admission": wish = .admission(replacing: ids.first)
         case "promotion": wish = .promotion(members: ids)
         case "assurance": wish = .assurance
+        case "move": wish = .move
         default: return nil
         }
         self.init(wish, asker: ListedMember(name: name, peerURLs: urls), number: number, token: token, traits: traits, version: version)
@@ -151,7 +147,12 @@ extension JoinRequest {
 extension JoinAnswer {
     var encoded: Bytes {
         switch self {
-        case .granted(let members): Bytes(JSONValue.object(["granted": .array(members.map(\.json))]).encoded)
+        case .granted(let members, let removed):
+            Bytes(
+                JSONValue.object([
+                    "granted": .array(members.map(\.json)),
+                    "removedIDs": removed.map { .array($0.sorted().map { .unsigned($0) }) } ?? .null,
+                ]).encoded)
         case .removed: Bytes(JSONValue.object(["removed": .bool(true)]).encoded)
         case .refused(let reason): Bytes(JSONValue.object(["refused": .string(reason)]).encoded)
         }
@@ -160,7 +161,7 @@ extension JoinAnswer {
     init?(decoding body: Bytes) {
         guard let json = try? JSONValue(parsing: body) else { return nil }
         if let members = members(in: json["granted"]) {
-            self = .granted(members)
+            self = .granted(members, removed: json["removedIDs"]?.array.map { Set($0.compactMap(\.unsigned)) })
         } else if let reason = json["refused"]?.string {
             self = .refused(reason)
         } else if json["removed"]?.bool == true {

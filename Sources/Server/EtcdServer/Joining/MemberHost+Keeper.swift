@@ -23,13 +23,16 @@ extension MemberHost: TaskHost {
     private var joinClient: JoinClient? { transport.map { JoinClient($0.client, configuration.raft) } }
 
     /// - Parameter waiting: nil with `new` and `existing`.
-    func startKeeper(_ waiting: WaitingPorts?) throws -> MembershipKeeper {
+    func startKeeper(_ flags: JoinSettings, _ waiting: WaitingPorts?) throws -> MembershipKeeper {
         let listed: [ListedMember] = ((try? configuration.listedMembers()) ?? []).map(ListedMember.init)
-        let keeper: MembershipKeeper = try MembershipKeeper(self, JoinSettings(configuration), listed: listed, files, waiting?.answers)
+        let keeper: MembershipKeeper = try MembershipKeeper(self, flags, listed: listed, files, waiting?.answers)
         peerComponents?.keeper = keeper
         schedule.every(TimeAmount(MembershipKeeper.interval)) { [weak keeper] in keeper?.tick() }
         guard let waiting else { return keeper }
         if keeper.isGateClosed { waiting.takeClientPorts() }
+        if flags.rootPassword != nil, !keeper.isGateClosed, !state.isAuthEnabled {
+            logger.warn("--initial-root-password-file has no effect on a cluster that has opened, and authentication is not enabled")
+        }
         if configuration.clientsMayUsePeerPort {
             logger.warn(
                 "clients' certificates open the peer port, where they could join the cluster; use another --peer-trusted-ca-file, or set "
@@ -77,7 +80,10 @@ extension MemberHost: TaskHost {
         case .originNotWritten(let error): logger.warn("failed to note the origin of the cluster", [.error(error)])
         case .noteNotWritten(let error): logger.error("failed to note why this member stops", [.error(error)])
         case .noteNotRemoved(let error): logger.warn("failed to remove the note of this member's standing", [.error(error)])
-        case .waitsForVoters(let reason): logger.warn("waiting for more voters", [.string("reason", reason)])
+        case .flagsNotNoted(let error): logger.warn("failed to note the peer URLs and the limits of learners", [.error(error)])
+        case .gateStaysClosed(let reason): logger.warn("waiting for more voters", [.string("reason", reason)])
+        case .waitsToMove(let reason): logger.warn("waiting to move to the new peer URLs", [.string("reason", reason)])
+        case .moved(let urls): logger.info("moved to the new peer URLs", [.strings("peer-urls", urls)])
         case .waitsForPromotion(let reason): logger.warn("waiting to be promoted", [.string("reason", reason)])
         case .promoted: logger.info("promoted to a voter")
         case .nobodyElected(let finding): logger.warn(finding.cause, finding.fields)
@@ -105,6 +111,7 @@ extension MemberHost: TaskHost {
                 switch change {
                 case .addLearner(let added): ("admitting a member as a learner", added.id)
                 case .promote(let id): ("promoting a learner that has caught up", id)
+                case .move(let moved): ("moving a member to its new peer URLs", moved.id)
                 case .removeFormerSelf(let id): ("removing the former self of a member that has lost its data", id)
                 case .removeSilentLearner(let id): ("removing a silent learner, because another member asks for its place", id)
                 }

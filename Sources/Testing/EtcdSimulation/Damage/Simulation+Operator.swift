@@ -72,8 +72,8 @@ extension Simulation {
         case .wait, .startMembers, .startVoters, .awaitMembers, .readLog, .judgeAlarm, .prepareHealing, .makePlace, .startNewMember:
             return false
         // A flipped bit can change the member's own row, and the command only writes the right URL again.
-        case .updateMember where member.hasDamage: return false
-        case .freeSpace, .logIn, .renewCertificate, .alignSettings, .chooseCluster, .updateMember:
+        case .updateMember where member.hasDamage, .moveOneAtATime where member.hasDamage: return false
+        case .freeSpace, .logIn, .renewCertificate, .alignSettings, .chooseCluster, .updateMember, .moveOneAtATime:
             throw Violation(checker: "advice", text: "without a reason, \(member.name) advises: \(finding.remedy.line)")
         }
     }

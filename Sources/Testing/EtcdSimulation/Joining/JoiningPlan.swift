@@ -11,6 +11,8 @@ package enum JoiningPlan: Sendable, Equatable {
     case random
     /// The usual faults, and harm to any file of any member. The seed chooses the `ClusterSetup`, and an operator follows the remedies.
     case harm
+    /// An operator makes mistakes with restores, directories, flags and addresses, so that several clusters live at once.
+    case mistakes
     /// One blow right after this step of the first installation, counted from 0.
     case interrupt(step: Int, Blow)
     case script(Script)
@@ -80,6 +82,7 @@ package enum JoiningPlan: Sendable, Equatable {
         case (let step?, "failPower", let count?): self = .interrupt(step: step, .failPower(afterOperations: count))
         case _ where name == "random": self = .random
         case _ where name == "harm": self = .harm
+        case _ where name == "mistakes": self = .mistakes
         default:
             guard let script = Script(rawValue: name) else { return nil }
             self = .script(script)
@@ -92,6 +95,7 @@ package enum JoiningPlan: Sendable, Equatable {
         (settings.seconds, settings.servingSeconds, settings.catchUpSeconds, settings.faultPauseMax) = (60, 3, 2, 5000)
         switch self {
         case .random: settings.members = [3, 5, 3, 4][Int(seed % 4)]
+        case .mistakes: (settings.members, settings.setup.hasRootPassword) = (seed % 3 == 0 ? 5 : 3, seed % 2 == 1)
         case .harm:
             var rng = SeededRandom(seed: seed ^ 0xda3a9e)
             func oneIn(_ count: Int) -> Bool { Int.random(in: 0..<count, using: &rng) == 0 }
@@ -117,6 +121,7 @@ struct ClusterSetup: Sendable {
     var repairsDatabase: Bool = false
     /// Whether etcd's three corruption checks are on.
     var checksHashes: Bool = false
+    var hasRootPassword: Bool = false
 
     var learnersMax: Int { hasReplica ? 2 : 1 }
 }
@@ -144,6 +149,8 @@ struct JoiningMarks {
     /// Whether it starts with the data of another member, or with those of a former self that the cluster has removed.
     var hasForeignData = false
     var hasFormerData = false
+    /// Whether it was restored from its own settings, and has not served since.
+    var isRestoredAlone: Bool = false
     /// Why its last start has failed.
     var refusal: Refusal?
     /// Whether the operator has removed `--auto-repair=false`.
@@ -168,6 +175,7 @@ struct SimulatedJoining {
     var isHistoryLost = false
     /// Until then, members are told that they were removed.
     var wrongStatusesEnd: VirtualTime = 0
+    var clusters: SeveralClusters = SeveralClusters()
     /// The administrator's token that a member has refused the operator.
     var refusedToken: String?
     /// What happens at each `Event.joining`.

@@ -16,17 +16,22 @@ final class SimulatedProcess: TaskHost {
     private static let checkInterval: VirtualTime = .milliseconds(700)
 
     let state: MemberState
+    /// Its `--initial-cluster`.
+    let listed: [ListedMember]
+    /// What it has held at each index, in `JoiningPlan.mistakes`.
+    var data: [LogIndex: String] = [:]
     private(set) var keeper: MembershipKeeper?
     private(set) var monitor: CorruptionMonitor?
     private unowned let simulation: Simulation
     private unowned let member: SimulatedMember
 
     init(_ simulation: Simulation, _ member: SimulatedMember, _ state: MemberState) {
-        (self.simulation, self.member, self.state) = (simulation, member, state)
+        (self.simulation, self.member, self.state, listed) = (simulation, member, state, simulation.listedMembers)
     }
 
     func start(wasInitialized: Bool) throws {
-        keeper = try MembershipKeeper(self, simulation.joinSettings(member), listed: simulation.listedMembers, member.files, member.answers)
+        keeper = try MembershipKeeper(self, simulation.joinSettings(member), listed: listed, member.files, member.answers)
+        if keeper?.isGateClosed == false { try simulation.checkOpening(of: member) }
         // Short enough that learners lose their places during faults.
         keeper?.joins.doorkeeper.silenceMax = .seconds(4)
         every(VirtualTime(MembershipKeeper.interval)) { $0.tick() }
@@ -56,10 +61,11 @@ final class SimulatedProcess: TaskHost {
             if simulation.settings.bug == .believeStatus { localMemberWasRemoved() } else { keeper?.refusedAsRemoved() }
         }
         keeper?.tick()
+        if simulation.settings.bug == .overlookOtherCluster { state.otherCluster = nil }
         simulation.checking { () throws(Violation) in
             guard let finding = state.otherCluster,
                 !simulation.members.contains(where: \.hasForceFlag),
-                simulation.counts.foundings <= 1, simulation.counts.recoveries == 0
+                simulation.counts.foundings <= 1, simulation.counts.recoveries + simulation.counts.restores == 0
             else { return }
             throw Violation(checker: "identity", text: "there is one cluster, but \(member.name) reports that \(finding.cause)")
         }
@@ -134,7 +140,12 @@ final class SimulatedProcess: TaskHost {
             simulation.reached("starts afresh", by: member)
             end()
         case .saidToBeRemoved: endAsRemoved()
-        case .gateOpens: simulation.reached("opens its gate", by: member)
+        case .gateOpens:
+            simulation.checking { () throws(Violation) in try simulation.checkOpening(of: member) }
+            simulation.reached("opens its gate", by: member)
+        case .moved: simulation.counts.moves += 1
+        case .otherCluster where simulation.settings.bug == .giveWayToOtherCluster:
+            simulation.later(on: member, after: 0) { [self] in simulation.loseDisk(of: member) }
         case .asksForPromotion: simulation.reached("asks for its promotion", by: member)
         case .proposes(let change, let asker): simulation.reached("proposes \(change.label) for \(asker.name)", by: member)
         case .applied(let change, let asker):
@@ -157,6 +168,7 @@ extension Doorkeeper.Change {
         switch self {
         case .addLearner: "the addition"
         case .promote: "the promotion"
+        case .move: "the move"
         case .removeFormerSelf: "the removal of a former self"
         case .removeSilentLearner: "the removal of a silent learner"
         }

@@ -35,6 +35,7 @@ extension Simulation {
             later(after: .milliseconds(.random(in: 0...20_000, using: &rng))) { [self] in strikeAtRandom() }
             try run(until: faultsEnd)
         case .harm: try runHarm()
+        case .mistakes: return try runMistakes()
         case .interrupt(let step, _):
             try run(until: faultsEnd) { counts.joiningSteps > step || isWhole }
             try run(until: now + .milliseconds(100))
@@ -63,7 +64,7 @@ extension Simulation {
     }
 
     func beginClients() {
-        if joining.haveClientsBegun { return }
+        if joining.haveClientsBegun || settings.joining == .mistakes { return }
         joining.haveClientsBegun = true
         for client in 0..<settings.clients { scheduler.schedule(.client(client), after: 0) }
         startWatching()

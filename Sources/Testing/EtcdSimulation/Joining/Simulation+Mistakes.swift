@@ -13,7 +13,18 @@ extension Simulation {
     /// Whether the peer transport lets the two exchange Raft messages.
     func areOfOneCluster(_ one: SimulatedMember, _ other: SimulatedMember) -> Bool {
         guard let first = one.state?.identity, let second = other.state?.identity else { return true }
-        return first.fits(second)
+        return settings.bug == .ignoreOrigins ? first.id == second.id : first.fits(second)
+    }
+
+    /// Whether `one` calls `other` at the address where that runs. A member that joins has the addresses from its voter.
+    func knowsAddress(_ one: SimulatedMember, of other: SimulatedMember) -> Bool {
+        guard settings.joining == .mistakes else { return true }
+        return one.state?.membership.member(other.id)?.peerURLs.contains(other.peerURL) ?? true
+    }
+
+    /// A message takes the stream that its target has opened, or a request of its sender.
+    func areConnected(_ one: SimulatedMember, _ other: SimulatedMember) -> Bool {
+        areOfOneCluster(one, other) && (knowsAddress(one, of: other) || knowsAddress(other, of: one))
     }
 
     /// Whether a peer, or something on the way to it, answers the member with 403 or 410.

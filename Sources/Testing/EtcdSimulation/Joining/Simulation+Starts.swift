@@ -21,13 +21,13 @@ extension Simulation {
         var flags: JoinSettings = JoinSettings(local: member.listed, token: "simulated", traits: traits, electionTimeout: .seconds(1))
         (flags.isAutomatic, flags.isReadReplica, flags.trustsPeers) = (isAutomatic, isReplica(member), true)
         flags.forcesNewCluster = member.hasForceFlag || settings.bug == .recoverByForce && !member.lostVoters.isEmpty
+        if settings.setup.hasRootPassword, settings.bug != .forgetRootPassword { flags.rootPassword = { .success("hash") } }
         return flags
     }
 
     func launch(_ member: SimulatedMember) throws(Violation) {
         guard !member.isUp, !member.marks.isHeld else { return }
         if member.disk.powerIsOff { member.disk = member.disk.crash(seed: rng.next()) }
-        if member.marks.hasUnreadDamage { checkers.durability.recordsDestroyed(of: member.id) }
         let flags: JoinSettings = joinSettings(member)
         guard flags.isAutomatic else { return try start(member) }
         try starting(member) {
@@ -122,6 +122,7 @@ extension Simulation {
             checkers = Checkers()
             checkers.histories = histories
         }
+        if member.marks.hasUnreadDamage { checkers.durability.recordsDestroyed(of: member.id) }
         (member.lostVoters, member.marks.hasUnreadDamage, member.marks.refusal) = ([], false, nil)
     }
 }
@@ -133,7 +134,7 @@ private struct SimulatedStart: StartHost {
     var now: Instant { simulation.clock(member) }
     var circumstances: Circumstances { Circumstances(name: member.name, others: .unknown) }
     func listedMembers() -> [ListedMember] { simulation.listedMembers }
-    func backupObstacle() -> String? { nil }
+    func backupObstacle() -> (text: String, revision: Int64?)? { nil }
     func room() -> DiskRoom? { nil }
     func randomNumber(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range, using: &simulation.rng) }
     func report(_ notice: StartNotice) { simulation.checking { () throws(Violation) in try simulation.handle(notice, of: member) } }

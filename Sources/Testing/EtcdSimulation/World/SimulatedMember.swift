@@ -16,7 +16,7 @@ import EtcdSimulatedDisk
 final class SimulatedMember {
     let slot: Int
     let name: String
-    let peerURL: String
+    var peerURL: String
     var disk: SimulatedDisk
     var clock: SimulatedClock
     var id: MemberID = 0

@@ -140,8 +140,8 @@ enum ReplaceCommand {
     }
 
     private static func run(_ replacement: MemberReplacement, _ context: Context) async throws {
-        // The member that this run has seen as the new one. It is never taken for an old member that keeps its address.
-        var successorID: UInt64?
+        // From then on, the member at the new address is never taken for an old one that keeps its address.
+        var hasSeenSuccessor: Bool = false
         var isFirstStep = true
         while true {
             let members = try await listMembers(context)
@@ -154,17 +154,21 @@ enum ReplaceCommand {
                 let old = members.first { $0.name == replacement.name && $0.id != new.id }
                 if isFirstStep { try await checkData(replacement, old: old, members, context) }
                 await RemovalNote(name: replacement.name).delete(context)
-                successorID = new.id
-                try await promote(new, replacement, members, context)
+                if new.name.isEmpty, !hasSeenSuccessor {
+                    Terminal.out("Start the new member with an empty data directory and these settings:\n\n")
+                    Terminal.out(replacement.startSettings(members) + "\n")
+                }
+                hasSeenSuccessor = true
+                try await promote(new, context)
             case .remove(let old, let successor):
-                successorID = successor.id
+                hasSeenSuccessor = true
                 try await checkResponds(successor, insteadOf: old, context)
                 try await checkData(replacement, old: old, successor: successor, members, context)
                 await avoid(old, members, context)
                 await handOverLeadership(from: old, to: successor, context)
                 try await remove(old, context)
             case .done(let member):
-                if member.id == successorID {
+                if hasSeenSuccessor {
                     return Terminal.out("Member \(hex(member.id)) is \(replacement.name) now. Nothing is left to do.\n")
                 }
                 guard try await freeAddress(of: member, replacement, members, context) else {
@@ -422,13 +426,7 @@ enum ReplaceCommand {
         return true
     }
 
-    private static func promote(
-        _ new: Etcdserverpb_Member, _ replacement: MemberReplacement, _ members: [Etcdserverpb_Member], _ context: Context
-    ) async throws(CommandExit) {
-        if new.name.isEmpty {
-            Terminal.out("Start the new member with an empty data directory and these settings:\n\n")
-            Terminal.out(replacement.startSettings(members) + "\n")
-        }
+    private static func promote(_ new: Etcdserverpb_Member, _ context: Context) async throws(CommandExit) {
         Terminal.out("Waiting until learner \(hex(new.id)) has caught up.\n")
         while true {
             do throws(ClientError) {
@@ -437,20 +435,37 @@ enum ReplaceCommand {
                 }
                 break
             } catch {
+                // A member with --initial-cluster-state=auto takes the learner's place under an ID of its own, and asks for its vote itself.
+                if error.message == EtcdError.memberNotLearner.message { break }
+                if error.message == EtcdError.memberNotFound.message, try await hasSuccessor(new, context) { return }
                 guard error.message == EtcdError.learnerNotReady.message else { throw failed(error) }
                 try? await Task.sleep(for: pause)
             }
         }
         Terminal.out("Member \(hex(new.id)) has a vote now.\n")
-        try await waitForName(of: new, context)
+        try await waitUntilServing(new, context)
     }
 
-    /// A new member publishes its name a moment after its start. It may have caught up before that.
-    private static func waitForName(of new: Etcdserverpb_Member, _ context: Context) async throws(CommandExit) {
+    /// A new member publishes its name a moment after its start, and may serve only a moment after its promotion.
+    private static func waitUntilServing(_ new: Etcdserverpb_Member, _ context: Context) async throws(CommandExit) {
         for _ in 0..<attemptsMax {
-            guard try await listMembers(context).contains(where: { $0.id == new.id && $0.name.isEmpty }) else { return }
+            guard let listed = try await listMembers(context).first(where: { $0.id == new.id }) else { return }
+            if !listed.name.isEmpty, await !isAway(listed, context) { return }
             try? await Task.sleep(for: pause)
         }
+    }
+
+    private static func hasSuccessor(_ learner: Etcdserverpb_Member, _ context: Context) async throws(CommandExit) -> Bool {
+        for _ in 0..<attemptsMax {
+            let holder: Etcdserverpb_Member? = try await listMembers(context).first { Set($0.peerUrls) == Set(learner.peerUrls) }
+            if let holder, holder.id != learner.id {
+                Terminal.out("The new member has joined by itself, as \(hex(holder.id)).\n")
+                if !holder.isLearner { try await waitUntilServing(holder, context) }
+                return true
+            }
+            try? await Task.sleep(for: pause)
+        }
+        return false
     }
 
     /// Transfers leadership away from the old member before its removal, which spares clients an election. If the transfer fails,

@@ -31,9 +31,10 @@ enum BackupRestore {
         throw badArguments("--\(flag) requires --from with the directory of a backup: a snapshot file has only one state")
     }
 
-    static func run(_ call: Invocation) throws(CommandExit) {
+    static func run(_ site: RestoreSite) throws(CommandExit) {
+        let call: Invocation = site.call
         try exactly(0, call)
-        if (try? disk.status(call.string("from")))?.isDirectory == false { return try restoreFile(call) }
+        if (try? disk.status(call.string("from")))?.isDirectory == false { return try restoreFile(site) }
         let target = try target(call)
         try exitOnError {
             let directory = try BackupCommands.directory(call.string("from"), call)
@@ -58,7 +59,7 @@ enum BackupRestore {
             if plan.isOlder(than: target) {
                 ConsoleLog.warn("nothing was backed up between the restored moment and --at", ["at": .text(call.string("at"))])
             }
-            if case .time(let time) = target, TypedTime.isRelative(call.string("at")) {
+            if case .time(let time) = target, TypedTime.isRelative(call.string("at")), site.settings == nil || site.restoresOthers {
                 warnings.append("all members need the same moment: restore the others with --at=\(WallTime(unixNanoseconds: time))")
             }
             let (revision, known) = (plan.revision ?? plan.mark?.revision ?? 0, histories.map(\.lastRevision).max() ?? 0)
@@ -71,7 +72,7 @@ enum BackupRestore {
             var state = plan.state
             if let history, histories.count > 1 { state += " history \(history.name)" }
             if bump != bumpDefault { state += " raised by \(bump)" }
-            let restore = try SnapshotRestore(call, source: plan.snapshot.path, skipsHashCheck: false, bump: bump, state: state)
+            let restore = try SnapshotRestore(site, source: plan.snapshot.path, skipsHashCheck: false, bump: bump, state: state)
             if call.bool("dry-run") {
                 if let obstacle = restore.obstacle { ConsoleLog.warn("the restore would be refused: \(obstacle)") }
                 let reached = plan.revision.map { "revision \($0)" } ?? "this state"
@@ -84,18 +85,20 @@ enum BackupRestore {
                 }
                 Terminal.out("restored: revision \(replay.revision), raised by \(bump)\n")
             }
+            Terminal.out(restore.nextSteps)
         }
     }
 
     /// Advice cannot know which kind of backup the operator has, so its command takes both.
-    private static func restoreFile(_ call: Invocation) throws(CommandExit) {
+    private static func restoreFile(_ site: RestoreSite) throws(CommandExit) {
+        let call: Invocation = site.call
         try refuseFlags(call)
         let bump = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : bumpDefault
         // Members that were restored from this file with another revision must refuse each other.
         let restore = try SnapshotRestore(
-            call, source: call.string("from"), skipsHashCheck: call.bool("skip-hash-check"), bump: bump, state: " raised by \(bump)")
+            site, source: call.string("from"), skipsHashCheck: call.bool("skip-hash-check"), bump: bump, state: " raised by \(bump)")
         try exitOnError { try restore.run() }
-        Terminal.out("restored: the revision is raised by \(bump)\n")
+        Terminal.out("restored: the revision is raised by \(bump)\n" + restore.nextSteps)
     }
 
     /// - Parameter history: nil if the backup has no log.

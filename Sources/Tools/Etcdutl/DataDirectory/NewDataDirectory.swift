@@ -10,6 +10,7 @@ import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdRaftMessages
+import EtcdReplica
 import EtcdWAL
 
 struct NewDataDirectory {
@@ -25,16 +26,17 @@ struct NewDataDirectory {
     private var logNote: String { join(staged.path, "log-metadata") }
 
     /// Checks that `target` has no data, lets `write` create the files, and makes them the member's.
-    static func build(_ target: DataDirectory, write: (NewDataDirectory) throws -> Void) throws {
+    /// - Parameter replacesMember: whether `target` has a member's data, which `write` sets aside before it creates the log.
+    static func build(_ target: DataDirectory, replacesMember: Bool = false, write: (NewDataDirectory) throws -> Void) throws {
         if try disk.status(target.path)?.isDirectory == false { throw notEmpty(target) }
         try createDirectory(target.path)
         try withLockedDirectory(target.path) {
             let new = NewDataDirectory(target)
-            try new.checkDataDirectory()
+            if !replacesMember { try new.checkDataDirectory() }
             let wasUnfinished = try disk.exists(new.staged.path)
             try new.discard()
             // An empty directory is accepted, because it may be a mount point, or a link to another disk.
-            if (try? WALDirectory.isVacant(disk, target.wal)) != true { throw failure("wal-dir \"\(target.wal)\" exists") }
+            if !replacesMember, (try? WALDirectory.isVacant(disk, target.wal)) != true { throw failure("wal-dir \"\(target.wal)\" exists") }
             let hadLogDirectory = try disk.exists(target.wal)
             do {
                 try createDirectory(new.staged.path)
@@ -85,11 +87,12 @@ struct NewDataDirectory {
         failure("data-dir \"\(target.path)\" not empty or could not be read")
     }
 
-    /// Accepts what file systems put into the root of a volume, an unfinished restore, and the directory for a separate log.
+    /// Accepts what file systems put into the root of a volume, an unfinished restore, data that were set aside, and the directory for a separate log.
     private func checkDataDirectory() throws(CommandExit) {
         func isAccepted(_ name: String) -> Bool {
             if name == DataDirectory.stagingName { return isPlainDirectory(staged.path) }
-            return name == "lost+found" || name.hasPrefix(".") || (hasSeparateLog && name == namesToLog?.first)
+            return name == "lost+found" || name.hasPrefix(DataDirectory.copyPrefix) || name.hasPrefix(".")
+                || (hasSeparateLog && name == namesToLog?.first)
         }
         guard (try? disk.list(target.path))?.allSatisfy(isAccepted) == true else { throw Self.notEmpty(target) }
     }
@@ -121,7 +124,7 @@ struct NewDataDirectory {
     private func discard() throws {
         guard try disk.exists(staged.path) else { return }
         if hasSeparateLog, let noted = try? disk.contents(of: logNote), let log = try? WriteAheadLog.scan(disk, target.wal),
-            log.metadata == noted, log.hardState.term <= SnapshotRestore.term
+            log.metadata == noted, log.hardState.term <= RestoredCluster.term
         {
             for file in try separateLogFiles() { try disk.remove(file) }
             try disk.syncDirectory(target.wal)

@@ -21,8 +21,12 @@ struct Survivor {
 
     /// Damage is recorded in `summary`.
     /// - Throws: if the path is not a data directory, or a member uses it.
-    init(_ path: String, _ call: Invocation) throws {
-        directory = DataDirectory(path)
+    init(_ directory: DataDirectory, _ call: Invocation) throws {
+        let path: String = directory.path
+        self.directory = directory
+        if try !disk.exists(directory.member), let copy = try directory.newestCopy(disk) {
+            throw failure("\(directory.member) does not exist. If it has become \(copy), rename that back, and repeat this command")
+        }
         try requireFile(directory.member)
         var summary = SurvivorSummary(path: path, clusterID: 0, memberID: 0, end: LogEnd(term: 0, index: 0), commit: 0)
         do throws(BBoltError) {

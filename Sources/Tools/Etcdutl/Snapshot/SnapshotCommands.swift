@@ -31,6 +31,7 @@ enum SnapshotCommands {
 
     /// The flags that describe the new cluster, and this member of it.
     static let newClusterFlags = [
+        RestoreSite.flag,
         Flag("data-dir", nil, .string, "", "Path to the output data directory"),
         Flag("wal-dir", nil, .string, "", "Path to the WAL directory (use --data-dir if none given)"),
         Flag(
@@ -86,6 +87,17 @@ enum SnapshotCommands {
         "restore",
         "{<filename> | --from {backup}} --data-dir {output dir} [options]",
         "Restores an etcd member snapshot to an etcd directory",
+        example: """
+              # A member with --initial-cluster-state=auto, from its own backup. The other members join it.
+              etcdutl snapshot restore --config-file=/etc/default/etcd
+
+              # The same as it was ten minutes ago.
+              etcdutl snapshot restore --config-file=/etc/default/etcd --at='10m ago'
+
+              # A snapshot file, without the member's settings.
+              etcdutl snapshot restore snapshot.db --data-dir=m1.etcd --name=m1 \\
+                --initial-cluster=m1=http://10.0.0.1:2380 --initial-advertise-peer-urls=http://10.0.0.1:2380
+            """,
         flags: newClusterFlags + BackupRestore.flags + [
             Flag(
                 "skip-hash-check",
@@ -95,12 +107,19 @@ enum SnapshotCommands {
                 "Ignore snapshot integrity hash value (required if copied from data directory)"
             )
         ]
-    ) { call in
-        if call.changed.contains("from") { return try BackupRestore.run(call) }
+    ) { given in
+        let site: RestoreSite = try RestoreSite(given)
+        let call: Invocation = site.call
+        if call.changed.contains("from") { return try BackupRestore.run(site) }
+        if site.settings != nil, call.arguments.isEmpty {
+            throw badArguments("the member has no --backup-to: name a snapshot file, or --from")
+        }
         try BackupRestore.refuseFlags(call)
         guard call.arguments.count == 1 else { throw badArguments("snapshot restore requires exactly one argument") }
         let bump = try bump(call)
         let skipsHashCheck = call.bool("skip-hash-check")
-        try SnapshotRestore(call, source: call.arguments[0], skipsHashCheck: skipsHashCheck, bump: bump).run()
+        let restore: SnapshotRestore = try SnapshotRestore(site, source: call.arguments[0], skipsHashCheck: skipsHashCheck, bump: bump)
+        try restore.run()
+        Terminal.out(restore.nextSteps)
     }
 }

@@ -1,8 +1,4 @@
 // snapshot restore: creates a data directory for one member of a new cluster that starts with a snapshot's keys.
-//
-// The cluster has a new identity. Therefore the members in the file are replaced, and a log is written as if a leader of term 1 had
-// added the new members. Every member of the cluster is restored from the same file with its own name, and all members get the same
-// log.
 
 import Crypto
 import EtcdBBolt
@@ -10,15 +6,14 @@ import EtcdBackend
 import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMembership
 import EtcdMessages
-import EtcdRaftMessages
 import EtcdReplica
 import EtcdServerConfiguration
 import EtcdStateMachine
-import EtcdWAL
 
 struct SnapshotRestore {
     /// The default size of the database's memory mapping, as in etcd. It is larger than any database, but only reserves addresses
@@ -38,9 +33,12 @@ struct SnapshotRestore {
     private let skipsHashCheck: Bool
     private let mapBytes: UInt64
     private let bump: UInt64
-    private let token: String
-    private let members: [ClusterMember]
-    private let call: Invocation
+    private let cluster: RestoredCluster
+    private let site: RestoreSite
+    /// Whether the data directory has the member's old data, which are set aside when the new ones are ready.
+    var replacesMember: Bool = false
+    /// Those of the old cluster, if they are known.
+    var learners: [ClusterMember] = []
 
     /// Parses and checks the flags.
     /// - Parameters:
@@ -48,22 +46,19 @@ struct SnapshotRestore {
     ///   - bump: the number by which to raise the revision.
     ///   - state: names the restored state. Members that are restored to different states get different identifiers, and so refuse
     ///     each other.
-    init(_ call: Invocation, source: String, skipsHashCheck: Bool, bump: UInt64, state: String = "") throws(CommandExit) {
-        self.call = call
+    init(_ site: RestoreSite, source: String, skipsHashCheck: Bool, bump: UInt64, state: String = "") throws(CommandExit) {
+        let call: Invocation = site.call
+        self.site = site
         self.bump = bump
         self.source = source
         self.skipsHashCheck = skipsHashCheck
         name = call.string("name")
-        token = call.string("initial-cluster-token") + state
         let wanted = call.unsigned("initial-memory-map-size")
         mapBytes = wanted == 0 ? Self.mapBytesDefault : min(wanted, Self.mapBytesMax)
         let directory = call.string("data-dir")
         dataDirectory = DataDirectory(directory.isEmpty ? name + ".etcd" : directory, wal: call.string("wal-dir"))
-        let token = token
-        members = try Self.members(call).map { member in
-            let urls = member.peerURLs.map(\.description)
-            return ClusterMember(id: ClusterMember.identifier(peerURLs: urls, token: token), name: member.name, peerURLs: urls)
-        }.sorted { $0.id < $1.id }
+        cluster = RestoredCluster(
+            try Self.members(call).map { ($0.name, $0.peerURLs.map(\.description)) }, token: call.string("initial-cluster-token") + state)
     }
 
     private static func members(_ call: Invocation) throws(CommandExit) -> [InitialMember] {
@@ -101,18 +96,29 @@ struct SnapshotRestore {
             "snap-dir": .text(dataDirectory.snapshots), "initial-memory-map-size": .number(Int64(mapBytes)),
         ]
         try exitOnError {
-            try NewDataDirectory.build(dataDirectory) { new in
+            try NewDataDirectory.build(dataDirectory, replacesMember: replacesMember) { new in
                 ConsoleLog.info("restoring snapshot", fields)
                 try disk.createDirectory(new.staged.snapshots, mode: 0o700)
                 try copyDatabase(snapshot, to: new.staged.database)
                 try complete(new.staged.database)
                 try changeDatabase(new.staged.database)
                 try history?.write(in: new.staged, disk)
-                try writeLog(new, origin: origin(of: new.staged.database))
+                try MemberFiles(new.staged, disk).write(gate: site.gate)
+                // A flag that is left from an earlier recovery would open the gate.
+                try MemberFiles(new.staged, disk).markForced(site.settings?.cluster.forceNewCluster == true)
+                let origin: ClusterOrigin? = origin(of: new.staged.database)
+                guard let local = cluster.members.first(where: { $0.name == name }) else {
+                    throw failure("couldn't find local name \(name.quoted) in the initial cluster configuration")
+                }
+                if replacesMember { ConsoleLog.info("set the old data aside", ["path": .text(try dataDirectory.setAside(disk))]) }
+                try cluster.writeLog(of: local.id, origin: origin, in: new.staged, disk, create: new.createLog(metadata:))
             }
         }
         ConsoleLog.info("restored snapshot", fields)
     }
+
+    /// What the operator has to do after `run`; empty without `--config-file`.
+    var nextSteps: String { site.nextSteps(in: dataDirectory, learners: learners) }
 
     // MARK: The database
 
@@ -172,37 +178,33 @@ struct SnapshotRestore {
         "[" + bytes.map { "\($0)" }.joined(separator: " ") + "]"
     }
 
-    /// Replaces the members, and sets the applied index and term to the end of the log that `writeLog` creates.
     private func changeDatabase(_ path: String) throws {
         var options = DatabaseOptions()
         options.reservedMapBytes = Int(mapBytes)
-        let database = try openBackend(path, call) { () throws(BBoltError) in
+        let database = try openBackend(path, site.call) { () throws(BBoltError) in
             try Database.open(path, fileSystem: disk, options: options)
         }
         defer { database.close() }
+        if let bar = site.barToJoining, try hasAuthentication(database.beginRead()) { throw failure(bar) }
         let transaction = try database.beginWrite()
         ConsoleLog.info("Trimming membership information from the backend...")
-        for bucket in [Bucket.members, .membersRemoved] {
-            if try transaction.bucket(bucket.name) != nil { try transaction.deleteBucket(bucket.name) }
-            _ = try transaction.createBucketIfMissing(bucket.name)
-        }
-        let rows = try transaction.createBucketIfMissing(Bucket.members.name)
-        for member in members {
-            try rows.put(member.rowKey, member.rowValue)
+        try cluster.replaceMembers(in: transaction)
+        for member in cluster.members {
             ConsoleLog.info(
                 "added member",
                 [
-                    "cluster-id": .text(hexadecimal(clusterID)), "local-member-id": .text("0"),
+                    "cluster-id": .text(hexadecimal(cluster.id)), "local-member-id": .text("0"),
                     "added-peer-id": .text(hexadecimal(member.id)), "added-peer-peer-urls": .texts(member.peerURLs),
                     "added-peer-is-learner": .flag(false),
                 ]
             )
         }
         if bump > 0 { try raiseRevision(transaction, from: try latestRevision(database.beginRead())) }
-        let meta = try transaction.createBucketIfMissing(Bucket.meta.name)
-        try meta.put(MetaKey.consistentIndex, storedNumber(LogIndex(members.count)))
-        try meta.put(MetaKey.term, storedNumber(Self.term))
         try transaction.commit()
+    }
+
+    private func hasAuthentication(_ reader: ReadTransaction) throws -> Bool {
+        try reader.rows(of: .auth).contains { $0.key == "authEnabled" && $0.value == [1] }
     }
 
     private func latestRevision(_ reader: ReadTransaction) throws -> Int64 {
@@ -230,15 +232,14 @@ struct SnapshotRestore {
         try transaction.createBucketIfMissing(Bucket.meta.name).put(MetaKey.scheduledCompactRevision, key)
     }
 
-    /// Members that are restored one by one must get the same origin, also from different files with equal data.
     private func origin(of path: String) -> ClusterOrigin? {
-        guard members.count > 1 else { return ClusterOrigin(.random(in: 1...UInt64.max)) }
         do {
             var options: DatabaseOptions = DatabaseOptions()
             (options.readOnly, options.reservedMapBytes) = (true, Int(mapBytes))
             let database: Database = try Database.open(path, fileSystem: disk, options: options)
             defer { database.close() }
-            let origin: ClusterOrigin = try ClusterOrigin(restored: database.beginRead())
+            let origin: ClusterOrigin = try cluster.origin(of: database.beginRead(), random: .random(in: 1...UInt64.max))
+            guard cluster.members.count > 1 else { return origin }
             ConsoleLog.info(
                 "all members must be restored to this origin; to restore the same data again later, use a new --initial-cluster-token",
                 ["origin": .text(origin.description)])
@@ -247,36 +248,5 @@ struct SnapshotRestore {
             ConsoleLog.warn("members cannot tell whether they were restored to the same data", ["error": .text("\(error)")])
             return nil
         }
-    }
-
-    // MARK: The log
-
-    static let term: Term = 1
-
-    private var clusterID: ClusterID { ClusterMember.clusterIdentifier(of: members.map(\.id)) }
-
-    private func writeLog(_ new: NewDataDirectory, origin: ClusterOrigin?) throws {
-        guard let local = members.first(where: { $0.name == name }), let first = members.first else {
-            throw failure("couldn't find local name \(name.quoted) in the initial cluster configuration")
-        }
-        try OriginNote(new.staged, disk, cluster: clusterID, member: local.id).write(origin)
-        var log = try new.createLog(metadata: LogMetadata(memberID: local.id, clusterID: clusterID).encoded())
-        let entries = members.enumerated().map { position, member in
-            let change = ConfChange(type: .addNode, nodeID: member.id, context: Bytes(member.json.encoded))
-            return Entry(term: Self.term, index: LogIndex(position) + 1, type: .confChange, data: change.encoded())
-        }
-        let commit = LogIndex(entries.count)
-        try log.save(entries, HardState(term: Self.term, vote: first.id, commit: commit))
-        let confState = ConfState(voters: members.map(\.id))
-        // Members of 3.6 and earlier need a `.snap` file to start.
-        let membership = Membership(clusterID: clusterID, localID: local.id, members: members)
-        try SnapshotFiles(disk, directory: new.staged.snapshots).save(
-            Snapshot(
-                data: membership.v2Snapshot,
-                metadata: SnapshotMetadata(confState: confState, index: commit, term: Self.term)
-            )
-        )
-        try log.saveSnapshot(WALSnapshot(index: commit, term: Self.term, confState: confState))
-        try log.close()
     }
 }

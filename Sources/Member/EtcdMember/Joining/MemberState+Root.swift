@@ -1,0 +1,31 @@
+// The requests with which a new cluster gets its root user and authentication, for `--initial-root-password-file`.
+
+import EtcdAuth
+package import EtcdBase
+package import EtcdMessages
+import EtcdReplica
+import EtcdStateMachine
+import EtcdWireFormat
+
+extension MemberState {
+    /// The revision of users and roles after the requests below. Disabling authentication raises it.
+    private static let rootRevision: UInt64 = 4
+
+    /// False if authentication is on, and if clients have been served, whose choice then counts.
+    package var lacksRoot: Bool { !isAuthEnabled && authRevision <= Self.rootRevision && latestRevision <= 1 }
+
+    /// The next request while `lacksRoot` holds. Several voters may propose it, because a second one changes nothing.
+    package func requestForRoot(hash: Bytes) -> InternalRaftRequest.Body {
+        let auth: AuthStore = replica.apply.state.auth
+        var fields: WireWriter = WireWriter()
+        fields.field(1, AuthStore.rootName)
+        guard let user = auth.user(AuthStore.root) else {
+            fields.field(4, Base64.encode(hash))
+            return .encoded(.authUserAdd, fields.bytes)
+        }
+        if auth.role(AuthStore.root) == nil { return .encoded(.authRoleAdd, fields.bytes) }
+        if auth.isRoot(user) { return .encoded(.authEnable, Bytes()) }
+        fields.field(2, AuthStore.rootName)
+        return .encoded(.authUserGrantRole, fields.bytes)
+    }
+}

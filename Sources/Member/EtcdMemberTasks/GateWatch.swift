@@ -1,0 +1,122 @@
+// Opens the `Gate` of a running member, and gives a new cluster its root user before that.
+
+import EtcdBase
+import EtcdCondition
+import EtcdFileIO
+import EtcdMember
+import EtcdMembership
+import EtcdMessages
+import EtcdRaft
+import EtcdReplica
+
+final class GateWatch {
+    /// A request may get no response, for example if a repair replaces the database. It is repeated after this time.
+    private static let patience: Duration = .seconds(2)
+
+    private weak var host: (any TaskHost)?
+    private let flags: JoinSettings
+    private let listed: [ListedMember]
+    private let files: MemberFiles
+    private let answers: WaitingAnswers?
+    private var noted: Gate?
+    /// The listed members that have answered as read replicas.
+    private var replicas: Set<ListedMember> = []
+    private var busyUntil: Instant?
+    private var passwordHash: Result<Bytes, RootPasswordProblem>?
+    private var repeats: RepeatFilter = RepeatFilter()
+    var whenOpen: () -> Void = {}
+
+    init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberFiles, _ answers: WaitingAnswers?) throws {
+        (self.host, self.flags, self.listed, self.files, self.answers) = (host, flags, listed, files, answers)
+        guard flags.isAutomatic else {
+            try files.write(gate: nil)
+            return
+        }
+        noted = try files.gate(otherwise: Gate(.joined, voters: Gate.healingVoters, needsRoot: flags.rootPassword != nil))
+    }
+
+    /// Nil if the member may serve clients.
+    var gate: Gate? {
+        guard let noted, let membership = host?.state.membership else { return noted }
+        return noted.following(
+            listedVoters: flags.usesRecords ? nil : 1 + otherVoters.count, isOnlyVoter: membership.voters.map(\.id) == [membership.localID])
+    }
+
+    private var otherVoters: [ListedMember] { listed.filter { $0.name != flags.local.name && !replicas.contains($0) } }
+
+    /// A member that was down when its cluster opened cannot tell that from the cluster's later state.
+    func review(_ round: StandingRound) {
+        guard let host, noted?.holdsCluster == true else { return }
+        for (other, answer) in round.answers where answer.holding == .nothing && answer.traits?.wantsVote == false {
+            replicas.insert(other)
+        }
+        let isOpen: Bool = round.answers.values.contains {
+            $0.cluster?.identity.fits(host.state.identity) == true && $0.gate?.holdsCluster == false
+        }
+        if isOpen { host.catchUp { [self] error in if error == nil, noted != nil { noted = .ofOpenCluster } } }
+    }
+
+    func tick() {
+        guard let host, let gate, busyUntil.map({ host.now >= $0 }) ?? true else { return }
+        let (member, membership): (MemberState, Membership) = (host.state, host.state.membership)
+        guard let own = membership.local, own.isStarted, flags.isReadReplica || !own.isLearner else {
+            if membership.local?.isStarted != true { answers?.explain("catching up with the cluster \(member.identity) as a learner") }
+            return
+        }
+        if membership.voters.count < gate.voters { return wait(shortage(gate, membership), host) }
+        if gate.needsRoot, member.lacksRoot { return createRoot(host) }
+        busyUntil = host.now + Self.patience
+        // After a crash, the member would otherwise serve a state from before authentication was enabled.
+        host.request(.readDatabase) { [self] _ in open() }
+    }
+
+    private func shortage(_ gate: Gate, _ membership: Membership) -> String {
+        let missing: [ListedMember] = otherVoters.filter { one in !membership.voters.contains { one.sharesURL(with: $0.peerURLs) } }
+        let names: String = missing.isEmpty ? "further members" : missing.map(\.label).joined(separator: " and ")
+        guard gate.cause == .restored else {
+            return "the new cluster serves clients when it has \(gate.voters) voters; waiting for \(names)"
+        }
+        return "the restored cluster serves clients when it has \(gate.voters) voters; waiting for \(names). Start them without their data "
+            + "directories. If they are gone for good, start this member with an --initial-cluster that lists only itself"
+    }
+
+    private func createRoot(_ host: any TaskHost) {
+        let reason: String = "the new cluster serves clients when authentication is enabled"
+        passwordHash = passwordHash ?? flags.rootPassword?()
+        switch passwordHash {
+        case nil: wait("\(reason); waiting for a voter with --initial-root-password-file", host)
+        case .failure(let problem): wait("\(reason), but \(problem)", host)
+        case .success(let hash):
+            answers?.explain(reason)
+            busyUntil = host.now + Self.patience
+            // A member that lags may not know yet that the cluster has opened, and that its clients have chosen otherwise.
+            host.catchUp { [self] error in
+                guard error == nil, let host = self.host else { return }
+                guard gate?.needsRoot == true, host.state.lacksRoot else { return busyUntil = nil }
+                host.request(.propose(host.state.requestForRoot(hash: hash))) { [self] response in
+                    busyUntil = nil
+                    if case .applied(.success) = response { tick() }
+                }
+            }
+        }
+    }
+
+    private func open() {
+        guard let host, noted != nil else { return }
+        do throws(FileError) {
+            try files.write(gate: nil)
+        } catch {
+            if repeats.admits("\(error)", now: host.now) { host.report(.noteNotRemoved(error)) }
+            return
+        }
+        noted = nil
+        answers?.explain("waiting for a leader")
+        host.report(.gateOpens)
+        whenOpen()
+    }
+
+    private func wait(_ reason: String, _ host: any TaskHost) {
+        answers?.explain(reason)
+        if repeats.admits(reason, now: host.now) { host.report(.gateStaysClosed(reason: reason)) }
+    }
+}

@@ -1,0 +1,72 @@
+// Reads the `ETCD_` variables of a file that systemd's `EnvironmentFile=` or a shell gives to a member.
+
+package struct EnvironmentFile: Sendable, Equatable {
+    private static let prefix: String = "ETCD_"
+
+    package private(set) var variables: [String: String] = [:]
+
+    /// Nil if the file is none of this kind: it neither begins with an assignment, nor has only comments that name variables.
+    package init?(_ content: [UInt8]) throws(ConfigurationError) {
+        guard let bytes = try? TextEncoding.utf8(content) else { return nil }
+        let text: String = String(decoding: bytes.filter { $0 != UInt8(ascii: "\r") }, as: UTF8.self)
+        var rest: Substring = text[...]
+        Self.skipComments(&rest)
+        var first: Substring = rest
+        guard rest.isEmpty ? text.contains(Self.prefix) : Self.takeName(&first) != nil else { return nil }
+        while !rest.isEmpty {
+            let line: Int = text[..<rest.startIndex].count { $0 == "\n" } + 1
+            guard let name = Self.takeName(&rest) else { throw ConfigurationError("line \(line) is not of the form NAME=value") }
+            guard let (value, isExpanded) = Self.takeValue(&rest) else { throw ConfigurationError("line \(line) lacks its closing quote") }
+            if name.hasPrefix(Self.prefix) {
+                if isExpanded {
+                    throw ConfigurationError("line \(line): only a shell knows the value of \(name); write it out in a copy of this file")
+                }
+                variables[name] = value
+            }
+            Self.skipComments(&rest)
+        }
+    }
+
+    private static func isBlank(_ character: Character) -> Bool { character == " " || character == "\t" }
+
+    private static func skipComments(_ rest: inout Substring) {
+        rest = rest.drop(while: \.isWhitespace)
+        while rest.first == "#" || rest.first == ";" { rest = rest.drop { $0 != "\n" }.drop(while: \.isWhitespace) }
+    }
+
+    /// Also takes the equals sign.
+    private static func takeName(_ rest: inout Substring) -> String? {
+        if rest.hasPrefix("export ") || rest.hasPrefix("export\t") { rest = rest.dropFirst("export".count).drop(while: isBlank) }
+        let name: Substring = rest.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }
+        rest = rest.dropFirst(name.count).drop(while: isBlank)
+        guard !name.isEmpty, rest.popFirst() == "=" else { return nil }
+        return String(name)
+    }
+
+    /// - Returns: the value, and whether a shell would put something else into it. Nil if a quote is not closed.
+    private static func takeValue(_ rest: inout Substring) -> (text: String, isExpanded: Bool)? {
+        var (value, blanks, isExpanded): (String, String, Bool) = ("", "", false)
+        var quote: Character?
+        while let character = rest.first, quote != nil || character != "\n" && (character != "#" || blanks.isEmpty) {
+            rest.removeFirst()
+            if quote == nil, isBlank(character) {
+                blanks.append(character)
+                continue
+            }
+            if !value.isEmpty { value += blanks }
+            blanks = ""
+            switch character {
+            case _ where character == quote: quote = nil
+            case _ where quote == "'": value.append(character)
+            case "'" where quote == nil, "\"" where quote == nil: quote = character
+            case "\\":
+                guard let next = rest.popFirst(), next != "\n" else { continue }
+                value += quote == nil || "\"\\$`".contains(next) ? String(next) : "\\" + String(next)
+            default:
+                if character == "$" || character == "`" { isExpanded = true }
+                value.append(character)
+            }
+        }
+        return quote == nil ? (value, isExpanded) : nil
+    }
+}
