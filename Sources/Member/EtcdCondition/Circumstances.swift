@@ -67,6 +67,8 @@ package struct Circumstances: Sendable, Equatable {
     /// Whether the member's own repair runs, or can still be expected.
     package var repairsItself: Bool = false
     package var process: Process = .running
+    /// Whether the member is known not to answer at `peerURLs`.
+    package var isUnreachable: Bool = false
     /// Whether the other learners leave a place for the member's successor, which begins as one.
     package var hasLearnerPlace: Bool = true
     /// False if the database is known to be lost, too.

@@ -85,7 +85,13 @@ package final class AutomaticStart {
     }
 
     package func next<Host: StartHost>(after result: StartStepResult, _ host: Host) throws -> StartStep<Host.Running> {
-        switch (phase, result) {
+        // An operator has restored the directory without stopping this member.
+        if case .searching = phase, damage == nil, try files.isRestored {
+            answers.withSearch { $0 = nil }
+            answers.explain("waiting for a leader")
+            phase = .beginning
+        }
+        return switch (phase, result) {
         case (.beginning, _): try begin(host)
         case (.checking(let ownership), .standings(let round)): try open(ownership, after: round, host)
         case (.checking(let ownership), _): .check(ownership.targets)

@@ -21,6 +21,7 @@ final class GateWatch {
     private var noted: Gate?
     /// The listed members that have answered as read replicas.
     private var replicas: Set<ListedMember> = []
+    private var hasAsked: Bool = false
     private var busyUntil: Instant?
     private var passwordHash: Result<Bytes, RootPasswordProblem>?
     private var repeats: RepeatFilter = RepeatFilter()
@@ -47,6 +48,7 @@ final class GateWatch {
     /// A member that was down when its cluster opened cannot tell that from the cluster's later state.
     func review(_ round: StandingRound) {
         guard let host, noted?.holdsCluster == true else { return }
+        hasAsked = true
         for (other, answer) in round.answers where answer.holding == .nothing && answer.traits?.wantsVote == false {
             replicas.insert(other)
         }
@@ -63,21 +65,26 @@ final class GateWatch {
             if membership.local?.isStarted != true { answers?.explain("catching up with the cluster \(member.identity) as a learner") }
             return
         }
-        if membership.voters.count < gate.voters { return wait(shortage(gate, membership), host) }
+        if membership.voters.count < gate.voters { return wait(shortage(gate, member), host) }
         if gate.needsRoot, member.lacksRoot { return createRoot(host) }
         busyUntil = host.now + Self.patience
         // After a crash, the member would otherwise serve a state from before authentication was enabled.
         host.request(.readDatabase) { [self] _ in open() }
     }
 
-    private func shortage(_ gate: Gate, _ membership: Membership) -> String {
+    private func shortage(_ gate: Gate, _ member: MemberState) -> String {
+        let membership: Membership = member.membership
         let missing: [ListedMember] = otherVoters.filter { one in !membership.voters.contains { one.sharesURL(with: $0.peerURLs) } }
         let names: String = missing.isEmpty ? "further members" : missing.map(\.label).joined(separator: " and ")
         guard gate.cause == .restored else {
             return "the new cluster serves clients when it has \(gate.voters) voters; waiting for \(names)"
         }
-        return "the restored cluster serves clients when it has \(gate.voters) voters; waiting for \(names). Start them without their data "
-            + "directories. If they are gone for good, start this member with an --initial-cluster that lists only itself"
+        let reason: String = "the restored cluster serves clients when it has \(gate.voters) voters; waiting for \(names)"
+        // The others may still be the working cluster, with newer writes.
+        if let finding = member.otherCluster { return "\(reason); \(finding.cause). \(finding.remedy.text)" }
+        guard hasAsked else { return reason }
+        return "\(reason). Start them with their data directories moved away. If they are gone for good, start this member with an "
+            + "--initial-cluster that lists only itself"
     }
 
     private func createRoot(_ host: any TaskHost) {

@@ -1,5 +1,5 @@
-// What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, asks for its promotion or its
-// move, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, and looks for members in another
+// What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, runs its watches, asks for its
+// promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, and looks for members in another
 // cluster.
 
 import EtcdBBolt
@@ -20,10 +20,6 @@ package final class MembershipKeeper {
         .seconds(10), .seconds(2), .milliseconds(400)
     )
 
-    /// A member that moves serves no clients for up to this many election timeouts, because an operator takes that as the sign to move the
-    /// next one.
-    private static let movingTimeouts: Int = 5
-
     package let joins: JoinService
     private weak var host: (any TaskHost)?
     private let flags: JoinSettings
@@ -33,9 +29,7 @@ package final class MembershipKeeper {
     /// Set when the note says why the member has to start over.
     private var startsOver: Bool = false
     private let gates: GateWatch
-    private var memory: FlagMemory?
-    /// Set while the cluster does not have the member's new peer URLs.
-    private var move: (former: [String], since: Instant)?
+    private let moves: MoveWatch
     private var whenOpen: (() -> Void)?
     private var hasNeverAsked: Bool = false
     private var newestCopy: String?
@@ -66,10 +60,10 @@ package final class MembershipKeeper {
         (self.host, self.flags, self.listed, self.files, self.answers) = (host, flags, listed, files, answers)
         gates = try GateWatch(host, flags, listed: listed, files, answers)
         joins = JoinService(host, flags, listed: listed, gates)
-        // The notes would be outdated at a later start with `auto`.
+        moves = try MoveWatch(host, flags, files)
+        // The note would be outdated at a later start with `auto`.
         guard flags.isAutomatic else {
             try files.removeNote()
-            try files.flagsNote.write(nil)
             try files.markForced(flags.forcesNewCluster)
             progress.lastRound = host.now
             return
@@ -78,10 +72,8 @@ package final class MembershipKeeper {
         newestCopy = try files.newestCopy()
         hasNeverAsked = try files.note() == .learner
         progress.isJoining = !flags.isReadReplica && host.state.membership.local?.isLearner ?? hasNeverAsked
-        memory = FlagMemory(json: files.flagsNote.contents)
-        joins.doorkeeper.traits = memory?.traits ?? [:]
-        if let former = memory?.peerURLs, !flags.local.hasSameURLs(as: former) { move = (former, host.now) }
-        saveFlags()
+        joins.doorkeeper.traits = moves.savedTraits
+        moves.save(joins.doorkeeper.traits)
         gates.whenOpen = { [weak self] in self?.checkOpen() }
     }
 
@@ -95,23 +87,7 @@ package final class MembershipKeeper {
         checkOpen()
     }
 
-    private var hasJustMoved: Bool {
-        guard let move, let now = host?.now else { return false }
-        return now - move.since < flags.electionTimeout * Self.movingTimeouts
-    }
-
-    private func checkOpen() { if !isGateClosed, !hasJustMoved { whenOpen.take()?() } }
-
-    private func saveFlags() {
-        let current: FlagMemory = FlagMemory(peerURLs: move?.former ?? flags.local.peerURLs, traits: joins.doorkeeper.traits)
-        guard current != memory else { return }
-        do throws(FileError) {
-            try files.flagsNote.write(current.json)
-            memory = current
-        } catch {
-            report(.flagsNotNoted(error), once: "flags")
-        }
-    }
+    private func checkOpen() { if !isGateClosed, !moves.holdsClients { whenOpen.take()?() } }
 
     // MARK: The standing
 
@@ -176,23 +152,25 @@ package final class MembershipKeeper {
         checkOpen()
         let wantsPromotion: Bool = membership.isLocalLearner && membership.local?.isStarted == true && !flags.isReadReplica
         let isSettled: Bool =
-            host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0 && host.state.otherCluster == nil && move == nil
+            host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0 && host.state.otherCluster == nil
+            && !moves.isMoving
             && !isGateClosed
         let interval: Duration =
-            progress.isRefused || hasJustMoved
+            progress.isRefused || moves.holdsClients
             ? Self.roundIntervals.refused : isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise
         let isDue: Bool = progress.lastRound.map { now - $0 >= interval } ?? true || host.state.equalVoters != nil
-        guard !progress.isAsking, isDue || (wantsPromotion && !progress.isUnheard && move == nil) else { return }
+        guard !progress.isAsking, isDue || (wantsPromotion && !progress.isUnheard && !moves.isMoving) else { return }
         progress.isAsking = true
         // A learner whose log is still empty knows no members, and a listed member may be in another cluster.
         let more: [ListedMember] = listed.filter { one in
             one.name != flags.local.name && (hasNeverAsked || !membership.members.contains { one.sharesURL(with: $0.peerURLs) })
         }
         let (wasRefused, equalVoters): (Bool, Set<MemberID>?) = (exchange(&progress.isRefused, with: false), host.state.equalVoters.take())
-        joins.askMembers(and: more) { [self] host, round in
+        joins.askMembers(and: more + moves.targets) { [self] host, round in
             IdentityWatch(files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
             gates.review(round)
-            saveFlags()
+            moves.review(round)
+            moves.save(joins.doorkeeper.traits)
             act(on: round, wasRefused: wasRefused, host) { [self] in (progress.isAsking, progress.lastRound) = (false, self.host?.now) }
         }
     }
@@ -234,7 +212,7 @@ package final class MembershipKeeper {
         // After the loss of a disk, the restart of a voter with other flags would cost the quorum.
         if member.isAuthEnabled, !flags.trustsPeers, !exchange(&progress.hasWarnedOfDoor, with: true) { host.report(.admitsNobody) }
         if member.membership.local?.isStarted == true { tidyUp(host) }
-        if move != nil, member.membership.local != nil { return seekMove(round, host, done) }
+        if moves.isMoving, member.membership.local != nil { return moves.seek(round, host, done) }
         if member.membership.local?.isLearner == false { done() } else { seekPromotion(round, host, done) }
     }
 
@@ -258,60 +236,12 @@ package final class MembershipKeeper {
         return true
     }
 
-    private func admittingVoters(_ round: StandingRound, of cluster: ClusterIdentity) -> [ListedMember] {
-        round.answers.filter { $0.value.cluster.map { $0.admits && $0.identity.fits(cluster) } == true }
-            .sorted { ($0.value.number, $0.key.label) < ($1.value.number, $1.key.label) }.map(\.key)
-    }
-
-    private func seekMove(_ round: StandingRound, _ host: any TaskHost, _ done: @escaping () -> Void) {
-        let membership: Membership = host.state.membership
-        if membership.local.map({ flags.local.hasSameURLs(as: $0.peerURLs) }) == true { return finishMove(host, done) }
-        // Only another voter's call shows that the others reach the new address.
-        let isOnlyVoter: Bool = membership.voters.map(\.id) == [host.localID]
-        let voters: [ListedMember] =
-            isOnlyVoter
-            ? [flags.local] : admittingVoters(round, of: host.state.identity).filter { round.answers[$0]?.number != host.localID }
-        guard !voters.isEmpty else {
-            waitToMove(Self.noVoter)
-            return done()
-        }
-        let voter: ListedMember = voters[progress.requests % voters.count]
-        progress.requests += 1
-        host.send(JoinRequest(.move, asker: flags.local, number: host.localID, token: flags.token, traits: flags.traits), to: voter) {
-            [self] answer in
-            guard let host = self.host, !host.isStopping else { return }
-            switch answer {
-            case .granted: return finishMove(host, done)
-            case .refused(let reason): waitToMove("\(voter.label) \(reason)")
-            case .removed: break
-            case nil: waitToMove("waiting for an answer from \(voter.label), which may run an earlier release")
-            }
-            done()
-        }
-    }
-
-    private func finishMove(_ host: any TaskHost, _ done: @escaping () -> Void) {
-        host.catchUp { [self] error in
-            defer { done() }
-            guard error == nil, let host = self.host, let own = host.state.membership.local, flags.local.hasSameURLs(as: own.peerURLs)
-            else { return }
-            move = nil
-            saveFlags()
-            host.report(.moved(to: own.peerURLs))
-            checkOpen()
-        }
-    }
-
-    private func waitToMove(_ reason: String) { report(.waitsToMove(reason: reason), once: "move: " + reason) }
-
-    private static let noVoter: String = "no voter answers that runs with --initial-cluster-state=auto or join"
-
     private func seekPromotion(_ round: StandingRound, _ host: any TaskHost, _ done: @escaping () -> Void) {
         let (member, cluster): (MemberState, ClusterIdentity) = (host.state, host.state.identity)
-        let voters: [ListedMember] = admittingVoters(round, of: cluster)
+        let voters: [ListedMember] = round.admittingVoters(of: cluster, besides: host.localID)
         progress.isUnheard = voters.isEmpty
         guard !voters.isEmpty else {
-            if !flags.isReadReplica { waitForPromotion(Self.noVoter) }
+            if !flags.isReadReplica { waitForPromotion(StandingRound.noVoter) }
             return done()
         }
         // A voter that lags may only seem to have removed this learner. It answers a request after a read index.

@@ -14,6 +14,13 @@ package struct StandingRound: Sendable {
 
     package init() {}
 
+    static let noVoter: String = "no voter answers that runs with --initial-cluster-state=auto or join"
+
+    func admittingVoters(of cluster: ClusterIdentity, besides own: MemberID) -> [ListedMember] {
+        answers.filter { $0.value.number != own && $0.value.cluster.map { $0.admits && $0.identity.fits(cluster) } == true }
+            .sorted { ($0.value.number, $0.key.label) < ($1.value.number, $1.key.label) }.map(\.key)
+    }
+
     /// `reason`, and why these members gave no answer.
     func adding(failuresOf members: [ListedMember], to reason: String) -> String {
         let texts: [String] = members.compactMap { member in failures[member].map { "\(member.name): \($0)" } }

@@ -220,7 +220,7 @@ struct ConfigurationReader {
                 log(
                     .warn,
                     "unrecognized environment variable",
-                    [.string("environment-variable", "\(key)=\(variables[key] ?? "")")]
+                    [.string("environment-variable", "\(key)=\(key.hasSuffix("PASSWORD") ? "(hidden)" : variables[key] ?? "")")]
                 )
             }
         }

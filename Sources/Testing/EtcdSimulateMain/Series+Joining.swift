@@ -17,6 +17,7 @@ extension Series {
             Series("a voter with a damaged log that a recovery has removed joins again once its directory is deleted") { findings in
                 for seed: UInt64 in [600_340_595, 700_000_705] { findings.run(JoiningPlan.random.settings(seed: seed)) }
             },
+            Series("an operator's mistakes mix no clusters, and lose no last copy", mistakes),
             Series("a database whose creation was interrupted counts as none") { $0.run(JoiningPlan.random.settings(seed: 700)) },
         ]
     }
@@ -45,6 +46,26 @@ extension Series {
         findings.expect("removals of former selves", \.removals, in: runs, atLeast: 48)
         findings.expect("logs that were set aside", \.logsSetAside, in: runs, atLeast: 8)
         findings.expect("lost sectors of logs", \.lostLogSectors, in: runs, atLeast: 8)
+    }
+
+    private static func mistakes(_ findings: inout Findings) {
+        let runs: [SimulationCounts] = (UInt64(1)...48).map { findings.run(JoiningPlan.mistakes.settings(seed: $0)) }
+        findings.expect("restores and recoveries", \.restores, in: runs, atLeast: 144)
+        findings.expect("moves", \.moves, in: runs, atLeast: 24)
+        findings.expect("reports of two clusters", \.splitsReported, in: runs, atLeast: 48)
+        findings.expect("refused starts", \.refusedStarts, in: runs, atLeast: 8)
+        let bugs: [(PlantedBug, String)] = [
+            (.ignoreOrigins, "equal data"), (.overlookOtherCluster, "two clusters"), (.giveWayToOtherCluster, "last copy"),
+            (.restoreWithoutGate, "gate"), (.forgetRootPassword, "gate"),
+        ]
+        for (bug, checker) in bugs {
+            let isFound: Bool = (UInt64(1)...48).contains { seed in
+                var settings: SimulationSettings = JoiningPlan.mistakes.settings(seed: seed)
+                settings.bug = bug
+                return Simulation(settings).run().violation?.checker == checker
+            }
+            findings.expect(isFound, "the checker \"\(checker)\" does not find \(bug)")
+        }
     }
 
     private static func harm(_ findings: inout Findings) {

@@ -47,6 +47,7 @@ def test_a_new_cluster_is_never_open_and_the_flag_does_nothing_afterwards(tmp_pa
         first, _, third = cluster.members
         # The founder hears that another member has the flag.
         third.extra.append(password_flag(tmp_path))
+        first.environment["ETCD_INITIAL_ROOT_PASSWORD"] = "secret"
         with stranger(*cluster.members) as served:
             start(*cluster.members)
             wait_for(lambda: all(logs_in(member) for member in cluster.members), 90)

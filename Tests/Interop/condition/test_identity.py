@@ -237,3 +237,14 @@ def test_a_wrong_address_leads_into_no_other_cluster(tmp_path):
         start(member)
         waits(member, 'answers with the name "m0"')
         assert len(call(other, "cluster/member/list")["members"]) == 1
+
+
+def test_a_removal_is_heard_from_members_of_go_etcd(tmp_path):
+    with Cluster(tmp_path, ("go", "go", "ours")) as cluster:
+        first, _, ours = cluster.members
+        number = cluster.id(ours)
+        ours.stop()
+        retry(lambda: cluster.attempt("member not found", "member", "remove", f"{number:x}", member=first))
+        ours.state = "auto"
+        start(ours)
+        waits(ours, "was removed according to", first.peer_url)

@@ -52,6 +52,16 @@ def test_the_only_member_moves_but_an_old_flag_undoes_no_update(tmp_path):
         wait_for(lambda: "peer-url-differs" not in findings(member))
 
 
+def test_no_command_leads_to_an_address_at_which_the_member_does_not_listen(tmp_path):
+    with listed(tmp_path, 1) as cluster:
+        member = cluster.members[0].start()
+        member.stop()
+        member.extra.append(f"--initial-advertise-peer-urls=http://127.0.0.1:{harness.free_port()}")
+        wait_remedy(member.start(), "check again")
+        assert "check --listen-peer-urls" in member.log() and "member update" not in member.log()
+        assert addresses(member) == [member.peer_url]
+
+
 def test_members_that_have_moved_at_once_name_the_way(tmp_path):
     with running(tmp_path) as cluster:
         old = [(member.peer, member.initial, member.peer_url) for member in cluster.members]

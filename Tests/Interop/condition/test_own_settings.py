@@ -62,9 +62,7 @@ def test_only_the_member_with_the_newest_backup_names_a_restore(tmp_path):
         for member in (first, second):
             assert "etcdutl" not in waits(member, f"{third.peer_url} has the newest backup")
         command = waits(third, "etcdutl").split("`")[1]
-        third.stop()
         finish(paste(command, third))
-        start(third)
         whole(cluster)
         wait_served(*cluster.members)
 
@@ -77,7 +75,7 @@ def test_a_restore_on_every_machine_opens_only_one_cluster(tmp_path):
         succeed("snapshot", "restore", settings(first))
         start(first, third)
         for member in (first, third):
-            waits(member, "when it has 2 voters", "lists only itself")
+            assert "moved away" not in waits(member, "when it has 2 voters", "which cluster your clients need")
         lose_disk(first)
         start(first, second)
         whole(cluster)
@@ -101,7 +99,7 @@ def test_a_lost_majority_takes_one_command_and_the_starts(tmp_path):
         assert "revisions go back" not in succeed("recover", settings(second), "--bump-revision=1000", "--mark-compacted")
         assert (second.directory / "member.aside.1/snap/db").exists() and list((tmp_path / "log/.aside.1").glob("*.wal"))
         start(second)
-        waits(second, "the restored cluster")
+        waits(second, "the restored cluster", "lists only itself")
         # The others are gone for good, and new ones come later.
         second.kill()
         second.initial = f"{second.name}={second.peer_url}"
@@ -138,7 +136,7 @@ def test_without_auto_every_listed_member_is_restored(tmp_path):
         first.stop()
         assert "Nothing was written" in tool("etcdutl", "recover", settings(first)).stderr
         assert "no --backup-to" in tool("etcdutl", "snapshot", "restore", settings(first)).stderr
-        assert "not empty" in tool("etcdutl", "snapshot", "restore", snapshot, settings(first)).stderr
+        assert "Stop the member, and move" in tool("etcdutl", "snapshot", "restore", snapshot, settings(first)).stderr
         for member in cluster.members:
             lose_disk(member)
             assert "on every other listed machine" in succeed("snapshot", "restore", snapshot, settings(member))

@@ -8,7 +8,8 @@ import EtcdSimulatedDisk
 import Testing
 
 @Suite struct CheckedNoteTests {
-    private let (disk, directory) = (SimulatedDisk(seed: 1), DataDirectory("d"))
+    private let disk = SimulatedDisk(seed: 1)
+    private let directory = DataDirectory("d")
 
     init() throws { for path in [directory.path, directory.member] { try disk.createDirectory(path, mode: 0o700) } }
 

@@ -21,9 +21,15 @@ extension MemberState {
             !ListedMember(name: settings.name, peerURLs: urls).sharesURL(with: own.peerURLs)
         else { return nil }
         let (stored, given): (String, String) = (own.peerURLs.joined(separator: ","), urls.joined(separator: ","))
+        var circumstances: Circumstances = Circumstances(
+            name: settings.name, id: own.id, peerURLs: urls, others: raftStatus.lead == 0 ? .tooFew : .unknown)
+        circumstances.isUnreachable = isUnreachable
+        let obstacle: String? = isUnreachable ? "it does not answer there, so check --listen-peer-urls" : moveObstacle
         return Finding(
-            .peerURLDiffers, cause: "the cluster calls it at \(stored), but its --initial-advertise-peer-urls is \(given)",
-            Circumstances(name: settings.name, id: own.id, peerURLs: urls, others: raftStatus.lead == 0 ? .tooFew : .unknown))
+            .peerURLDiffers,
+            cause: "the cluster calls it at \(stored), but its --initial-advertise-peer-urls is \(given)"
+                + (obstacle.map { "; \($0)" } ?? ""),
+            circumstances)
     }
 
     private var readiness: Readiness {

@@ -219,7 +219,7 @@ package struct ClusterSearch: Sendable {
             return ". Restore nothing on this machine: \(newest.label) has the newest backup, and names the command"
         }
         return
-            ". This member has the newest backup: stop it, run `\(command)` on this machine only, and start it again. The others then join"
+            ". This member has the newest backup: run `\(command)` on this machine only. The member then starts, and the others join"
     }
 
     private func misnaming(_ answers: [ListedMember: Standing]) -> String? {

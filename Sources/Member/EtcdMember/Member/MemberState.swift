@@ -66,6 +66,9 @@ package final class MemberState {
     package var otherCluster: Finding?
     /// Nil without `auto`. etcd ignores the flag after the first start, so many such members do not get it.
     package var advertisedPeerURLs: [String]?
+    /// Whether the member does not reach itself at those, and why the cluster has not taken them when it asked.
+    package var isUnreachable: Bool = false
+    package var moveObstacle: String?
     /// While the origin is unknown, the other voters with equal data after each comparison. Whoever uses them takes them.
     package var equalVoters: Set<MemberID>?
     /// The other members that are connected, and since when.

@@ -87,6 +87,11 @@ package struct MemberFiles: Sendable {
 
     private var hasLog: Bool { get throws(FileError) { try WALDirectory.holdsLog(files, directory.wal) } }
 
+    /// Whether a directory without data has got a restore's, and the restore has ended.
+    package var isRestored: Bool {
+        get throws(FileError) { try hasLog ? !files.exists(join(directory.path, DataDirectory.stagingName)) : false }
+    }
+
     /// A database that cannot be read may have applied something, unless a crash has interrupted its creation.
     private var hasUsedDatabase: Bool {
         get throws(FileError) {

@@ -47,11 +47,15 @@ extension Simulation {
 
     func damageBranch() throws(Violation) {
         let (member, path): (SimulatedMember, String) = (members[1], SimulatedMember.directory.database)
-        try run(until: now + .milliseconds(3000))
-        let file: [UInt8] = (try? member.disk.contents(of: path).array) ?? []
+        var (file, branches): ([UInt8], [Int]) = ([], [])
         func number(at offset: Int) -> Int { Int(file[offset]) | Int(file[offset + 1]) << 8 }
-        // A page has its type at offset 8, and its number of elements at 10. Each element has 16 bytes, and begins with its key's distance.
-        let branches: [Int] = stride(from: 0, to: file.count, by: Self.pageBytes).filter { number(at: $0 + 8) == 1 }
+        while branches.isEmpty, now < faultsEnd {
+            try run(until: now + .milliseconds(3000))
+            file = (try? member.disk.contents(of: path).array) ?? []
+            // A page has its type at offset 8, and its number of elements at 10. Each element has 16 bytes, and begins with the
+            // distance to its key.
+            branches = stride(from: 0, to: file.count, by: Self.pageBytes).filter { number(at: $0 + 8) == 1 }
+        }
         try require("the database has a branch page", !branches.isEmpty)
         noteDamage(of: member)
         for page in branches {

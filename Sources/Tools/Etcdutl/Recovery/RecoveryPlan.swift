@@ -187,7 +187,9 @@ struct RecoveryPlan {
             lines.append("kept, but perhaps never acknowledged: the last \(unconfirmed) entries")
         }
         if hasMajority {
-            lines.append("lost: nothing. These members are a majority: starting them is enough, and no new cluster is needed")
+            lines.append(
+                "lost: nothing. These members are a majority: starting them is enough, and no new cluster is needed, "
+                    + "unless their addresses are gone")
         } else if !mayLoseWrites {
             lines.append("lost: nothing that was acknowledged, because each majority has a survivor")
         } else {

@@ -95,6 +95,10 @@ struct SnapshotRestore {
             "path": .text(source), "wal-dir": .text(dataDirectory.wal), "data-dir": .text(dataDirectory.path),
             "snap-dir": .text(dataDirectory.snapshots), "initial-memory-map-size": .number(Int64(mapBytes)),
         ]
+        if site.settings != nil, !replacesMember, let obstacle {
+            throw failure(
+                "\(obstacle)\nStop the member, and move its data directory and any --wal-dir away. Keep them until the restore is checked")
+        }
         try exitOnError {
             try NewDataDirectory.build(dataDirectory, replacesMember: replacesMember) { new in
                 ConsoleLog.info("restoring snapshot", fields)
