@@ -6,8 +6,7 @@ from pathlib import Path
 
 import harness
 from cluster import retry
-from support.members import RIGHT, wait_served
-from test_auto import listed, start, whole
+from support.members import RIGHT, automatic, wait_served
 
 
 def tool(name, *words):
@@ -22,7 +21,7 @@ def save(member, path):
 
 def refusal(member):
     """The last line of a start that fails."""
-    start(member)
+    member.start(wait=False)
     assert member.process.wait(60) != 0
     return member.log().splitlines()[-1]
 
@@ -30,9 +29,7 @@ def refusal(member):
 @contextlib.contextmanager
 def running(folder):
     """Three voters with `auto` that have the key."""
-    with listed(folder) as cluster:
-        start(*cluster.members)
-        whole(cluster)
+    with automatic(folder) as cluster:
         retry(lambda: cluster.members[0].put("k", RIGHT))
         wait_served(*cluster.members)
         yield cluster

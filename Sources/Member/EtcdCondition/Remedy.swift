@@ -166,11 +166,11 @@ extension Remedy.Action {
             "If an address is wrong, correct it. Otherwise find out which cluster your clients need, and stop the members of the other. "
                 + "Keep their data, which may have writes of their own (\(Self.twoClusters))"
         case .updateMember:
-            "If this member has not moved, correct its flag. Otherwise make sure that the others reach it there, change --initial-cluster on "
-                + "all machines, and tell the cluster"
+            "If this member has not moved, correct its flag. Otherwise make sure that the others reach it there, change "
+                + "--initial-cluster on all machines, and tell the cluster"
         case .moveOneAtATime:
-            "If a majority has moved at once, start all members at their old addresses, and move one at a time. If only this one has, start "
-                + "the others. If the old addresses are gone, make a new cluster with `etcdutl recover` (\(Self.lostMajority))"
+            "If a majority has moved at once, start all members at their old addresses, and move one at a time. If only this one has, "
+                + "start the others. If the old addresses are gone, make a new cluster with `etcdutl recover` (\(Self.lostMajority))"
         case .compareMembers: "Add and remove no member, and compare the list of members at each endpoint (\(Finding.manual))"
         case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
         case .compareLeases:

@@ -1,6 +1,6 @@
 // What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, runs its watches, asks for its
-// promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, and looks for members in another
-// cluster.
+// promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, and looks for members in
+// another cluster.
 
 import EtcdBBolt
 import EtcdBase
@@ -153,8 +153,7 @@ package final class MembershipKeeper {
         let wantsPromotion: Bool = membership.isLocalLearner && membership.local?.isStarted == true && !flags.isReadReplica
         let isSettled: Bool =
             host.state.raftStatus.lead != 0 && isVoter && progress.roundsWithoutLeader == 0 && host.state.otherCluster == nil
-            && !moves.isMoving
-            && !isGateClosed
+            && !moves.isMoving && !isGateClosed
         let interval: Duration =
             progress.isRefused || moves.holdsClients
             ? Self.roundIntervals.refused : isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise

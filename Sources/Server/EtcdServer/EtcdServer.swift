@@ -133,7 +133,12 @@ package final class EtcdServer {
             member.findingMonitor = FindingMonitor(member, certificates)
             member.findingMonitor?.run()
             member.schedule.every(FindingMonitor.interval) { member.findingMonitor?.run() }
-            member.whenReady = { keeper.afterGate { ready.signal() } }
+            member.whenReady = { [weak member] in
+                keeper.afterGate { [weak member] in
+                    member?.warnOfUnusedPassword()
+                    ready.signal()
+                }
+            }
             return NIOLoopBound(member, eventLoop: loop)
         }.wait()
         if isInitialized, joined == nil, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially() }

@@ -30,15 +30,18 @@ extension MemberHost: TaskHost {
         schedule.every(TimeAmount(MembershipKeeper.interval)) { [weak keeper] in keeper?.tick() }
         guard let waiting else { return keeper }
         if keeper.isGateClosed { waiting.takeClientPorts() }
-        if flags.rootPassword != nil, !keeper.isGateClosed, !state.isAuthEnabled {
-            logger.warn("--initial-root-password-file has no effect on a cluster that has opened, and authentication is not enabled")
-        }
         if configuration.clientsMayUsePeerPort {
             logger.warn(
                 "clients' certificates open the peer port, where they could join the cluster; use another --peer-trusted-ca-file, or set "
                     + "--peer-cert-allowed-cn")
         }
         return keeper
+    }
+
+    /// To be called when the member begins to serve clients.
+    func warnOfUnusedPassword() {
+        if configuration.cluster.rootPasswordFile.isEmpty || state.isAuthEnabled { return }
+        logger.warn("--initial-root-password-file has no effect on a cluster that has opened, and authentication is not enabled")
     }
 
     func standings(of members: [ListedMember], _ done: @escaping (StandingRound) -> Void) { joinClient?.standings(of: members, done) }

@@ -435,7 +435,7 @@ enum ReplaceCommand {
                 }
                 break
             } catch {
-                // A member with --initial-cluster-state=auto takes the learner's place under an ID of its own, and asks for its vote itself.
+                // A member with `auto` takes the learner's place under an ID of its own, and asks for its vote itself.
                 if error.message == EtcdError.memberNotLearner.message { break }
                 if error.message == EtcdError.memberNotFound.message, try await hasSuccessor(new, context) { return }
                 guard error.message == EtcdError.learnerNotReady.message else { throw failed(error) }

@@ -87,7 +87,8 @@ struct NewDataDirectory {
         failure("data-dir \"\(target.path)\" not empty or could not be read")
     }
 
-    /// Accepts what file systems put into the root of a volume, an unfinished restore, data that were set aside, and the directory for a separate log.
+    /// Accepts what file systems put into the root of a volume, an unfinished restore, data that were set aside, and the directory for
+    /// a separate log.
     private func checkDataDirectory() throws(CommandExit) {
         func isAccepted(_ name: String) -> Bool {
             if name == DataDirectory.stagingName { return isPlainDirectory(staged.path) }

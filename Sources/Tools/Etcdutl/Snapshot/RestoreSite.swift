@@ -133,7 +133,8 @@ struct RestoreSite {
             return start + "Start it. Read replicas join again when you have moved their data directories away.\n"
         case .automatic(let others):
             let opening: String? = gate.map {
-                "The cluster serves clients when it has \($0.voters) voters, so \($0.voters - 1) of \(others.joined(separator: ", ")) must join.\n"
+                "The cluster serves clients when it has \($0.voters) voters, so "
+                    + "\($0.voters - 1) of \(others.joined(separator: ", ")) must join.\n"
             }
             return start + "Unless a majority of the old cluster still serves:\n  Start it with its usual settings.\n" + joining
                 + (opening ?? "")
