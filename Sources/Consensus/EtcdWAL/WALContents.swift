@@ -17,6 +17,8 @@ package struct WALContents: Sendable {
     /// The entries after the snapshot, without gaps. If the log has several records for an index, this has the last
     /// one. The leader may still replace entries beyond `hardState.commit`.
     package fileprivate(set) var entries: [Entry] = []
+    /// Entries up to this index may lack their data, see `EntryRetention`; nil if all are whole.
+    package fileprivate(set) var lastFreed: LogIndex?
     /// Every snapshot record from which the log can be read, in order.
     package fileprivate(set) var snapshots: [WALSnapshot] = []
     /// The unfinished write found at the log's end, if any. If the log was opened for append, this write has been cut
@@ -45,9 +47,11 @@ package struct WALContents: Sendable {
     /// - Parameter wantsRecord: whether the log must have a record of the snapshot `start`.
     /// - Parameter checksummed: the index of the entry for `entryChecksum`.
     init(
-        _ segments: [OpenSegment], from start: WALSnapshot?, wantsRecord: Bool = true, checksummed: LogIndex? = nil
+        _ segments: [OpenSegment], from start: WALSnapshot?, wantsRecord: Bool = true, checksummed: LogIndex? = nil,
+        retention: EntryRetention? = nil
     ) throws(WALError) {
         var builder = WALContentsBuilder(start: start, wantsRecord: wantsRecord, checksummed: checksummed)
+        builder.window = retention.map(RetentionWindow.init)
         var reader = try WALReader(segments)
         reading: while true {
             let (checksum, lastIndex) = (reader.checksum.value, builder.contents.lastIndex)
@@ -71,6 +75,8 @@ package struct WALContents: Sendable {
         // When a leader's snapshot replaces a follower's uncommitted entries, the entries stay in the log's file. They
         // are outdated if their term is lower than that of the snapshot.
         if let start, let first = builder.contents.entries.first, first.term < start.term { builder.contents.entries = [] }
+        builder.freeEntries()
+        builder.contents.lastFreed = builder.contents.entries.prefix(builder.window?.lower ?? 0).last?.index
         builder.contents.checksum = reader.checksum.value
         self = builder.contents
     }
@@ -147,6 +153,7 @@ private struct WALContentsBuilder {
     let checksummed: LogIndex?
     var contents = WALContents()
     var foundStart = false
+    var window: RetentionWindow?
     private var hasMetadata = false
 
     init(start: WALSnapshot?, wantsRecord: Bool, checksummed: LogIndex?) {
@@ -203,11 +210,14 @@ private struct WALContentsBuilder {
             )
         }
         contents.entries.removeLast(contents.entries.count - Int(slot))
+        freeEntries()
         if let previous = contents.entries.last, previous.term > entry.term {
             throw .damage(.implausible("entry \(entry.index) of term \(entry.term) after one of term \(previous.term)"))
         }
         contents.entries.append(entry)
     }
+
+    mutating func freeEntries() { window?.advance(&contents.entries, commit: contents.hardState.commit) }
 
     private mutating func addHardState(_ state: HardState, _ data: Bytes) throws(Fault) {
         guard state.term > 0, state.term >= contents.hardState.term, hasOnlyVarints(data) else {

@@ -72,13 +72,14 @@ extension WriteAheadLog {
         _ directory: String,
         at snapshot: WALSnapshot,
         options: Options = Options(),
-        keepsCopy: Bool = false
+        keepsCopy: Bool = false,
+        retention: EntryRetention? = nil
     ) throws(WALError) -> WriteAheadLog {
         let listing = try WALDirectory(fileSystem, directory)
         let segments = try listing.open(try listing.segments(from: snapshot.index), in: fileSystem, writing: true)
         guard let tail = segments.last else { preconditionFailure("no segment was wanted") }
         do throws(WALError) {
-            var contents = try WALContents(segments, from: snapshot)
+            var contents = try WALContents(segments, from: snapshot, retention: retention)
             try mapFileError { () throws(FileError) in
                 if contents.tornTail != nil || keepsCopy { contents.brokenCopy = try WALRepair.copyBroken(tail, in: fileSystem) }
                 // No copy is made before this, because it would fail if a received database has filled the disk.
@@ -118,10 +119,11 @@ extension WriteAheadLog {
     package static func read(
         _ fileSystem: any FileSystem,
         _ directory: String,
-        at snapshot: WALSnapshot
+        at snapshot: WALSnapshot,
+        retention: EntryRetention? = nil
     ) throws(WALError) -> WALContents {
         let listing = try WALDirectory(fileSystem, directory)
-        return try read(fileSystem, listing, try listing.segments(from: snapshot.index), from: snapshot)
+        return try read(fileSystem, listing, try listing.segments(from: snapshot.index), from: snapshot, retention: retention)
     }
 
     /// Reads a whole log except its entries, without locking or changing it. A restart uses this to choose the snapshot
@@ -175,12 +177,13 @@ extension WriteAheadLog {
         _ names: ArraySlice<WALFileName>,
         from start: WALSnapshot?,
         wantsRecord: Bool = true,
-        checksummed: LogIndex? = nil
+        checksummed: LogIndex? = nil,
+        retention: EntryRetention? = nil
     ) throws(WALError) -> WALContents {
         let segments = try listing.open(names, in: fileSystem, writing: false)
         defer {
             for segment in segments { segment.file.close() }
         }
-        return try WALContents(segments, from: start, wantsRecord: wantsRecord, checksummed: checksummed)
+        return try WALContents(segments, from: start, wantsRecord: wantsRecord, checksummed: checksummed, retention: retention)
     }
 }

@@ -158,6 +158,11 @@ package struct MembershipHistory {
         }
     }
 
+    /// Whether this history or `V2Keys` reads the data of the entry.
+    package static func reads(_ entry: Entry) -> Bool {
+        entry.type != .normal || legacyMembershipChange(entry) != nil || attributeChange(entry) != .unrelated
+    }
+
     static func attributeChange(_ entry: Entry) -> V2MembershipChange {
         guard let request = try? InternalRaftRequest(decoding: entry.data) else {
             return legacyMembershipChange(entry) ?? .unrelated

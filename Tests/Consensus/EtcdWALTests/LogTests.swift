@@ -44,6 +44,33 @@ import Testing
         #expect(LogModel(try WriteAheadLog.read(disk, "member/wal", at: origin)) == LogModel(saved))
     }
 
+    @Test(arguments: UInt64(1)...40) func onlyOldAppliedEntriesLoseTheirData(seed: UInt64) throws {
+        var log = try WriteAheadLog.create(disk, "wal", metadata: "meta", options: small)
+        var random = SeededRandom(seed: seed)
+        var (last, commit, term): (LogIndex, LogIndex, Term) = (0, 0, 1)
+        for _ in 0..<80 {
+            if Int.random(in: 0..<8, using: &random) == 0 { (last, term) = (.random(in: commit...last, using: &random), term + 1) }
+            last += 1
+            if Bool.random(using: &random) { commit = .random(in: commit...last, using: &random) }
+            let data = text(max(0, Int.random(in: -30..<60, using: &random)), &random)
+            try log.save([entry(last, term: term, data)], HardState(term: term, commit: commit))
+        }
+        try log.close()
+        let (applied, countMax) = (LogIndex.random(in: last / 2...last, using: &random), UInt64.random(in: 0...12, using: &random))
+        let retention = EntryRetention(applied: applied, countMax: countMax, bytesMax: 100) { $0.index % 7 == 0 }
+        let whole = try WriteAheadLog.read(disk, "wal", at: origin).entries
+        let found = try WriteAheadLog.read(disk, "wal", at: origin, retention: retention)
+
+        var kept = whole.prefix(Int(min(applied, commit)))
+        while kept.dropFirst().contains(where: { !$0.data.isEmpty }), kept.count > countMax || kept.reduce(0, { $0 + $1.data.count }) > 100
+        {
+            kept.removeFirst()
+        }
+        let freed = LogIndex(kept.startIndex)
+        #expect(freed > 0 && found.lastFreed == freed)
+        #expect(found.entries == whole.map { $0.index > freed || $0.index % 7 == 0 ? $0 : entry($0.index, term: $0.term, Bytes()) })
+    }
+
     @Test func laterEntriesReplaceEarlierOnes() throws {
         var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
         try log.save(

@@ -148,6 +148,7 @@ private final class StartedMember {
             self.log = consume log
             self.commit = consume commit
         }
+        firstLoaded = replica?.consensus.window.first
         // Raft holds no election while committed configuration changes are not applied.
         try settle()
         guard campaigns else { return }
@@ -169,6 +170,8 @@ private final class StartedMember {
         }
     }
 
+    /// The first entry that the start has left in memory.
+    private(set) var firstLoaded: LogIndex?
     var leads: Bool { replica?.consensus.status.role == .leader }
     var membership: Membership? { replica?.apply.state.membership }
     var voters: [MemberID] { membership?.voters.map(\.id) ?? [] }
@@ -617,5 +620,19 @@ struct V2KeysRestartTests {
         directory.applied = 1
         let member = try directory.start()
         #expect(member.leads && member.ignoredV2Keys == ["/dir/key"])
+    }
+
+    @Test("a start keeps only the entries that a running member does, and still learns the members from older ones")
+    func oldEntries() throws {
+        var directory = WrittenDirectory()
+        directory.logAddition(1)
+        directory.logAddition(2, isLearner: true)
+        directory.logPromotion(2)
+        let put = InternalRaftRequest(header: RequestHeader(id: 1), body: .put(PutRequest(key: "k", value: "v"))).encoded()
+        for _ in 0..<47 { directory.append(data: put) }
+        directory.members = [WrittenDirectory.member(1), WrittenDirectory.member(2, isLearner: true)]
+        directory.applied = 40
+        let member = try directory.start()
+        #expect(member.firstLoaded == 36 && member.voters == [1, 2])
     }
 }

@@ -37,7 +37,7 @@ extension Bootstrap {
     ///   - hasChecksum: whether the key index vouches for `ahead`.
     ///   - applied: returns the members, and the last entry that they include.
     func openLog(
-        _ scanned: WALContents, at snapshot: WALSnapshot, ahead: EntryPosition?, hasChecksum: Bool = false,
+        _ scanned: WALContents, at snapshot: WALSnapshot, _ retention: EntryRetention, ahead: EntryPosition?, hasChecksum: Bool = false,
         applied: (WALContents) throws(BootstrapError) -> (members: Membership, index: LogIndex)
     ) throws(BootstrapError) -> WriteAheadLog {
         let failure: String = "failed to read WAL, cannot be repaired"
@@ -50,7 +50,7 @@ extension Bootstrap {
             try save(voteFloor)
         } else if found != nil || hasFloor {
             let contents: WALContents = try mapLogError(failure) { () throws(WALError) in
-                try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot)
+                try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot, retention: retention)
             }
             let last: Entry? = contents.entries.last
             let logEnd: EntryPosition = EntryPosition(term: last?.term ?? snapshot.term, index: last?.index ?? snapshot.index)
@@ -69,7 +69,8 @@ extension Bootstrap {
             }
         }
         let log: WriteAheadLog = try mapLogError(failure) { () throws(WALError) in
-            try WriteAheadLog.open(fileSystem, settings.walDirectory, at: snapshot, options: logOptions, keepsCopy: sign != nil)
+            try WriteAheadLog.open(
+                fileSystem, settings.walDirectory, at: snapshot, options: logOptions, keepsCopy: sign != nil, retention: retention)
         }
         // Opening has made the log durable that replaces the floor.
         if hasFloor, voteFloor == nil { try onFloor(fileSystem.remove) }

@@ -34,7 +34,7 @@ extension Bootstrap {
 
         let ahead = isAhead ? EntryPosition(term: max(meta.term, 1), index: meta.consistentIndex) : nil
         let hasChecksum = keyIndex?.sums?.stateID == committer.beginRead().stateID
-        var log = try openLog(scanned, at: snapshot, ahead: ahead, hasChecksum: hasChecksum) {
+        var log = try openLog(scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum) {
             [reader = committer.beginRead()] (contents) throws(BootstrapError) in
             (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
         }
@@ -75,7 +75,7 @@ extension Bootstrap {
                 : .restartingLocalMember(identity.memberID, identity.clusterID, commit: plan.hardState.commit))
         record(.storeRestored(revision: state.store.currentRevision))
 
-        let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
+        let raft = try startRaft(try storage(plan, without: contents.lastFreed), localID: identity.memberID, applied: plan.applied)
         if forcing, let origin = settings.forcedOrigin { try note(origin, identity) }
         try write(plan, to: &log, state.membership)
         // The databases from leaders that are left will never be installed, because Raft has forgotten their snapshots. They may
@@ -223,7 +223,7 @@ extension Bootstrap {
         _ snapshot: WALSnapshot, _ meta: StoredMeta, _ identity: LogMetadata, _ reader: ReadTransaction
     ) throws(BootstrapError) -> Bool {
         let contents = try mapLogError("failed to read WAL") { () throws(WALError) in
-            try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot)
+            try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot, retention: .membersOnly)
         }
         return try members(snapshot, contents, meta, identity, reader).voters.map(\.id) == [identity.memberID]
     }
@@ -265,7 +265,7 @@ extension Bootstrap {
         let version = rows.clusterVersion.flatMap { SemanticVersion($0.description) }
         if let version, version >= SemanticVersion(3, 6) { return }
         let contents = try mapLogError("failed to read WAL") { () throws(WALError) in
-            try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot)
+            try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot, retention: .membersOnly)
         }
         var keys = V2Keys(tree: snapshots.tree(at: snapshot))
         // Entries count even if the log does not record them as committed, because it may record that only after the client's
@@ -280,10 +280,23 @@ extension Bootstrap {
 
     // MARK: Carrying out the plan
 
-    func storage(_ plan: RestartPlan) throws(BootstrapError) -> MemoryStorage {
+    /// Keeps the entries that a running member has in memory.
+    func retention(applied: LogIndex) -> EntryRetention {
+        EntryRetention(
+            applied: applied, countMax: settings.catchUpEntries, bytesMax: settings.catchUpBytes, isNeeded: { MembershipHistory.reads($0) })
+    }
+
+    /// - Parameter lastFreed: see `WALContents.lastFreed`. Followers that need such an entry get a snapshot.
+    func storage(_ plan: RestartPlan, without lastFreed: LogIndex? = nil) throws(BootstrapError) -> MemoryStorage {
         var storage = MemoryStorage(hardState: plan.hardState, snapshot: Snapshot(metadata: plan.start))
         do throws(StorageError) {
             try storage.append(plan.entries)
+            if let lastFreed, lastFreed > plan.start.index {
+                let term: Term = try storage.term(lastFreed)
+                storage.snapshotOffer = .given(
+                    Snapshot(metadata: SnapshotMetadata(confState: plan.start.confState, index: lastFreed, term: term)))
+                try storage.compact(to: lastFreed)
+            }
         } catch {
             throw BootstrapError("the WAL's entries do not follow the snapshot at index \(plan.start.index)", damage: .log)
         }
@@ -318,6 +331,12 @@ extension Bootstrap {
             throw BootstrapError("failed to save hard state and entries: \(error)")
         }
     }
+}
+
+extension EntryRetention {
+    /// For those who read only the members and the keys of the v2 API.
+    static let membersOnly: EntryRetention = EntryRetention(
+        applied: .max, countMax: 0, bytesMax: 0, isNeeded: { MembershipHistory.reads($0) })
 }
 
 extension WALError {

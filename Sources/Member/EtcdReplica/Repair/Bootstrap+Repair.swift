@@ -33,7 +33,7 @@ extension Bootstrap {
                 "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
             throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
         }
-        var log = try openLog(scanned, at: snapshot, ahead: nil) { [members] contents in
+        var log = try openLog(scanned, at: snapshot, retention(applied: .max), ahead: nil) { [members] contents in
             var committed = members
             _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, limits)
             return (committed, contents.hardState.commit)
@@ -58,7 +58,7 @@ extension Bootstrap {
         var plan = RestartPlan(hardState: contents.hardState, entries: contents.entries, start: position, applied: last.index)
         if let voteFloor { plan.abstain(through: voteFloor.term, identity.memberID) }
         record(.restartingLocalMember(identity.memberID, identity.clusterID, commit: plan.hardState.commit))
-        let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
+        let raft = try startRaft(try storage(plan, without: contents.lastFreed), localID: identity.memberID, applied: plan.applied)
         try write(plan, to: &log, members)
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
@@ -72,7 +72,7 @@ extension Bootstrap {
     /// Whether the log shows that the cluster has no other member.
     private func isAlone(_ snapshot: WALSnapshot?, _ identity: LogMetadata) -> Bool {
         guard let snapshot, let members = snapshot.confState, members.voters + members.learners == [identity.memberID],
-            let later = try? WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot)
+            let later = try? WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot, retention: .membersOnly)
         else { return false }
         return later.entries.allSatisfy { $0.type == .normal }
     }
