@@ -97,7 +97,8 @@ def test_range_stream_returns_all_keys_in_parts(channel):
             assert {number for number, _ in response} == {2}
         last = dict_of(responses[-1])
         assert last[4] == 3000 and (3 in last) == (limit == 25) and 1 in last
-        assert len([pair for number, pair in responses[0] if number == 2]) == 10
+        # A small result has one part.
+        assert len([pair for number, pair in responses[0] if number == 2]) == (25 if limit == 25 else 10)
     stream = channel.unary_stream("/etcdserverpb.KV/RangeStream")
     code, text = refused(lambda: list(stream(field(1, b"a") + field(5, 2))))
     assert (code, text) == (grpc.StatusCode.UNIMPLEMENTED, "RangeStream does not support custom sort orders")
@@ -266,14 +267,20 @@ def test_undecodable_messages_are_refused(channel):
 
 
 def test_a_negative_limit_is_ignored(channel):
-    """A stream with a negative limit returns all keys in one message."""
     for number in range(30):
         put(channel, b"n%02d" % number)
-    stream = channel.unary_stream("/etcdserverpb.KV/RangeStream")
-    everything = field(1, b"n") + field(2, b"o")
-    assert len(list(stream(everything, timeout=10))) == 2
-    (piece,) = stream(everything + varint(3 << 3) + varint((1 << 64) - 1), timeout=10)
+    request = field(1, b"n") + field(2, b"o") + varint(3 << 3) + varint((1 << 64) - 1)
+    (piece,) = channel.unary_stream("/etcdserverpb.KV/RangeStream")(request, timeout=10)
     assert len([number for number, _ in fields(fields(piece)[0][1]) if number == 2]) == 30
+
+
+def test_a_stream_with_a_sort_target_has_each_key_once(channel):
+    keys = [b"s%03d" % (number * 37 % 200) for number in range(200)]
+    for key in keys:
+        put(channel, key, b"x" * 10_000)
+    by_modification = field(1, b"s") + field(2, b"t") + field(6, 3)
+    pieces = channel.unary_stream("/etcdserverpb.KV/RangeStream")(by_modification, timeout=10)
+    assert [dict_of(fields(pair))[1] for piece in pieces for number, pair in fields(fields(piece)[0][1]) if number == 2] == keys
 
 
 def test_move_leader_and_status_responses_match_go(member, channel):

@@ -163,6 +163,25 @@ struct RetryTests {
         #expect(exchanges.value == 2)
     }
 
+    @Test(
+        "a stream that fails after a response begins again at another member, if its responses can be discarded", arguments: [true, false])
+    func restartedStream(discards: Bool) async throws {
+        let calls = SharedCounter(), counts = Slot<[Int64]>()
+        let script = Script.stream(.rangeStream) { _, send in
+            let call = calls.increment()
+            try await send(.with { $0.rangeResponse.count = Int64(call) })
+            if call == 1 { throw EtcdError(code: .unavailable, message: "a row is damaged") }
+        }
+        let (first, second) = (try await ScriptedMember.start([script]), try await ScriptedMember.start([script]))
+        let client = try makeClient([first.endpoint, second.endpoint])
+        defer { client.close() }
+        let discard: @Sendable () -> Void = { counts.value = [] }
+        let finished: Void? = try? await client.stream(
+            .rangeStream, discard: discards ? discard : nil, send: { try await $0.write(.init()) },
+            receive: { counts.value = (counts.value ?? []) + [$0.rangeResponse.count] })
+        #expect((finished != nil) == discards && counts.value == [discards ? 2 : 1])
+    }
+
     @Test("snapshots and single renewals of leases get a new token if the old one has expired")
     func tokenOfStreams() async throws {
         let exchanges = SharedCounter(), snapshots = SharedCounter(), renewals = SharedCounter(), received = SharedCounter()

@@ -40,16 +40,19 @@ struct StreamedRangeTests {
     @Test("finished streams that the client has not read delay further streams, but no small requests")
     func finished() throws {
         let host = try host()
-        // A negative limit means no limit. The stream then has only one part.
-        let request = RangeRequest(key: "k", rangeEnd: "l", limit: -1).encoded()
+        // A sorted stream has only one part.
+        let request = RangeRequest(key: "k", rangeEnd: "l", sortTarget: .mod).encoded()
         let connection: ConnectionID = 1 << 40
         let streams = (0..<3).map { _ in host.call(.rangeStream, request, connection: connection) }
         try host.run([.clients(loop: 0, streams.map(\.event))])
         #expect(streams.allSatisfy { hasEnded($0.id, host) })
         let next = host.call(.rangeStream, request, connection: connection)
         let small = host.call(.range, RangeRequest(key: "k10").encoded(), connection: connection)
-        try host.run([.clients(loop: 0, [next.event, small.event])])
-        #expect(!hasEnded(next.id, host) && hasEnded(small.id, host))
+        let smallStreams = [RangeRequest(key: "x", rangeEnd: "y"), RangeRequest(key: "k", rangeEnd: "l", limit: 2)].map {
+            host.call(.rangeStream, $0.encoded(), connection: connection)
+        }
+        try host.run([.clients(loop: 0, [next.event, small.event] + smallStreams.map(\.event))])
+        #expect(!hasEnded(next.id, host) && hasEnded(small.id, host) && smallStreams.allSatisfy { hasEnded($0.id, host) })
         try host.run([.clients(loop: 0, streams.prefix(2).map { .closed($0.id) })])
         #expect(hasEnded(next.id, host))
     }
@@ -63,9 +66,11 @@ struct StreamedRangeTests {
         try host.run([.clients(loop: 0, streams.map(\.event))])
         #expect(!streams.contains { hasEnded($0.id, host) })
         for (id, _) in streams {
-            var bytes = 0
-            for case .message(id, let message) in host.responses { bytes += message.count }
-            try host.run([.clients(loop: 0, [.bytesRead(id, total: bytes)])])
+            for _ in 0..<4 where !hasEnded(id, host) {
+                var bytes = 0
+                for case .message(id, let message) in host.responses { bytes += message.count }
+                try host.run([.clients(loop: 0, [.bytesRead(id, total: bytes)])])
+            }
             #expect(hasEnded(id, host))
             try host.run([.clients(loop: 0, [.closed(id)])])
         }

@@ -66,6 +66,22 @@ struct ReadTests {
         }
     }
 
+    @Test("no part with several pairs exceeds the size, at any revision and with any limit", arguments: [0, -1, 150] as [Int64])
+    func sizeOfParts(limit: Int64) throws {
+        let (view, _) = try Self.view(keys: 200)
+        for revision in [0, 150] as [Int64] {
+            for keysOnly in [false, true] {
+                let request = RangeRequest(key: "k", rangeEnd: "l", limit: limit, revision: revision, keysOnly: keysOnly)
+                let (pieces, whole) = (try Self.pieces(request, view, targetSize: 150), try view.range(request))
+                #expect(pieces.allSatisfy { $0.body.count <= 150 } && pieces.count < whole.pairCount)
+                var cost = ReadCost()
+                #expect(!view.fits(request, into: whole.body.count / 2, cost: &cost))
+                #expect(view.fits(request, into: whole.body.count * 6, cost: &cost))
+                #expect(try Self.pieces(request, view, targetSize: 1).count == whole.pairCount)
+            }
+        }
+    }
+
     @Test("a stream stays at its revision while the store changes, and ends if that revision is compacted")
     func streamAtItsRevision() throws {
         let (old, model) = try Self.view(keys: 50)

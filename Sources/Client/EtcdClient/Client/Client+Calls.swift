@@ -266,18 +266,21 @@ extension Client {
 
     /// Makes a streaming call to the next member that accepts it. `send` runs again if a learner has refused the call, or if a
     /// repeatable call has failed before its first response. A watch fails with `unavailable` instead, and its caller resumes it.
-    /// - Parameter endpoint: the only member to call; nil for any.
+    /// - Parameters:
+    ///   - endpoint: the only member to call; nil for any.
+    ///   - discard: forgets the responses so far. With it, a repeatable call also begins again after its first response.
     package func stream<Request, Response>(
         _ method: RPCMethod<Request, Response>,
         at endpoint: String? = nil,
+        discard: (@Sendable () -> Void)? = nil,
         send: @escaping @Sendable (RequestWriter<Request>) async throws -> Void,
         receive: @escaping @Sendable (Response) async throws -> Void
     ) async throws(ClientError) {
         guard isIntercepted else {
-            return try await stream(method, at: endpoint, Self.metadata, send: send, receive: receive)
+            return try await stream(method, at: endpoint, Self.metadata, discard: discard, send: send, receive: receive)
         }
         try await intercepted(method.procedure) { metadata throws(ClientError) in
-            try await self.stream(method, at: endpoint, metadata, send: send, receive: receive)
+            try await self.stream(method, at: endpoint, metadata, discard: discard, send: send, receive: receive)
         }
     }
 
@@ -285,6 +288,7 @@ extension Client {
         _ method: RPCMethod<Request, Response>,
         at endpoint: String?,
         _ metadata: [String: String],
+        discard: (@Sendable () -> Void)?,
         send: @escaping @Sendable (RequestWriter<Request>) async throws -> Void,
         receive: @escaping @Sendable (Response) async throws -> Void
     ) async throws(ClientError) {
@@ -322,7 +326,8 @@ extension Client {
                 recordFailedAttempt(error, of: method.procedure, on: channel)
                 let mayPass = used == nil ? error.isUnavailable : recordFailure(error, of: channel)
                 if error.refusesToken { forgetToken(used?.token) }
-                guard mayPass, count > 1, hasResponse.value == nil, !Task.isCancelled else { throw error }
+                guard mayPass, count > 1, hasResponse.value == nil || discard != nil, !Task.isCancelled else { throw error }
+                discard?()
                 if error.stage == .notSent {
                     guard attempt < count else { throw error }
                     continue

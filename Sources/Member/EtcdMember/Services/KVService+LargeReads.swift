@@ -10,6 +10,8 @@ import EtcdMessages
 struct RangeRead {
     enum Recipient {
         case client(ReadTimes)
+        /// A streamed range with one piece.
+        case stream
         case keyQueue(KeyQueueOperation, KeyQueueOperation.AfterRead)
     }
 
@@ -42,7 +44,8 @@ extension KVService {
 
     private func finish(_ read: RangeRead, _ outcome: Result<RangeResult, MVCCError>) {
         switch read.recipient {
-        case .client where member.isOutdated(read.stamp): read.writer.finish(.authOldRevision)
+        case .client where member.isOutdated(read.stamp), .stream where member.isOutdated(read.stamp): read.writer.finish(.authOldRevision)
+        case .stream: finishStream(read.writer, with: outcome)
         case .client(let times): finish(read.request, outcome, times, read.writer)
         case .keyQueue(let operation, let next): operation.finishRead(read, outcome, then: next)
         }

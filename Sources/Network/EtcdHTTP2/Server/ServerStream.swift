@@ -41,6 +41,11 @@ package final class ServerStream {
     /// Runs when the client has read enough of the connection's responses.
     var backlogCallback: (() -> Void)?
     package private(set) var isClosed = false
+    /// Whether the response takes turns with the others on its connection.
+    private var isInterleaved: Bool = false
+
+    /// The payload of one DATA frame. A response that fits into one delays no other.
+    private static let frameBytes: Int = 16 << 10
 
     /// About how much memory a stream takes besides its queued bytes. Counted for streams that wait or whose response is unread.
     static let ownBytes = 1 << 10
@@ -161,6 +166,10 @@ package final class ServerStream {
     /// Notifies nghttp2 that there are more bytes, or that there will be no more.
     private func recordQueued() {
         guard let handler else { return }
+        if !isInterleaved, queuedBytes > Self.frameBytes {
+            isInterleaved = true
+            handler.interleave(self)
+        }
         if response.resume() { handler.resume(self) } else { handler.becomeDirty() }
     }
 

@@ -165,7 +165,7 @@ extension StoreView {
     /// much.
     private static let reservedBytesMax = 4 << 20
     /// Bytes for the tag and length of each row, and for the fields `more` and `count` at the end.
-    fileprivate static let rowOverhead = 6, responseOverhead = 16
+    static let rowOverhead = 6, responseOverhead = 16
 
     private static func capacity(for count: Int, rowsOf size: Int) -> Int {
         min(reservedBytesMax, max(size, count * (size + rowOverhead)) + responseOverhead)

@@ -1,11 +1,13 @@
 // RangeStream: one large read, split into parts that fit into a message, all at the revision of the first.
 
+import EtcdBBolt
+import EtcdBackend
 package import EtcdBase
 package import EtcdMessages
 import EtcdWireFormat
 
 package struct RangeStreamer: Sendable {
-    /// The number of keys in the first part. Later parts have twice or half as many, depending on the size of the previous one.
+    /// The number of keys in the first part. Later parts have twice as many as the one before, until they are large enough.
     private static let firstLimit: Int64 = 10
 
     private let request: RangeRequest
@@ -21,7 +23,9 @@ package struct RangeStreamer: Sendable {
     private var total: Int?
     package private(set) var isFinished = false
 
-    /// - Parameter targetSize: the approximate size of a part in bytes, from `--max-request-bytes`.
+    /// - Parameters:
+    ///   - request: must be in the order of keys.
+    ///   - targetSize: the largest size of a part with several pairs, in bytes, from `--max-request-bytes`.
     package init(_ request: RangeRequest, on view: StoreView, targetSize: Int) throws(MVCCError) {
         self.request = request
         self.targetSize = targetSize
@@ -40,8 +44,9 @@ package struct RangeStreamer: Sendable {
         var piece = request
         piece.key = nextKey
         piece.revision = revision
-        // A negative limit means no limit, and returns all pairs in one part, as in etcd.
-        piece.limit = request.limit < 0 ? request.limit : min(limit, left)
+        // A negative limit means no limit. As in etcd, the parts then do not begin small.
+        let wanted: Int64 = request.limit < 0 ? .max : min(limit, left)
+        piece.limit = max(1, try view.pairs(of: piece, upTo: wanted, fitting: targetSize, cost: &cost).count)
         let reply = try view.range(piece, head: nil, cost: &cost, countsAll: false)
         guard let response = try? RangeResponse(decoding: reply.body) else { throw .corruptRow(Revision(main: revision)) }
         sent += Int64(response.kvs.count)
@@ -51,8 +56,7 @@ package struct RangeStreamer: Sendable {
         if request.isSingle || !response.more || sent == request.limit {
             return last(RangeResponse(kvs: response.kvs, more: response.more), head)
         }
-        let size = reply.body.count
-        if size < targetSize / 2 { limit *= 2 } else if size > targetSize * 2 { limit = max(1, limit / 2) }
+        limit = max(limit, 2 * Int64(response.kvs.count))
         return RangeResult(
             body: RangeResponse(kvs: response.kvs).encoded(), revision: headerRevision, pairCount: response.kvs.count)
     }
@@ -79,4 +83,46 @@ package struct RangeStreamer: Sendable {
 
 extension RangeRequest {
     fileprivate var isSingle: Bool { rangeEnd.isEmpty }
+}
+
+extension StoreView {
+    /// Whether the whole response to a request in the order of keys has at most `bytes`, and is quickly read.
+    package func fits(_ request: RangeRequest, into bytes: Int, cost: inout ReadCost) -> Bool {
+        if request.countOnly { return true }
+        return (try? pairs(of: request, upTo: request.limit > 0 ? request.limit : .max, fitting: bytes, cost: &cost).areAll) ?? false
+    }
+
+    /// How many of the first `limit` pairs of a range fit into `bytes`. The index knows the size of most rows.
+    fileprivate func pairs(
+        of request: RangeRequest, upTo limit: Int64, fitting bytes: Int, cost: inout ReadCost
+    ) throws(MVCCError) -> (count: Int64, areAll: Bool) {
+        let revision: Int64 = try resolve(request.revision)
+        var (count, left): (Int64, Int) = (0, bytes)
+        var failure: MVCCError?
+        index.forEach(request.range) { key, history in
+            guard cost.countKey() else { return false }
+            guard let mark = history.revision(at: revision) else { return true }
+            if request.keysOnly {
+                left -= key.count + Self.revisionFieldBytes
+            } else if history.rowBytes > 0, mark == history.latest.revision {
+                left -= Int(history.rowBytes)
+            } else {
+                // The read itself reports a missing row.
+                do throws(MVCCError) {
+                    _ = try reading { () throws(BBoltError) in try rows.withValue(at: mark) { left -= $0.count } }
+                } catch {
+                    failure = error
+                }
+            }
+            left -= Self.rowOverhead
+            if left >= 0 { count += 1 }
+            return left >= 0 && count < limit && failure == nil
+        }
+        if let failure { throw failure }
+        try cost.check()
+        return (count, left >= 0)
+    }
+
+    /// The most that a pair without a value has besides its key.
+    private static let revisionFieldBytes: Int = 48
 }

@@ -7,9 +7,10 @@ package struct ReadCost: Sendable {
     package static let messageBytesMax = Int(Int32.max)
 
     package static let smallKeysMax = 1000
+    package static let smallBytesMax: Int = 1 << 20
     /// The limits for reads on the thread that runs Raft. All clients wait for that thread, so a read must take less than
     /// a millisecond.
-    package static let small = ReadCost(keysMax: smallKeysMax, bytesMax: 1 << 20)
+    package static let small = ReadCost(keysMax: smallKeysMax, bytesMax: smallBytesMax)
 
     /// The number of examined keys in the index, including deleted ones.
     package private(set) var keys = 0

@@ -61,6 +61,7 @@ enum KeyCommands {
             try await within(context.client.configuration.requestTimeout) {
                 try await context.client.stream(
                     .rangeStream,
+                    discard: { whole.value = nil },
                     send: { try await $0.write(request) },
                     receive: { part in
                         var sum = whole.value ?? Etcdserverpb_RangeResponse()
