@@ -50,6 +50,7 @@ private final class Receiver: PeerTransportDelegate {
 
     func receive(_ messages: [Message]) {}
     func reportUnreachable(_ id: MemberID) {}
+    func reportRefusal(_ id: MemberID) {}
     func reportSnapshot(_ id: MemberID, succeeded: Bool) {}
     func isRemoved(_ id: MemberID) -> Bool { false }
     func localMemberWasRemoved() {}

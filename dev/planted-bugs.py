@@ -81,18 +81,20 @@ BUGS = [
     ),
     Bug(
         name="repeatProposalForNewLeader",
-        description="Proposals that are in flight are proposed again when a new leader is elected.",
+        description="Proposals that are in flight are proposed again as soon as a new leader is elected.",
         file="Proposals/ProposalTracker.swift",
-        text="func takeRequests() -> Requests {",
-        replacement="""private var sent: (proposals: [Proposal], electedAt: Instant?) = ([], nil)
-            func takeRequests() -> Requests {
-                if PLANTED {
-                    let inFlight = sent.proposals.filter { pending[$0.requestID] != nil }
-                    let isNewLeader = sent.electedAt != leaderElectedAt
-                    sent = (inFlight + requests.proposals, leaderElectedAt)
-                    if isNewLeader { requests.proposals += inFlight }
-                }""",
-        checker="no acknowledged write lost",
+        text="leaderElectedAt = now\n",
+        replacement="leaderElectedAt = now\nif PLANTED { termApplied(status.term, status, now: now) }\n",
+        checker="no write applied twice",
+        first_seed=1,
+    ),
+    Bug(
+        name="repeatProposalAfterSnapshot",
+        description="A proposal counts as lost although a snapshot may contain it.",
+        file="Services/MemberServices.swift",
+        text="shared.proposals.storeReplaced()",
+        replacement="if !PLANTED { shared.proposals.storeReplaced() }",
+        checker="no write applied twice",
         first_seed=9,
     ),
     Bug(

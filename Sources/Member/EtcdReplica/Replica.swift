@@ -29,6 +29,8 @@ package struct ReplicaOutbox: ~Copyable, Sendable {
     package var raftLines: [RaftLogLine] = []
     package var status: RaftBasicStatus?
     package var refused: [RefusedProposal] = []
+    /// The term of the last applied entry, if that has risen. No entry of an earlier term follows.
+    package var appliedTerm: Term?
     /// The member that gets the leadership because this member's disk hangs.
     package var stallSuccessor: MemberID?
     package var removesLocalMember = false
@@ -86,6 +88,8 @@ package struct Replica: ~Copyable {
     /// While applying has stopped, the log takes entries up to this index however many wait.
     package var neededIndex: LogIndex = 0
     private var waitingLog = WaitingLog()
+    /// The last `ReplicaOutbox.appliedTerm`.
+    private var reportedTerm: Term = 0
 
     enum SnapshotProgress {
         case idle
@@ -255,6 +259,8 @@ package struct Replica: ~Copyable {
                 return position
             }
             budget -= keys
+            // The term in the database would not do, because it may be damaged.
+            if entry.term > reportedTerm { (reportedTerm, outbox.appliedTerm) = (entry.term, entry.term) }
             if let change {
                 confState = consensus.configurationChanged(change)
                 apply.state.setConfState(confState)

@@ -36,6 +36,9 @@ package struct Message: Sendable, Hashable {
 
     /// Whether there is a snapshot, without copying it.
     package var hasSnapshot: Bool { snapshotBox != nil }
+
+    /// Whether this proposes entries that only the leader of their term may append. Go etcd knows no such rule.
+    package var hasBoundProposals: Bool { type == .propose && entries.contains { $0.term != 0 } }
 }
 
 extension Message {

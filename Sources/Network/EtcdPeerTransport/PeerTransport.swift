@@ -92,6 +92,9 @@ package final class PeerTransport {
         log(PeerLogLine(.info, "added new remote peer", memberFields(id, urls)))
     }
 
+    /// Opens no further connections to a member that was removed. Its streams stay until `removePeer`.
+    package func retirePeer(_ id: MemberID) { peers[id]?.retire() }
+
     package func removePeer(_ id: MemberID) {
         guard let peer = peers.removeValue(forKey: id) else {
             return log(

@@ -10,6 +10,8 @@ package protocol PeerTransportDelegate: AnyObject {
     func receive(_ messages: [Message])
     /// A message to the peer was lost.
     func reportUnreachable(_ id: MemberID)
+    /// The streams from the peer have ended, and it has refused a new connection, as after a crash. Called once for each such end.
+    func reportRefusal(_ id: MemberID)
     /// The transfer of a snapshot has ended.
     func reportSnapshot(_ id: MemberID, succeeded: Bool)
     /// Whether the member has been removed from the cluster, for good.

@@ -26,6 +26,10 @@ extension MemberHost {
         case .applied(let applied): write(applied)
         case .event(let event): handle(event)
         case .status(let status): if status.role != .leader { peerComponents?.heartbeats.reset() }
+        case .earlyElection(let leader):
+            logger.warn(
+                "the leader refuses connections; starting an election without waiting for the election timeout",
+                [.string("local-member-id", hexadecimal(memberID)), .string("leader-id", hexadecimal(leader))])
         case .stallChanged: recordStall()
         case .transferBegins(let target), .resigns(let target): logTransfer("leadership transfer starting", target)
         case .priorityTransfer(let target): logPriorityTransfer(to: target)

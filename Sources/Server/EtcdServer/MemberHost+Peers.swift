@@ -85,6 +85,7 @@ extension MemberHost {
         if newEvents.isEmpty { return }
         if !newEvents.messages.isEmpty { iterations.add(.messages(newEvents.messages)) }
         for id in newEvents.unreachable { iterations.add(.unreachable(id)) }
+        for id in newEvents.refusing { iterations.add(.connectionRefused(id)) }
         for (id, succeeded) in newEvents.snapshots { iterations.add(.snapshotReported(id, succeeded: succeeded)) }
     }
 
@@ -137,6 +138,7 @@ extension MemberHost {
     /// Disconnects a removed member only after a second, so that it still gets the leader's last messages, among them the
     /// commit of its removal.
     private func forget(_ id: MemberID) {
+        transport?.retirePeer(id)
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         eventLoop.scheduleTask(in: .seconds(1)) {
             guard !bound.value.lifecycle.isStopping, bound.value.membership.member(id) == nil else { return }

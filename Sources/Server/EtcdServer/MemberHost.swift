@@ -194,6 +194,9 @@ final class MemberHost {
         if !effects.log.isEmpty { passToLog(effects.log) }
         if lifecycle.ignoresEvents { return }
         passToPeers(effects)
+        if let delay = effects.wakeAfter {
+            eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) { [weak self] in self?.iterate(.wake) }
+        }
         if !effects.commit.isEmpty { threads.post(effects.commit) }
         metrics.record(effects.measurements)
         iterations.deliver(effects.hostResponses)

@@ -14,6 +14,11 @@ extension Series {
             Series("the runs cover every kind of fault and operation", coverage),
             Series("a leader whose disk hangs transfers leadership once, and the next leader renews leases", hangingDisk),
             Series("a single member renews leases while its disk hangs, because no other member can have taken over", hangingDiskOfOne),
+            Series("calls outlast the loss of a leader, and firewalls neither depose it for a minority nor end a lease early") { findings in
+                for scenario: Scenario in [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority] {
+                    for seed in UInt64(1)...30 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
+                }
+            },
             Series("clusters with authentication keep every promise under faults", authentication),
             Series("a member with a damaged database gives no wrong answer, and repairs itself", damage),
             Series("a damaged leader passes over a follower that needs a snapshot") { findings in
@@ -91,6 +96,7 @@ extension Series {
             ("defragmentations", \.defragmentations),
             ("shrunk files", \.shrunkFiles),
             ("paused writes", \.pausedWrites), ("unknown results", \.unknown),
+            ("firewalls", \.firewalls), ("early elections", \.earlyElections),
         ]
         for seed in UInt64(1)...30 where !missing.isEmpty {
             var settings = SimulationSettings.short(seed: seed, seconds: 15)

@@ -36,7 +36,29 @@ extension Series {
         (.keepRevokedWatches, "access control", 3, 1),
     ]
 
-    static var plantedBugs: [Series] {
+    /// These bugs show only in a certain situation.
+    private static let scenarioSearches: [(bug: PlantedBug, checker: String, scenario: Scenario)] = [
+        (.forwardBoundProposals, "no write applied twice", .frozenLeader),
+        (.forgetLeaseExtension, "lease time", .rejectedMajority),
+        (.grantPreVotesBesideLeader, "stable leadership", .rejectedMinority),
+    ]
+
+    static var plantedBugs: [Series] { randomSearches + scriptedSearches }
+
+    private static var scriptedSearches: [Series] {
+        scenarioSearches.map { bug, checker, scenario in
+            Series("the planted bug \(bug) is found by the checker of \(checker)") { findings in
+                let isFound: Bool = (1...seedsMax).contains { seed in
+                    var settings: SimulationSettings = scenario.settings(seed: seed)
+                    settings.bug = bug
+                    return Simulation(settings).run().violation?.checker == checker
+                }
+                findings.expect(isFound, "not found in \(seedsMax) seeds of \(scenario)")
+            }
+        }
+    }
+
+    private static var randomSearches: [Series] {
         searches.map { bug, checker, members, firstSeed in
             Series("the planted bug \(bug) is found by the checker of \(checker)") { findings in
                 let isFound = (firstSeed..<firstSeed + seedsMax).contains { seed in

@@ -42,6 +42,7 @@ extension Simulation {
             commit: status.commit,
             applied: applied
         )
+        try checkers.stability.check(member.id, term: status.term)
         if status.role == .leader {
             try checkers.elections.leads(member.id, term: status.term)
             if isElected {

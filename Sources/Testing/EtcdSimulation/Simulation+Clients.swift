@@ -106,12 +106,14 @@ extension Simulation {
     /// - Parameter client: −1 for an operator, and lower numbers for watch clients that log in. Neither sends another request after
     ///   the response.
     func send(
-        _ kind: ClientOperation.Kind, _ client: Int = -1, of member: SimulatedMember, isFlood: Bool = false, timeout: VirtualTime? = nil
+        _ kind: ClientOperation.Kind, _ client: Int = -1, of member: SimulatedMember, isFlood: Bool = false, timeout: VirtualTime? = nil,
+        requiresLeader: Bool = false
     ) throws(Violation) {
         var operation = ClientOperation(
             client: client, slot: member.slot, kind: kind, requestedAt: now, floor: checkers.responses.floor, isFlood: isFlood)
         if case .timeToLive(let lease) = kind, checkers.leases.isHeld(lease, now: now) { operation.leaderTerm = member.leaderTerm }
-        let metadata = identify(&operation, at: member)
+        var metadata = identify(&operation, at: member)
+        metadata.requiresLeader = requiresLeader
         // A grant needs no number of its own: the lease's ID identifies it in the log.
         let number = if case .grant(let request) = kind { UInt64(request.id) } else { newNumber() }
         operations[number] = operation

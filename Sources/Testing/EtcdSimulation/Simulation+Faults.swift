@@ -24,7 +24,8 @@ extension Simulation {
         if Int.random(in: 0..<100, using: &rng) < settings.membershipShare { return try changeMembers(running) }
         switch Int.random(in: 0..<100, using: &rng) {
         case 0..<5: shutDown(member)
-        case 5..<14: crash(member, "power")
+        case 5..<10: crash(member, "power")
+        case 10..<14: crash(member, "killed", isSilent: false)
         case 14..<26:
             // The power fails during one of the disk's next 60 operations.
             let operation = member.disk.operationCount + Int.random(in: 1...60, using: &rng)
@@ -38,7 +39,12 @@ extension Simulation {
         case 33..<38:
             member.isDiskSlow.toggle()
             record("\(member.name) disk slow: \(member.isDiskSlow)")
-        case 38..<54: partition(running)
+        case 38..<51: partition(running)
+        case 51..<54:
+            let target: SimulatedMember = running.first(where: \.isLeader) ?? member
+            for other in running where other !== target && Int.random(in: 0..<3, using: &rng) > 0 {
+                reject(other, at: target, Firewall.allCases.randomElement(using: &rng) ?? .everything)
+            }
         case 54..<64:
             network.heal()
             record("network heals")

@@ -32,6 +32,8 @@ extension Simulation {
         disk.reportMissingPages(percent: settings.missingPagesPercent)
         let clock = SimulatedClock(&rng, isYoung: settings.scenario == .additionAfterBoot)
         members.append(SimulatedMember(slot: slot, disk: disk, clock: clock))
+        // In a quarter of the runs, one member announces what an earlier release does.
+        members[slot].takesBoundProposals = settings.scenario != nil || settings.seed % 4 != 1 || slot != 0
     }
 
     func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {
@@ -263,7 +265,7 @@ extension Simulation {
     /// Stops the process as an operator does. In half of all cases, the power fails right afterwards.
     func shutDown(_ member: SimulatedMember) {
         // A process does not react while it is suspended or waits for its disk.
-        if member.pausedUntil > now || member.diskHangsUntil > now { return crash(member, "killed") }
+        if member.pausedUntil > now || member.diskHangsUntil > now { return crash(member, "killed", isSilent: false) }
         record("\(member.name) shuts down")
         counts.stops += 1
         do {
@@ -277,10 +279,11 @@ extension Simulation {
     }
 
     /// Cuts the member's power: data that is not durable is kept or lost at random.
-    func crash(_ member: SimulatedMember, _ reason: String) {
+    /// - Parameter isSilent: false if the machine first refuses connections, as after the end of a process.
+    func crash(_ member: SimulatedMember, _ reason: String, isSilent: Bool = true) {
         record("\(member.name) crashes: \(reason)")
         counts.crashes += 1
-        stop(member)
+        stop(member, isSilent: isSilent)
         member.disk = member.disk.crash(seed: rng.next())
         scheduleRestart(member)
     }
@@ -296,7 +299,10 @@ extension Simulation {
         scheduleRestart(member)
     }
 
-    func stop(_ member: SimulatedMember) {
+    func stop(_ member: SimulatedMember, isSilent: Bool = false) {
+        for other in members where !isSilent && !network.isCut(other.slot, member.slot) && !network.isCut(member.slot, other.slot) {
+            refuse(other, at: member)
+        }
         member.dropProcess()
         unwritten[member.slot] = nil
         network.resetAll(of: member.slot)
@@ -456,6 +462,10 @@ extension Simulation {
         if !effects.log.isEmpty { write(effects.log, of: member) }
         if !effects.commit.isEmpty { write(effects.commit, of: member) }
         for message in effects.messages { send(message, from: member) }
+        if let delay = effects.wakeAfter {
+            // The member's clock may be slow, and the rest of a delay may be too short for it to notice.
+            scheduler.schedule(.wake(slot: member.slot, incarnation: member.incarnation), after: VirtualTime(delay) + 10_000)
+        }
         for snapshot in effects.snapshots { post(snapshot, from: member) }
         for (token, job) in effects.jobs { begin(job, token, of: member) }
         for (token, request) in effects.forwardedRequests { forward(request, token, from: member) }
@@ -479,6 +489,11 @@ extension Simulation {
         case .status(let status):
             record("\(member.name) \(status.role) term \(status.term) lead \(hexadecimal(status.lead))")
             if status.role == .leader { counts.elections += 1 }
+        case .earlyElection:
+            counts.earlyElections += 1
+            record("\(member.name) forgets its leader")
+        case .leadershipSettled where settings.bug == .forgetLeaseExtension:
+            member.state?.replica.apply.state.lessor.promote(extension: .zero, now: clock(member))
         case .transferBegins(let target):
             counts.stallTransfers += 1
             record("\(member.name) transfers to \(hexadecimal(target)) because its disk hangs")

@@ -82,11 +82,39 @@ extension Simulation {
         var message = message
         switch settings.bug {
         case .countRefusedVote where message.type == .voteResponse || message.type == .preVoteResponse: message.reject = false
+        case .forwardBoundProposals where message.type == .propose:
+            for position in message.entries.indices { message.entries[position].term = 0 }
+        case .grantPreVotesBesideLeader where message.type == .preVote: message.context = "CampaignTransfer"
         case .loseEntry where message.type == .append && target.slot == 1 && !message.entries.isEmpty && network.roll(0.05):
             message.entries[0].data = Bytes()
         default: break
         }
         return message
+    }
+
+    // MARK: Refusals
+
+    /// Ends the streams that `member` has requested from `other`, and refuses its next connection.
+    func refuse(_ member: SimulatedMember, at other: SimulatedMember) {
+        guard member.isRunning, other.isRunning, member.connections[other.id] != nil else { return }
+        for isForAppends in [false, true] {
+            network.links[LinkID(source: other.slot, target: member.slot, isForAppends: isForAppends)]?.reset()
+        }
+        // The reset travels once, and the new connection there and back.
+        let delay: VirtualTime = network.delay() + network.delay() + network.delay()
+        scheduler.schedule(.refused(slot: member.slot, incarnation: member.incarnation, by: other.slot), after: delay)
+    }
+
+    /// A firewall between two members begins to reset and refuse connections. If it stops only those of `member`, messages still
+    /// travel both ways over the connections of `other`.
+    func reject(_ member: SimulatedMember, at other: SimulatedMember, _ firewall: Firewall) {
+        counts.firewalls += 1
+        record("a firewall rejects \(member.name) at \(other.name): \(firewall)")
+        refuse(member, at: other)
+        if firewall != .connectionsOfOne { network.cut(other.slot, member.slot) }
+        guard firewall == .everything else { return }
+        refuse(other, at: member)
+        network.cut(member.slot, other.slot)
     }
 
     // MARK: Snapshots

@@ -33,7 +33,11 @@ extension Simulation {
 
     /// What the connected members have told this one.
     func roles(knownTo member: SimulatedMember) -> [MemberID: MemberRole] {
-        members.reduce(into: [:]) { roles, other in if member.connections[other.id] != nil { roles[other.id] = role(of: other) } }
+        members.reduce(into: [:]) { roles, other in
+            guard member.connections[other.id] != nil else { return }
+            roles[other.id] = role(of: other) ?? MemberRole()
+            roles[other.id]?.takesBoundProposals = other.takesBoundProposals
+        }
     }
 
     func crashPreferredLeader() throws(Violation) {

@@ -27,17 +27,28 @@ package enum Scenario: String, Sendable, CaseIterable {
     case rolesUnderFaults
     /// A write is in the leader's log, but no other member confirms it before the leader steps down.
     case timeoutWithoutFollowers
-    /// A follower passes a write to a leader that never reads it. The error names the failed leader.
+    /// A follower passes a write to a leader of an earlier release that never reads it. The error comes soon, and names the failed leader.
     case timeoutAfterLeaderFailure
     /// A physical compaction gets its response when it is complete, also after the request timeout, as with Go etcd.
     case compactionBeyondTimeout
     /// Writes that arrive during a transfer of leadership wait for the next leader, and are not refused.
     case writesDuringTransfers
+    /// The leader's process ends. The next one is elected at once, and no call at a follower fails.
+    case killedLeader
+    /// The leader is suspended, and later reads the writes that have meanwhile been repeated. No call at a follower fails.
+    case frozenLeader
+    /// Firewalls make a minority take the leader for dead, again and again.
+    case rejectedMinority
+    /// A firewall makes all followers take the leader for dead, while it goes on renewing a lease.
+    case rejectedMajority
 
     package func settings(seed: UInt64) -> SimulationSettings {
         var settings = SimulationSettings(seed: seed)
         (settings.scenario, settings.hasFaults, settings.checksReconfiguration, settings.clients) = (self, false, true, 1)
         (settings.seconds, settings.servingSeconds, settings.catchUpSeconds) = (self == .writesDuringTransfers ? 6 : 12, 4, 2)
+        if [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority].contains(self) {
+            (settings.seconds, settings.members) = (8, seed % 3 == 2 ? 5 : 3)
+        }
         settings.addRoles(for: self)
         return settings
     }
@@ -59,6 +70,10 @@ extension Simulation {
         case .timeoutAfterLeaderFailure: try writeThroughFailed(leader)
         case .compactionBeyondTimeout: try compactSlowly(at: leader)
         case .writesDuringTransfers: try writeDuringTransfers(at: leader)
+        case .killedLeader: try kill(leader)
+        case .frozenLeader: try freeze(leader)
+        case .rejectedMinority: try rejectMinority(at: leader)
+        case .rejectedMajority: try rejectMajority(at: leader)
         }
     }
 

@@ -1,11 +1,13 @@
 // Scenarios about when a write ends, and with which error. Real processes would wait for seconds, and a busy machine would change
 // the order of a request and an election.
 
+import EtcdBackend
 import EtcdBase
 import EtcdMember
 import EtcdMessages
 import EtcdRaft
 import EtcdReplica
+import EtcdStateMachine
 
 extension Simulation {
     private static let requestTimeout = Duration.seconds(7)
@@ -20,12 +22,13 @@ extension Simulation {
 
     func writeThroughFailed(_ leader: SimulatedMember) throws(Violation) {
         let follower = members[(leader.slot + 1) % members.count]
-        try commit(puts: 1, at: follower)
+        leader.takesBoundProposals = false
+        try run(until: now + .milliseconds(200))
         leader.pausedUntil = faultsEnd
-        // The election then follows within two election timeouts of the write, whichever timeouts the members have drawn.
-        try run(until: now + .milliseconds(600))
-        try require("the follower has not noticed the failure", follower.state?.raftStatus.lead == leader.id)
-        try requireTimeout(at: follower, "etcdserver: request timed out, possibly due to previous leader failure")
+        let (call, term): (CallID, Term) = (try beginPut(at: follower), leader.leaderTerm ?? 0)
+        try wait("an entry of the next term is applied") { follower.state?.replica.apply.state.backend.consistentTerm ?? 0 > term }
+        let end: Instant = clock(follower) + .milliseconds(500)
+        try require(call, at: follower, endsAt: end, "etcdserver: request timed out, possibly due to previous leader failure")
     }
 
     func compactSlowly(at member: SimulatedMember) throws(Violation) {
@@ -71,9 +74,13 @@ extension Simulation {
     }
 
     private func requireTimeout(at member: SimulatedMember, _ message: String) throws(Violation) {
-        let begun = clock(member), call = try beginPut(at: member)
+        let end: Instant = clock(member) + Self.requestTimeout
+        try require(try beginPut(at: member), at: member, endsAt: end, message)
+    }
+
+    private func require(_ call: CallID, at member: SimulatedMember, endsAt end: Instant, _ message: String) throws(Violation) {
         try wait("the write has ended") { operations[call] == nil }
-        let error = member.errors[call], delay = clock(member) - begun - Self.requestTimeout
+        let error = member.errors[call], delay = clock(member) - end
         try require("\(message), instead of \(error?.message ?? "success")", error?.code == .unavailable && error?.message == message)
         try require("the write ends on time, instead of \(delay) later", delay >= .zero && delay <= Self.timeoutDelayMax)
     }

@@ -16,6 +16,7 @@
 //     Simulation+Scenarios          scripted faults that once showed a bug
 //     Simulation+Roles              scenarios with priorities and read replicas
 //     Simulation+Timeouts           scenarios about when a write ends
+//     Simulation+LeaderLoss         scenarios in which the leader is lost, or only seems so
 //     Simulation+Checks             the checks after every step, and at the end
 //     Simulation+Starts             members with `--initial-cluster-state=auto`, from an empty disk to a vote
 //     Simulation+Calls              the calls between their tasks
@@ -179,6 +180,16 @@ package final class Simulation {
         case .snapshotReported(let slot, let incarnation, let target, let success):
             try onMember(slot, incarnation, event) { (member) throws(Violation) in
                 member.post(.snapshotReported(target, succeeded: success))
+                scheduleIteration(member)
+            }
+        case .refused(let slot, let incarnation, let other):
+            try onMember(slot, incarnation, event) { (member) throws(Violation) in
+                member.post(.connectionRefused(members[other].id))
+                scheduleIteration(member)
+            }
+        case .wake(let slot, let incarnation):
+            try onMember(slot, incarnation, event) { (member) throws(Violation) in
+                member.post(.wake)
                 scheduleIteration(member)
             }
         case .flood: try flood()

@@ -86,6 +86,12 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case restoreWithoutGate
     /// `--initial-root-password-file` has no effect.
     case forgetRootPassword
+    /// A proposal that is bound to a term goes on to the next leader.
+    case forwardBoundProposals
+    /// A new leader does not extend the leases.
+    case forgetLeaseExtension
+    /// A follower grants pre-votes although it hears its leader.
+    case grantPreVotesBesideLeader
 
     /// The kind of token that runs with this bug need.
     package var tokenKind: TokenKind {
@@ -313,6 +319,9 @@ package struct SimulationCounts: Sendable, Hashable {
     package var settledDisputes = 0
     package var diskErrors = 0
     package var partitions = 0
+    package var firewalls: Int = 0
+    /// How often a member has forgotten a leader that refused a connection.
+    package var earlyElections: Int = 0
     package var transfers = 0
     package var suspendedLeaders = 0
     /// Leadership transfers by leaders whose disk hangs.

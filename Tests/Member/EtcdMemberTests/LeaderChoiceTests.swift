@@ -188,7 +188,8 @@ struct LeaderChoiceTests {
 
     @Test func rolesOnTheWire() {
         let role = MemberRole(leaderPriority: 7, isReadReplica: true)
-        #expect(role.text == "priority=7,replica")
+        #expect(role.text == "priority=7,replica,bound-proposals")
+        #expect(!MemberRole(text: "priority=7,replica").takesBoundProposals)
         #expect(MemberRole(text: "later," + role.text) == role)
         for text in ["", "priority=", "priority=99999999999999999999"] {
             #expect(MemberRole(text: text).leaderPriority == 1 && !MemberRole(text: text).knowsPriorities)

@@ -27,7 +27,7 @@ struct ProposalTrackerTests {
     func outcome() {
         propose(1)
         #expect(proposals.hasRequests)
-        #expect(proposals.takeRequests().proposals.map(\.requestID) == [1])
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.map(\.requestID) == [1])
         #expect(!proposals.hasRequests)
         #expect(proposals.applied(1, now: .seconds(100))?.begun == .seconds(100))
         #expect(proposals.applied(1, now: .seconds(100)) == nil)
@@ -43,7 +43,7 @@ struct ProposalTrackerTests {
         proposals.leaderElected(RaftBasicStatus(id: 2, lead: 1, leadTransferee: 3), now: .seconds(101))
         #expect(!proposals.hasRequests)
         proposals.release(follower)
-        let requests = proposals.takeRequests()
+        let requests = proposals.takeRequests(follower, canBind: true)
         #expect(requests.proposals.map(\.requestID) == [1, 3])
         #expect(requests.configurationChanges.map(\.id) == [2])
     }
@@ -61,7 +61,7 @@ struct ProposalTrackerTests {
         propose(21, few, bytes: 20_000)
         propose(22, few, bytes: 20_000)
         propose(23, many, bytes: 200, kind: .leaseGrant)
-        #expect(proposals.takeRequests().proposals.map(\.requestID) == Array(1...8))
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.map(\.requestID) == Array(1...8))
         // The window has become small, because there are several callers now.
         for id in 1...8 {
             #expect(!proposals.hasRequests)
@@ -69,12 +69,12 @@ struct ProposalTrackerTests {
         }
         #expect(proposals.hasRequests)
         // The lease goes before the other writes of its client, and the next caller before these.
-        #expect(proposals.takeRequests().proposals.map(\.requestID) == [23, 21, 9])
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.map(\.requestID) == [23, 21, 9])
         // Proposals that time out make room, too.
         #expect(expire(.seconds(107)).count == 15)
         #expect(!proposals.hasPending)
         propose(24, many, bytes: 100)
-        #expect(proposals.takeRequests().proposals.map(\.requestID) == [24])
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.map(\.requestID) == [24])
     }
 
     /// Begins a flood of small proposals with the IDs 1 to 1,000, beside which another caller has written once.
@@ -88,7 +88,7 @@ struct ProposalTrackerTests {
 
     /// Takes the proposals for Raft, and applies them.
     private func applyBatch(at seconds: Double = 100) -> [UInt64] {
-        let ids = proposals.takeRequests().proposals.map(\.requestID)
+        let ids = proposals.takeRequests(follower, canBind: true).proposals.map(\.requestID)
         for id in ids { _ = proposals.applied(id, now: .seconds(seconds)) }
         return ids
     }
@@ -170,9 +170,9 @@ struct ProposalTrackerTests {
         let leader = RaftBasicStatus(id: 2, lead: 2, role: .leader)
         proposals.leaderElected(leader, now: .seconds(1))
         for id in 1...9 { propose(UInt64(id), client, bytes: 1 << 20) }
-        #expect(proposals.takeRequests().proposals.count == 8)
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.count == 8)
         proposals.leaderElected(leader, now: .seconds(2))
-        #expect(proposals.takeRequests().proposals.map(\.requestID) == [9])
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.map(\.requestID) == [9])
     }
 
     @Test("a follower limits its proposals, too, but lost ones count only for half an election timeout")
@@ -180,9 +180,9 @@ struct ProposalTrackerTests {
         proposals.leaderElected(follower, now: .seconds(3))
         let client = RecordingClient()
         for id in 1...20 { propose(UInt64(id), client, bytes: 1 << 20) }
-        #expect(proposals.takeRequests().proposals.count == 8)
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.count == 8)
         #expect(expire(.seconds(100.4)).isEmpty && !proposals.hasRequests)
-        #expect(expire(.seconds(100.5)).isEmpty && proposals.takeRequests().proposals.count == 8)
+        #expect(expire(.seconds(100.5)).isEmpty && proposals.takeRequests(follower, canBind: true).proposals.count == 8)
         // A proposal that was only late is not subtracted again.
         #expect(proposals.applied(1, now: .seconds(100.6)) != nil && !proposals.hasRequests)
     }
@@ -192,20 +192,20 @@ struct ProposalTrackerTests {
         proposals.leaderElected(follower, now: .seconds(3))
         let client = RecordingClient()
         for id in 1...20 { propose(UInt64(id), client, bytes: 1 << 20) }
-        _ = proposals.takeRequests()
+        _ = proposals.takeRequests(follower, canBind: true)
         proposals.othersWrote(now: .seconds(100))
         for id in 1...8 { _ = proposals.applied(UInt64(id), now: .seconds(100)) }
-        #expect(proposals.takeRequests().proposals.map(\.requestID) == [9])
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.map(\.requestID) == [9])
     }
 
     @Test("a proposal that Raft refuses is proposed again if its client still waits")
     func refused() {
         propose(1)
-        _ = proposals.takeRequests()
+        _ = proposals.takeRequests(follower, canBind: true)
         proposals.refused([1, 2].map { RefusedProposal(requestID: $0, entry: Entry()) })
         #expect(!proposals.hasRequests)
         proposals.leaderElected(follower, now: .seconds(101))
-        #expect(proposals.takeRequests().refused.map(\.requestID) == [1])
+        #expect(proposals.takeRequests(follower, canBind: true).proposals.map(\.requestID) == [1])
     }
 
     @Test("a proposal ends after the request timeout, with the most precise error that is known")
@@ -213,7 +213,7 @@ struct ProposalTrackerTests {
         propose(1)
         #expect(expire(.seconds(106.9)).isEmpty)
         #expect(expire(.seconds(107)) == [.timeout])
-        _ = proposals.takeRequests()
+        _ = proposals.takeRequests(follower, canBind: true)
         propose(2, hasLeader: false)
         #expect(expire(.seconds(107)) == [.waitExceeded])
         // An expired proposal is not proposed any more.

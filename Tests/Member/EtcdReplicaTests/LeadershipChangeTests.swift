@@ -163,6 +163,26 @@ struct LeadershipChangeTests {
         #expect(!cluster[2].consensus.fullStatus.progress.contains(1))
     }
 
+    @Test("only the leader of its term appends a bound proposal, and an unbound one goes on to the next leader")
+    func boundProposals() throws {
+        let cluster = try Cluster()
+        let term = cluster[1].consensus.status.term
+        func propose(_ name: String, to id: MemberID) {
+            let entries = [Entry(term: term, data: Bytes("bound \(name)")), Entry(data: Bytes(name))]
+            cluster[id].consensus.receive(Message(type: .propose, to: id, from: 3, entries: entries))
+        }
+        propose("in time", to: 1)
+        try cluster.settle()
+        cluster[1].consensus.transferLeadership(to: 2)
+        propose("parked", to: 1)
+        try cluster.settle()
+        propose("late", to: 1)
+        try cluster.settle()
+        propose("next", to: 2)
+        try cluster.settle()
+        #expect(cluster[3].applied == ["bound in time", "in time", "parked", "late", "next"])
+    }
+
     /// Members of Go etcd forward changes at any time.
     @Test("a new leader keeps a change of the members until it has applied the entries from before its election")
     func earlyChange() throws {

@@ -78,6 +78,7 @@ final class Recorder: PeerTransportDelegate {
     var received: [Message] = []
     var batches: [Int] = []
     var unreachable: [MemberID] = []
+    var refusals: [MemberID] = []
     var snapshots: [(MemberID, Bool)] = []
     var removed: Set<MemberID> = []
     var localRemovals = 0
@@ -102,6 +103,11 @@ final class Recorder: PeerTransportDelegate {
 
     func reportUnreachable(_ id: MemberID) {
         unreachable.append(id)
+        changed()
+    }
+
+    func reportRefusal(_ id: MemberID) {
+        refusals.append(id)
         changed()
     }
 

@@ -3,6 +3,7 @@
 import EtcdBase
 import EtcdRaftMessages
 import NIOCore
+import NIOEmbedded
 import Testing
 
 @testable import EtcdPeerTransport
@@ -261,5 +262,50 @@ struct StreamTests {
         try await loop.wait(b) { $0.received.count == 1 }
         try await loop.run { _ in #expect(b.value.recorder.received.first?.index == 2) }
         try await loop.stop(a, b)
+    }
+
+    @Test("a refusal is reported once, and only after the streams have ended")
+    func refusal() async throws {
+        let (a, b) = try await loop.pair()
+        try await loop.run { _ in a.value.transport.addPeer(3, urls: ["http://127.0.0.1:1"]) }
+        try await loop.stop(b)
+        try await loop.wait(a) { !$0.refusals.isEmpty }
+        let failures = try await loop.run { _ in a.value.recorder.count("peer deactivated again") }
+        try await loop.wait(a) { $0.count("peer deactivated again") > failures + 12 }
+        try await loop.run { _ in #expect(a.value.recorder.refusals == [2]) }
+        try await loop.stop(a)
+    }
+
+    @Test("a bound proposal takes a stream that has announced the rule, and is otherwise posted to a path of its own")
+    func boundProposals() async throws {
+        let (a, b) = try await loop.pair()
+        let bound = Message(type: .propose, to: 2, from: 1, entries: [Entry(term: 3, data: "write")])
+        try await loop.run { _ in a.value.transport.send([bound]) }
+        try await loop.wait(b) { $0.received == [bound] }
+        try await loop.run { _ in
+            #expect(a.value.transport.peer(2)?.attach(EmbeddedChannel(), .message, takesBoundProposals: false)?.carries(bound) == false)
+            a.value.transport.send([bound])
+        }
+        try await loop.wait(b) { $0.received == [bound, bound] }
+        #expect(Pipeline.path(for: bound) == "/raft/bound" && Pipeline.path(for: Message(type: .propose, entries: [Entry()])) == "/raft")
+        try await loop.stop(a, b)
+    }
+
+    @Test("a removed member keeps its streams, and gets no new connection")
+    func retired() async throws {
+        let (a, b) = try await loop.pair()
+        let heartbeat = Message(type: .heartbeat, to: 2, from: 1, term: 3)
+        try await loop.run { _ in
+            a.value.transport.retirePeer(2)
+            a.value.transport.send([heartbeat])
+        }
+        try await loop.wait(b) { $0.received == [heartbeat] }
+        let dials = try await loop.run { _ in a.value.recorder.count("dial stream reader") }
+        try await loop.stop(b)
+        try await loop.wait(a) { $0.count("lost TCP streaming connection with remote peer") == 4 }
+        try await loop.run { _ in a.value.transport.send([heartbeat]) }
+        try await loop.wait { $0.scheduleTask(in: .milliseconds(200)) {}.futureResult }
+        try await loop.run { _ in #expect(a.value.recorder.count("dial stream reader") == dials && a.value.recorder.unreachable.isEmpty) }
+        try await loop.stop(a)
     }
 }

@@ -29,8 +29,10 @@ indirect enum ForwardingContinuation {
     }
 }
 
-/// A step that is tried again with the next tick.
+/// A step that is tried again with the next tick, or when a new leader serves.
 indirect enum Retry {
+    /// A call that requires a leader, during an early election.
+    case call(CheckedRequest, CallMetadata, any ResponseWriter)
     case keepAlive(KeepAlive)
     case timeToLive(TimeToLiveCall)
     case promotion(Promotion)
@@ -57,6 +59,7 @@ extension MemberServices {
     func resume(_ retries: [Retry]) {
         for retry in retries {
             switch retry {
+            case .call(let request, let metadata, let writer): if writer.isOpen { start(request, metadata, writer) }
             case .keepAlive(let keepAlive): if keepAlive.writer.isOpen { leases.attempt(keepAlive) }
             case .timeToLive(let call): if call.writer.isOpen { leases.attempt(call) }
             case .promotion(let promotion): cluster.attempt(promotion)

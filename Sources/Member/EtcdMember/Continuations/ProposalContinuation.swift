@@ -28,12 +28,15 @@ indirect enum ProposalContinuation {
     case nothing
 
     /// The client for which the entry counts: its turn in the log, and its processor time.
-    var caller: CallerName {
+    var caller: CallerName { writer?.caller ?? .unknown }
+
+    /// The call of the client whose request the entry is; nil for the member's own requests and for changes of the members.
+    var writer: (any ResponseWriter)? {
         switch self {
-        case .login(let login, _): login.writer.caller
-        case .unlock(let writer): writer.caller
-        case .keyQueueLease(let operation, _, _), .keyQueueTxn(let operation, _): operation.writer.caller
-        default: .unknown
+        case .login(let login, _): login.writer
+        case .unlock(let writer), .downgrade(_, let writer): writer
+        case .keyQueueLease(let operation, _, _), .keyQueueTxn(let operation, _): operation.writer
+        default: nil
         }
     }
 

@@ -1,4 +1,4 @@
-// Connects `LeaderChoice` and `LeaderSilence` with Raft.
+// Connects `LeaderChoice`, `LeaderSilence` and `EarlyElection` with Raft.
 
 package import EtcdBase
 import EtcdCondition
@@ -9,11 +9,12 @@ import EtcdRaftMessages
 import EtcdReplica
 import EtcdStateMachine
 
-/// The state of `--leader-priority` and `--read-replica`.
+/// What a member decides about leaders, beside Raft.
 struct Leadership {
     var choice: LeaderChoice
     var resignation: Resignation
     var silence: LeaderSilence
+    var election: EarlyElection
     var isDraining = false
     var hasReportedVote = false
 
@@ -22,6 +23,7 @@ struct Leadership {
         choice = LeaderChoice(id: settings.services.memberID, role: settings.role, electionTimeout: timeout)
         resignation = Resignation(electionTimeout: timeout)
         silence = LeaderSilence(electionTimeout: timeout)
+        election = EarlyElection(electionTimeout: timeout)
     }
 }
 
@@ -42,6 +44,7 @@ extension Member {
         switch message.type {
         case .append: state.leadership.choice.leaderCommitted(message.commit)
         case .vote, .timeoutNow: state.leadership.choice.electionBegins(message, situation(), now: state.now)
+        case .voteResponse where message.reject: state.leadership.election.voteRefused(in: message.term)
         case .transferLeader where message.context == LeaderChoice.requestContext:
             let situation = situation(hearing: message.from)
             if message.term == situation.raft.term, state.leadership.choice.grants(message.from, situation, now: state.now) {
@@ -53,6 +56,28 @@ extension Member {
         if needsSilence { state.leadership.silence.received(message, state.raftStatus) }
         state.replica.receive(message)
     }
+
+    /// Begins an early election if it is the leader that has refused.
+    mutating func connectionRefused(by id: MemberID) {
+        let status: RaftBasicStatus = state.raftStatus
+        guard status.role == .follower, status.lead == id, state.replica.consensus.usesPreVote else { return }
+        // Higher priorities go first, so that leadership need not move again.
+        let voters: [(priority: Int64, id: MemberID)] = state.membership.voters.filter { $0.id != id }.map {
+            (($0.id == status.id ? state.settings.role : state.roles[$0.id])?.leaderPriority ?? 1, $0.id)
+        }
+        guard let rank = voters.sorted(by: >).firstIndex(where: { $0.id == status.id }) else { return }
+        state.record(.earlyElection(formerLeader: id))
+        state.replica.consensus.forgetLeader()
+        state.leadership.election.begin(status, rank: rank, of: voters.count, now: state.now)
+        effects.wakeAfter = state.leadership.election.delay(from: state.now)
+    }
+
+    mutating func continueEarlyElection() {
+        if state.leadership.election.isDue(state.raftStatus, now: state.now), isFitToLead { state.replica.consensus.campaign() }
+        effects.wakeAfter = state.leadership.election.delay(from: state.now)
+    }
+
+    private var isFitToLead: Bool { state.condition.allows(.lead) && !state.isStalled && !state.leadership.isDraining }
 
     /// Called with every tick.
     func tickLeadership() {
@@ -96,7 +121,7 @@ extension Member {
         let raft = state.fullRaftStatus
         var situation = LeaderChoice.Situation(
             raft: raft.basic, applied: state.appliedIndex,
-            isHealthy: tasks.hasPublished && state.condition.allows(.lead) && !state.isStalled && !state.leadership.isDraining,
+            isHealthy: tasks.hasPublished && isFitToLead,
             voters: state.membership.voters.map(\.id), connections: state.connections, roles: state.roles)
         for position in raft.progress.indices {
             let (id, progress) = (raft.progress.id(at: position), raft.progress[position: position])

@@ -7,6 +7,9 @@ package struct MemberRole: Sendable, Equatable {
     package var isReadReplica: Bool
     /// False for members of Go etcd, which neither ask for leadership nor refuse it to anybody.
     package private(set) var knowsPriorities = true
+    /// Whether the member appends a proposal that is bound to a term only as the leader of this term. False for Go etcd and for
+    /// earlier releases.
+    package var takesBoundProposals: Bool = true
     /// The flags that must be equal on all members, by their names. Earlier releases tell none.
     package var sharedSettings: [String: String] = [:]
 
@@ -15,9 +18,10 @@ package struct MemberRole: Sendable, Equatable {
         self.isReadReplica = isReadReplica
     }
 
-    /// The form on the wire, such as `priority=1,replica,--max-learners=2`.
+    /// The form on the wire, such as `priority=1,replica,bound-proposals,--max-learners=2`.
     package var text: String {
-        "priority=\(leaderPriority)" + (isReadReplica ? ",replica" : "") + sharedSettings.map { ",--\($0)=\($1)" }.sorted().joined()
+        "priority=\(leaderPriority)" + (isReadReplica ? ",replica" : "") + (takesBoundProposals ? ",bound-proposals" : "")
+            + sharedSettings.map { ",--\($0)=\($1)" }.sorted().joined()
     }
 
     /// Skips words that a later release may add.
@@ -27,6 +31,7 @@ package struct MemberRole: Sendable, Equatable {
         let priority = words.first { $0.hasPrefix("priority=") }.flatMap { Int64($0.dropFirst("priority=".count)) }
         self.init(leaderPriority: max(0, priority ?? 1), isReadReplica: words.contains("replica"))
         knowsPriorities = priority != nil
+        takesBoundProposals = words.contains("bound-proposals")
         for word in words where word.hasPrefix("--") {
             let parts = word.dropFirst(2).split(separator: "=", maxSplits: 1)
             if parts.count == 2 { sharedSettings[String(parts[0])] = String(parts[1]) }

@@ -53,6 +53,7 @@ extension Member {
             tasks.lastLeader = status.lead
             services.leaderChanged(status, now: now)
         }
+        if status.lead != 0 { state.leadership.election.end() }
         if status.role != .leader, state.replica.apply.state.lessor.isPrimary { state.replica.apply.state.lessor.demote() }
         if status.lead != 0, !tasks.hasPublished { publish(now) }
     }

@@ -131,6 +131,8 @@ package struct Member: ~Copyable {
             followCondition()
             updateFinding()
         case .unreachable(let id): state.replica.consensus.reportUnreachable(id)
+        case .connectionRefused(let id): connectionRefused(by: id)
+        case .wake: continueEarlyElection()
         case .snapshotReported(let id, let succeeded): state.replica.reportSnapshot(id, success: succeeded, now: state.now)
         case .forwarded(let token, let request): services.respond(to: request, token: token)
         case .leaderResponded(let token, let response): services.leaderResponded(token, response)
@@ -316,6 +318,7 @@ package struct Member: ~Copyable {
             state.quota.alarmReplaced(isRaised: state.hasNoSpaceAlarm)
             publishedBySnapshot()
         }
+        if let term = out.appliedTerm { services.termApplied(term) }
         if out.removesLocalMember { state.record(.removed) }
     }
 
@@ -344,6 +347,6 @@ extension ReplicaOutbox {
     /// Whether there are results for watchers, callers or the services.
     fileprivate var hasResults: Bool {
         !changes.isEmpty || !replies.isEmpty || !compactionsBegun.isEmpty || !readIndexes.isEmpty || !flushed.isEmpty || !refused.isEmpty
-            || snapshotInstalled != nil || removesLocalMember
+            || snapshotInstalled != nil || removesLocalMember || appliedTerm != nil
     }
 }

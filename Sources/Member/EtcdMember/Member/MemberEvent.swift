@@ -26,6 +26,10 @@ package enum MemberEvent: Sendable {
     /// Raft messages from other members.
     case messages([Message])
     case unreachable(MemberID)
+    /// The streams from this member have ended, and it has refused a new connection. Reported once for each such end.
+    case connectionRefused(MemberID)
+    /// The time of `Effects.wakeAfter` has passed.
+    case wake
     /// A snapshot was sent to another member, or could not be sent.
     case snapshotReported(MemberID, succeeded: Bool)
     /// The leader's response to the forwarded request with this token.
@@ -91,6 +95,8 @@ package struct Effects {
     /// Events for the host, in the order in which they occurred.
     package var notices: [MemberNotice] = []
     package var measurements = MemberMeasurements()
+    /// Asks for the event `wake`, for what cannot wait for the next tick.
+    package var wakeAfter: Duration?
 
     package init() {}
 
@@ -105,6 +111,8 @@ package enum MemberNotice: Sendable {
     case applied(ReportedApply)
     case event(StateEvent)
     case status(RaftBasicStatus)
+    /// The leader's process seems to have ended, so the next one is elected without waiting for the election timeout.
+    case earlyElection(formerLeader: MemberID)
     /// The disk with the WAL hangs, or works again.
     case stallChanged
     /// Leadership is being transferred to another member, because this member's disk hangs.

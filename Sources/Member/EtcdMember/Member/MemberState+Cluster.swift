@@ -8,6 +8,14 @@ import EtcdRaft
 extension MemberState {
     var isLeader: Bool { raftStatus.lead == settings.services.memberID }
 
+    /// Whether calls that require a leader are refused. They are not while the next one is expected at any moment.
+    var lacksLeader: Bool { raftStatus.lead == 0 && !leadership.election.isUnderWay(at: now) }
+
+    var leaderTakesBoundProposals: Bool {
+        let status: RaftBasicStatus = raftStatus
+        return status.role == .leader || roles[status.lead]?.takesBoundProposals == true
+    }
+
     /// Whether this member's disk hangs while the cluster commits further entries. These may have revoked leases that this member
     /// still knows, or granted new ones. If the cluster commits nothing, because this is the only voter or most disks hang, this
     /// member's state is still current.

@@ -9,8 +9,8 @@ import EtcdReplica
 
 /// Knows each proposal from its beginning until it is applied, times out or the member stops.
 ///
-/// Proposals that are made while there is no leader, and proposals that Raft refused, wait for the next leader. Proposals that were
-/// in flight when a leader was lost are not proposed again, because they may have been committed.
+/// Proposals that are made while there is no leader, and proposals that Raft refused, wait for the next leader. For those that were in
+/// flight when a leader was lost, see `ProposalTracker+Attempts.swift`.
 ///
 /// The log writes everything that it gets, in order. So if a client sends large writes faster than the disk takes them, they wait
 /// here, where the callers take turns by their weights. One that writes little is therefore next.
@@ -30,6 +30,14 @@ final class ProposalTracker {
             case .step(let continuation): continuation.caller
             }
         }
+
+        /// Whether a client waits for the outcome.
+        var isAwaited: Bool {
+            switch self {
+            case .client(let writer): writer.isOpen
+            case .step(let continuation): continuation.writer?.isOpen ?? false
+            }
+        }
     }
 
     /// What a proposal counts in its caller's limits until it has its outcome.
@@ -43,7 +51,7 @@ final class ProposalTracker {
         let kind: RaftRequestKind?
         let recipient: Recipient
         let begun: Instant
-        fileprivate var deadline: Instant
+        var deadline: Instant
         let reservation: Reservation?
         /// The proposal while it waits for the log or the database. A timeout frees it.
         fileprivate var waiting: Proposal?
@@ -51,6 +59,7 @@ final class ProposalTracker {
         fileprivate var logBytes = 0
         /// When Raft got the proposal.
         fileprivate var passed = Instant(nanoseconds: 0)
+        var attempt: Attempt = .none
 
         fileprivate var isUrgent: Bool { kind.map(urgentKinds.contains) ?? true }
     }
@@ -59,11 +68,11 @@ final class ProposalTracker {
     struct Requests {
         var proposals: [Proposal] = []
         var configurationChanges: [ConfChange] = []
-        /// Proposals that Raft refused earlier and may accept now.
+        /// Changes of the configuration that Raft refused earlier and may accept now.
         var refused: [RefusedProposal] = []
     }
 
-    private enum Parked {
+    enum Parked {
         case proposal(Proposal)
         case configurationChange(ConfChange)
         case refused(RefusedProposal)
@@ -86,13 +95,15 @@ final class ProposalTracker {
     private static let overdueTimeMax = Duration.seconds(60)
 
     private let timeoutNanoseconds: UInt64
-    private let electionTimeout: Duration
+    let electionTimeout: Duration
     private var lastID: UInt64
-    private var pending: [UInt64: Pending] = [:]
+    var pending: [UInt64: Pending] = [:]
     /// Proposals that have timed out, and whose recipient needs to know if they are applied after all.
     private var overdue: [UInt64: Pending] = [:]
-    /// Proposals that wait for a leader, in order of arrival.
-    private var parked: [Parked] = []
+    /// Proposals that wait for a leader, or for the fate of earlier ones.
+    var parked: [Parked] = []
+    /// The term of the last bound attempts. All that are undecided have this term, because later proposals wait for them.
+    var boundTerm: Term?
     /// The bytes that this member has passed to Raft and not applied yet. The queue has the identifiers of further proposals.
     private let log: Slots<CallerName, UInt64>
     private var contention = Contention()
@@ -106,7 +117,7 @@ final class ProposalTracker {
     var isDatabaseBehind = false
     /// When the current leader was elected.
     private var leaderElectedAt: Instant?
-    private var requests = Requests()
+    var requests = Requests()
     private(set) var isStopped = false
 
     init(_ settings: ServiceSettings, _ admission: AdmissionControl) {
@@ -217,8 +228,11 @@ final class ProposalTracker {
             || (!log.queue.isEmpty && hasLogCapacity)
     }
 
-    func takeRequests() -> Requests {
+    /// Raft must get the result while it still has this status.
+    /// - Parameter canBind: whether the leader knows proposals that are bound to a term.
+    func takeRequests(_ status: RaftBasicStatus, canBind: Bool) -> Requests {
         if !log.queue.isEmpty { continueWaiting() }
+        if !requests.proposals.isEmpty { beginAttempts(status, canBind: canBind) }
         var taken = Requests()
         swap(&taken, &requests)
         return taken
@@ -244,6 +258,7 @@ final class ProposalTracker {
             leaveLog(id, bytes: bytes, now: now)
             pending[id]?.logBytes = 0
             pending[id]?.deadline = Instant(nanoseconds: .max)
+            pending[id]?.attempt = .none
         }
     }
 
@@ -271,6 +286,7 @@ final class ProposalTracker {
         log.queue.removeAll { pending[$0] == nil }
         return late.map { id, call in
             if parkedIDs.contains(id) { return (call, .waitExceeded) }
+            if case .abandoned = call.attempt { return (call, .timeoutDueToLeaderFail) }
             return (call, isLeaderLost(since: call.begun) ? .timeoutDueToLeaderFail : timeoutError(call.begun))
         }
     }
@@ -311,7 +327,10 @@ final class ProposalTracker {
 
     /// Parks proposals that Raft refused because there is no leader or leadership is being transferred.
     func refused(_ proposals: [RefusedProposal]) {
-        for proposal in proposals where pending[proposal.requestID] != nil { parked.append(.refused(proposal)) }
+        for refused in proposals where pending[refused.requestID] != nil {
+            pending[refused.requestID]?.attempt = .none
+            parked.append(refused.proposal.map(Parked.proposal) ?? .refused(refused))
+        }
     }
 
     func leaderElected(_ status: RaftBasicStatus, now: Instant) {
@@ -326,16 +345,19 @@ final class ProposalTracker {
         release(status)
     }
 
-    /// Proposes everything that is parked if there is a leader and it is not transferring its leadership.
+    /// Proposes everything that is parked, in order of arrival and before newer proposals, if there is a leader and it is not
+    /// transferring its leadership.
     func release(_ status: RaftBasicStatus) {
         guard !parked.isEmpty, status.lead != 0, status.leadTransferee == 0 else { return }
-        for proposal in parked {
+        var released: [Proposal] = []
+        for proposal in parked.sorted(by: { $0.id < $1.id }) {
             switch proposal {
-            case .proposal(let proposal): requests.proposals.append(proposal)
+            case .proposal(let proposal): released.append(proposal)
             case .configurationChange(let change): requests.configurationChanges.append(change)
             case .refused(let proposal): requests.refused.append(proposal)
             }
         }
+        requests.proposals = released + requests.proposals
         parked = []
     }
 }

@@ -68,7 +68,7 @@ final class RequestProposer {
     ) {
         if proposals.isStopped { return refuse(recipient, .stopped) }
         let status = member.raftStatus
-        if metadata.requiresLeader, status.lead == 0 { return refuse(recipient, .noLeader) }
+        if metadata.requiresLeader, member.lacksLeader { return refuse(recipient, .noLeader) }
         let isPreferred = kind == .leaseRevoke && member.settings.services.prefersRevocations
         let gapMax = UInt64(Limits.unappliedEntries * (isPreferred ? 2 : 1))
         if status.commit > member.appliedIndex + gapMax {

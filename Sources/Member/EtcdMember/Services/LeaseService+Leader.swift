@@ -119,7 +119,8 @@ extension LeaseService {
     func finish(_ renewal: Renewal, _ outcome: Result<Int64, EtcdError>) {
         switch (renewal, outcome) {
         case (.client(let keepAlive), .failure(.leaseNotFound)): respond(to: keepAlive, .success(0))
-        case (.client(let keepAlive), .failure(.notPrimary)): forwarder.retry(.keepAlive(keepAlive))
+        case (.client(let keepAlive), .failure(.notPrimary)), (.client(let keepAlive), .failure(.timeoutDueToLeaderFail)):
+            forwarder.retry(.keepAlive(keepAlive))
         case (.client(let keepAlive), _): respond(to: keepAlive, outcome)
         case (.follower(let request), _): member.respond(toFollower: request.token, ForwardedResponse(renewalOf: request.lease, outcome))
         }

@@ -203,7 +203,7 @@ final class LeaseService {
     private func registerForLeaderLoss(_ writer: any ResponseWriter) -> Bool {
         let key = ObjectIdentifier(writer)
         if streamsRequiringLeader[key] != nil { return true }
-        if member.raftStatus.lead == 0 { return false }
+        if member.lacksLeader { return false }
         streamsRegistered += 1
         streamsRequiringLeader[key] = (streamsRegistered, writer)
         return true

@@ -44,11 +44,18 @@ extension MemberServices {
     func start(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         do throws(EtcdError) {
             try checkServes(request, metadata)
+            if waitsForLeader(request, metadata) { return shared.forwarder.retry(.call(request, metadata, writer)) }
             if request.isUnchecked { return check(request, metadata, writer) }
             try dispatch(request, metadata, writer)
         } catch {
             writer.finish(error)
         }
+    }
+
+    /// Whether the call waits for the end of an early election, after which it is served or refused. The requests of streams must keep
+    /// their order, and streams end by themselves without a leader.
+    private func waitsForLeader(_ request: CheckedRequest, _ metadata: CallMetadata) -> Bool {
+        metadata.requiresLeader && member.raftStatus.lead == 0 && !isStopped && request.rpc != .watch && request.rpc != .leaseKeepAlive
     }
 
     /// Has a job check a large request, and then starts the call again. The callers take turns, because anybody can send such requests.
@@ -72,7 +79,7 @@ extension MemberServices {
         if isLearner { try checkLearnerServes(request) }
         if !member.condition.allows(.read) { try checkCorruptMemberServes(request) }
         if member.replica.hasStoppedApplying { try checkStoppedMemberServes(request) }
-        if metadata.requiresLeader, member.raftStatus.lead == 0 { throw .noLeader }
+        if metadata.requiresLeader, member.lacksLeader { throw .noLeader }
     }
 
     /// A learner may lag far behind, so it only serves its status and usage, snapshots and serializable ranges.

@@ -90,7 +90,7 @@ package final class MemberServices {
 
     func takeRequests() -> ServiceOutbox {
         var taken = ServiceOutbox()
-        let proposals = shared.proposals.takeRequests()
+        let proposals = shared.proposals.takeRequests(member.raftStatus, canBind: member.leaderTakesBoundProposals)
         (taken.proposals, taken.configurationChanges, taken.refusedProposals) =
             (proposals.proposals, proposals.configurationChanges, proposals.refused)
         taken.readIndexes = shared.reads.takeRequests()
@@ -166,6 +166,12 @@ package final class MemberServices {
         resume(shared.forwarder.leaderChanged(), .unreachable)
     }
 
+    /// To be called when an entry of a new term is applied. Its leader then serves, so nothing needs to wait for the next tick.
+    func termApplied(_ term: Term) {
+        shared.proposals.termApplied(term, member.raftStatus, now: now)
+        resume(shared.forwarder.takeRetries())
+    }
+
     /// The number of proposals that wait to be applied.
     package var pendingProposals: Int { shared.proposals.pendingCount }
 
@@ -207,6 +213,7 @@ package final class MemberServices {
     /// To be called when a leader's snapshot has replaced the store, before any other event is handled. What is known about the old
     /// one no longer counts, and a progress notification must not come before the events that the snapshot contains.
     package func storeReplaced() {
+        shared.proposals.storeReplaced()
         hasher.storeReplaced()
         damage.comparison.storeReplaced()
         maintenance.databaseCheck.storeReplaced()

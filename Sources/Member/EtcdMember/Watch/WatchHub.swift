@@ -82,7 +82,7 @@ package final class WatchHub {
             writer.finish(.stopped)
             return nil
         }
-        if metadata.requiresLeader, member.raftStatus.lead == 0 {
+        if metadata.requiresLeader, member.lacksLeader {
             writer.finish(.noLeader)
             return nil
         }

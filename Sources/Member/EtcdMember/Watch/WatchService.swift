@@ -19,7 +19,7 @@ final class WatchService {
     func watch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if metadata.token == nil { return take(request, metadata, writer) }
         // Without a leader, this member does not learn of a new token.
-        if metadata.requiresLeader, member.raftStatus.lead == 0, !hub.hasStream(of: writer) { return writer.finish(.noLeader) }
+        if metadata.requiresLeader, member.lacksLeader, !hub.hasStream(of: writer) { return writer.finish(.noLeader) }
         if authorizer.isTokenKnown(metadata, otherwise: .request(request, metadata, writer)) { take(request, metadata, writer) }
     }
 

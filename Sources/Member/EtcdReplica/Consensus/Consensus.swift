@@ -14,6 +14,8 @@ package struct Proposal: Sendable {
     package var requestID: UInt64
     /// The encoded `InternalRaftRequest`.
     package var data: Bytes
+    /// If not 0, the proposal is bound to this term: only the leader of this term may append it.
+    package var term: Term = 0
 
     package init(requestID: UInt64 = 0, data: Bytes) {
         self.requestID = requestID
@@ -26,6 +28,9 @@ package struct Proposal: Sendable {
 package struct RefusedProposal: Sendable {
     package var requestID: UInt64
     var entry: Entry
+
+    /// Nil for a change of the configuration.
+    package var proposal: Proposal? { entry.isConfigurationChange ? nil : Proposal(requestID: requestID, data: entry.data) }
 }
 
 /// Identifies a request for a read index.
@@ -182,9 +187,10 @@ package struct Consensus: ~Copyable {
         }
     }
 
-    /// Queues a proposal. The next call of `process` passes all queued proposals to Raft together.
+    /// Queues a proposal. The next call of `process` passes all queued proposals to Raft together. If one is bound to a term, that call
+    /// must come before the next message or tick, which could end the term.
     package mutating func propose(_ proposal: Proposal) {
-        proposals.append(Entry(term: 0, index: 0, type: .normal, data: proposal.data))
+        proposals.append(Entry(term: proposal.term, index: 0, type: .normal, data: proposal.data))
         proposers.append(proposal.requestID)
     }
 
@@ -208,6 +214,7 @@ package struct Consensus: ~Copyable {
         // sender retries. Only an inconsistency with this member's own log is a failure.
         var message = message
         if message.type == .propose {
+            dropOtherTerms(from: &message.entries)
             yieldIfRemoved(by: message.entries)
             if canPropose { park(takeUntimelyChanges(from: &message.entries)) }
             if message.entries.isEmpty { return }
@@ -221,6 +228,13 @@ package struct Consensus: ~Copyable {
     }
 
     // MARK: Proposals of followers
+
+    /// Drops the proposals that are bound to a term in which this member does not lead. Their proposer repeats them when it sees a later
+    /// term without them, so they would be applied twice if they were forwarded, or kept for the next leader.
+    private func dropOtherTerms(from entries: inout [Entry]) {
+        let status: RaftBasicStatus = raft.basicStatus
+        entries.removeAll { $0.term != 0 && ($0.term != status.term || status.role != .leader) }
+    }
 
     /// Whether there is a leader that accepts proposals.
     private var canPropose: Bool {
@@ -263,6 +277,11 @@ package struct Consensus: ~Copyable {
     }
 
     private mutating func unpark() {
+        if !parked.isEmpty {
+            var kept: [Entry] = parked
+            dropOtherTerms(from: &kept)
+            parked = kept
+        }
         if canUnpark {
             var accepted = parked
             parked = takeUntimelyChanges(from: &accepted)
@@ -282,6 +301,9 @@ package struct Consensus: ~Copyable {
     package mutating func transferLeadership(to target: MemberID) {
         raft.transferLeadership(to: target)
     }
+
+    /// Whether a campaign begins with a pre-vote, which disturbs no leader.
+    package var usesPreVote: Bool { raft.usesPreVote }
 
     /// Makes a follower forget its leader until the next message from one.
     package mutating func forgetLeader() {

@@ -15,9 +15,16 @@ import NIOTLS
 /// The reason why a request failed.
 package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConvertible {
     package let description: String
+    /// Whether the peer's machine has answered that nothing listens at the address.
+    private(set) var isRefusal: Bool = false
 
     package init(_ description: String) {
         self.description = description
+    }
+
+    fileprivate init(dialing url: PeerURL, _ reason: String, _ cause: any Error) {
+        description = "dial tcp \(url.authority): \(reason)"
+        isRefusal = (cause as? IOError)?.errnoCode == ECONNREFUSED
     }
 
     init(_ error: any Error) {
@@ -155,10 +162,10 @@ final class StreamingRequest: ChannelInboundHandler {
             guard let first = error.connectionErrors.first else {
                 return PeerRequestError("dial tcp: lookup \(error.host): no such host")
             }
-            return PeerRequestError("dial tcp \(url.authority): \(reason(first.error))")
+            return PeerRequestError(dialing: url, reason(first.error), first.error)
         }
         if error is ChannelError { return PeerRequestError("dial tcp \(url.authority): i/o timeout") }
-        return PeerRequestError("dial tcp \(url.authority): \(reason(error))")
+        return PeerRequestError(dialing: url, reason(error), error)
     }
 
     private static func reason(_ error: any Error) -> String {

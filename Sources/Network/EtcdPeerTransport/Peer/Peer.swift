@@ -23,12 +23,16 @@ final class Peer {
     /// The role that the peer named then; empty if it named none, and nil before that.
     var role: String?
     private(set) var isPaused = false
+    /// Whether the member is removed, so that only its open streams are used. Another one may have its address by now.
+    private(set) var isRetired: Bool = false
     private var writers: [StreamWriter] = []
     private var readers: [StreamReader] = []
     private var pipeline: Pipeline?
     private var probers: [Prober] = []
     private var snapshots: [ObjectIdentifier: SnapshotSender] = [:]
     private var isStopped = false
+    /// Whether a stream from the peer has begun since the last report of a refusal.
+    private var hasStreamed: Bool = false
 
     init(_ id: MemberID, _ urls: [PeerURL], isRemote: Bool, _ transport: PeerTransport) {
         self.id = id
@@ -78,6 +82,12 @@ final class Peer {
         if !isRemote { log(.info, "stopped remote peer") }
     }
 
+    func retire() {
+        isRetired = true
+        pipeline?.stop()
+        for prober in probers { prober.stop() }
+    }
+
     func update(_ urls: [PeerURL]) {
         picker.update(urls)
         for prober in probers { prober.restart() }
@@ -89,7 +99,7 @@ final class Peer {
     func send(_ message: Message) {
         guard !isPaused, !isStopped else { return }
         let (isQueued, route) = enqueue(message)
-        guard !isQueued else { return }
+        guard !isQueued, !isRetired else { return }
         log(
             .warning, "dropped internal Raft message since sending buffer is full",
             [
@@ -103,7 +113,7 @@ final class Peer {
 
     private func enqueue(_ message: Message) -> (isQueued: Bool, route: String) {
         if message.type != .snapshot {
-            for writer in writers where writer.isWorking && (writer.kind == .message || message.type == .append) {
+            for writer in writers where writer.carries(message) {
                 return (writer.enqueue(message), writer.kind == .append ? "streamMsgAppV2" : "streamMsg")
             }
         }
@@ -123,9 +133,9 @@ final class Peer {
     func ended(_ sender: SnapshotSender) { snapshots[ObjectIdentifier(sender)] = nil }
 
     /// Uses `channel` for a stream that the peer has requested.
-    func attach(_ channel: any Channel, _ kind: StreamKind) -> StreamWriter? {
+    func attach(_ channel: any Channel, _ kind: StreamKind, takesBoundProposals: Bool) -> StreamWriter? {
         guard !isStopped, let writer = writers.first(where: { $0.kind == kind }) else { return nil }
-        writer.attach(channel)
+        writer.attach(channel, takesBoundProposals: takesBoundProposals)
         return writer
     }
 
@@ -135,6 +145,15 @@ final class Peer {
     // MARK: Reports
 
     func reportUnreachable() { transport.delegate?.reportUnreachable(id) }
+
+    func streamBegan() { hasStreamed = true }
+
+    /// A peer that has never sent a stream, or still sends one, may only be behind a firewall.
+    func refusedConnection() {
+        guard hasStreamed, !readers.contains(where: \.isStreaming) else { return }
+        hasStreamed = false
+        transport.delegate?.reportRefusal(id)
+    }
 
     func activated() {
         if status.activate() { transport.log(PeerLogLine(.info, "peer became active", ["peer-id": .id(id)])) }

@@ -6,6 +6,9 @@ import EtcdRaftMessages
 import NIOCore
 
 final class Pipeline {
+    /// The path for proposals that are bound to a term. A member that would not keep to that does not serve it.
+    static let boundPath: String = "/raft/bound"
+
     private let peer: Peer
     private var queue = CircularBuffer<Message>()
     private var posting = 0
@@ -42,11 +45,14 @@ final class Pipeline {
         }
     }
 
+    static func path(for message: Message) -> String { message.hasBoundProposals ? boundPath : "/raft" }
+
     private func post(_ message: Message) {
         let url = peer.picker.picked
         let body = message.encoded()
         peer.transport.client.request(
-            "POST", url, path: "/raft", headers: peer.settings.requestHeaders(contentType: "application/protobuf"), body: body,
+            "POST", url, path: Self.path(for: message), headers: peer.settings.requestHeaders(contentType: "application/protobuf"),
+            body: body,
             timeout: peer.settings.postTimeout
         ) { [weak self] result in
             self?.posted(message, body.count, url, result)
@@ -59,7 +65,7 @@ final class Pipeline {
         guard !isStopped else { return }
         let isSnapshot = message.type == .snapshot
         do {
-            try peer.check(result.get(), of: url, path: "/raft")
+            try peer.check(result.get(), of: url, path: Self.path(for: message))
             peer.activated()
             peer.counters.sentBytes += UInt64(size)
             if isSnapshot { peer.transport.delegate?.reportSnapshot(message.to, succeeded: true) }

@@ -29,9 +29,14 @@ final class Prober {
         picker = URLPicker(peer.picker.urls)
     }
 
+    /// As in etcd, the first probe waits for one interval. A member that was just added does not run yet.
     func start() {
         scheduleReport()
-        send()
+        scheduleProbe()
+    }
+
+    private func scheduleProbe() {
+        probe = peer.loop.assumeIsolated().scheduleTask(in: peer.settings.probeInterval) { [weak self] in self?.send() }
     }
 
     func stop() {
@@ -51,7 +56,7 @@ final class Prober {
         let url = picker.picked
         let begun = NIODeadline.now()
         let current = generation
-        probe = peer.loop.assumeIsolated().scheduleTask(in: peer.settings.probeInterval) { [weak self] in self?.send() }
+        scheduleProbe()
         peer.transport.client.request(
             "GET", url, path: "/raft/probing", headers: [:], body: Bytes(), timeout: peer.settings.readTimeout
         ) { [weak self] result in

@@ -39,6 +39,10 @@ final class StreamReader: StreamingRequestObserver {
     /// When data last arrived on the stream's connection.
     private var lastRead = NIODeadline.uptimeNanoseconds(0)
     private var watchdog: Scheduled<Void>?
+    /// Whether the last request had a stream as its response.
+    private var hadStream: Bool = false
+
+    var isStreaming: Bool { if case .streaming = state { true } else { false } }
 
     init(_ kind: StreamKind, _ peer: Peer) {
         self.kind = kind
@@ -69,6 +73,7 @@ final class StreamReader: StreamingRequestObserver {
     // MARK: The request
 
     private func send() {
+        if peer.isRetired { return }
         url = peer.picker.picked
         requestedAt = .now()
         peer.log(.debug, "dial stream reader", ["address": .text("\(url)\(path)")])
@@ -78,10 +83,12 @@ final class StreamReader: StreamingRequestObserver {
 
     private var path: String { "/raft/stream/\(kind.pathComponent)/\(hexadecimal(peer.settings.localID))" }
 
-    private func scheduleRequest() {
+    private func scheduleRequest(isHurried: Bool = false) {
         watchdog?.cancel()
         watchdog = nil
-        let delay = max(.nanoseconds(0), requestedAt + peer.settings.retryInterval - .now())
+        hadStream = isStreaming
+        let interval: TimeAmount = isHurried ? .nanoseconds(peer.settings.retryInterval.nanoseconds / 20) : peer.settings.retryInterval
+        let delay = max(.nanoseconds(0), requestedAt + interval - .now())
         let timer = peer.loop.assumeIsolated().scheduleTask(in: delay) { [weak self] in
             guard let self else { return }
             send()
@@ -90,7 +97,9 @@ final class StreamReader: StreamingRequestObserver {
     }
 
     func requestConnected(_ request: StreamingRequest) {
-        request.writeHead("GET", path: path, peer.settings.requestHeaders(to: peer.id))
+        var headers: HTTPHeaders = peer.settings.requestHeaders(to: peer.id)
+        headers.add(name: PeerHeader.boundProposals, value: "true")
+        request.writeHead("GET", path: path, headers)
         request.writeEnd()
         lastRead = .now()
         watch(request)
@@ -121,6 +130,7 @@ final class StreamReader: StreamingRequestObserver {
         decoder = Decoder(kind, local: peer.settings.localID, remote: peer.id)
         peer.supportsCheckpoints = head.headers.contains(name: PeerHeader.leaseCheckpoints)
         peer.role = head.headers.first(name: PeerHeader.role) ?? ""
+        peer.streamBegan()
         peer.activated()
         peer.log(.info, "established TCP streaming connection with remote peer", readerField)
     }
@@ -183,7 +193,9 @@ final class StreamReader: StreamingRequestObserver {
         case .requesting:
             peer.picker.failed(url)
             peer.deactivated("dial", on: kind.description, error)
-            scheduleRequest()
+            // A process that is ending may still accept a connection after it has closed its streams. It refuses the next one.
+            scheduleRequest(isHurried: hadStream && !error.isRefusal)
+            if error.isRefusal { peer.refusedConnection() }
         case .waiting, .stopped: break
         }
     }

@@ -31,6 +31,8 @@ final class StreamWriter {
     private var isFlushing = false
     /// Whether `flush` will be called after a pause.
     private var isPaused = false
+    /// Whether the peer has announced this in its request for the stream.
+    private var takesBoundProposals: Bool = false
 
     init(_ kind: StreamKind, _ peer: Peer) {
         self.kind = kind
@@ -39,11 +41,17 @@ final class StreamWriter {
 
     var isWorking: Bool { channel != nil }
 
+    func carries(_ message: Message) -> Bool {
+        guard isWorking else { return false }
+        return kind == .append ? message.type == .append : takesBoundProposals || !message.hasBoundProposals
+    }
+
     /// Writes to `channel` from now on. The head of the response has already been sent there.
-    func attach(_ channel: any Channel) {
+    func attach(_ channel: any Channel, takesBoundProposals: Bool) {
         let hadChannel = isWorking
         close()
         self.channel = channel
+        self.takesBoundProposals = takesBoundProposals
         chunks = try? channel.pipeline.syncOperations.context(handlerType: HTTPResponseEncoder.self)
         appendEncoder = AppendStreamEncoder()
         fullSince = nil

@@ -24,6 +24,8 @@ enum PeerHeader {
     static let leaseCheckpoints = "X-Lease-Checkpoints"
     /// In the response to a request for a stream: `PeerTransportSettings.role`. Go's members do not send this header.
     static let role = "X-Member-Role"
+    /// In a request for a stream: the member knows proposals that are bound to a term. Go's members do not send this header.
+    static let boundProposals: String = "X-Bound-Proposals"
 
     /// The version of a member that sends no version header: the first release had none.
     static let oldestVersion = SemanticVersion(2, 0, 0)

@@ -142,7 +142,7 @@ final class PeerHTTPHandler: ChannelDuplexHandler {
         hasResponded = false
         let path = Self.split(head.uri).path
         switch path {
-        case "/raft" where head.method == .POST:
+        case "/raft" where head.method == .POST, Pipeline.boundPath where head.method == .POST:
             // The body from a sender outside the cluster is ignored, because the request will be refused.
             let isFromOtherCluster = transport.settings.check(PeerIdentity(head.headers)) != nil
             use = isFromOtherCluster ? .discard : .collect(limit: Int(peerStreamItemSizeMax))
@@ -206,7 +206,7 @@ final class PeerHTTPHandler: ChannelDuplexHandler {
     private func route(_ head: HTTPRequestHead, _ body: Bytes) {
         let (path, query) = Self.split(head.uri)
         switch path {
-        case "/raft": respond(transport.posted(head, body, isTooLong: isTooLong), head)
+        case "/raft", Pipeline.boundPath: respond(transport.posted(head, body, isTooLong: isTooLong), head)
         case "/raft/probing": respond(transport.probed(head.headers), head)
         case "/raft/snapshot": respond(transport.transferRequested(head), head)
         case _ where path.hasPrefix("/raft/stream/"): openStream(head, path)
@@ -236,7 +236,7 @@ final class PeerHTTPHandler: ChannelDuplexHandler {
         context.writeAndFlush(wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: .ok, headers: headers))), promise: nil)
         let mark = ChannelOptions.Types.WriteBufferWaterMark(low: PeerLimit.streamBufferLow, high: PeerLimit.streamBufferHigh)
         try? context.channel.syncOptions?.setOption(.writeBufferWaterMark, value: mark)
-        writer = peer.attach(context.channel, kind)
+        writer = peer.attach(context.channel, kind, takesBoundProposals: head.headers.contains(name: PeerHeader.boundProposals))
         if writer == nil { context.close(promise: nil) }
     }
 

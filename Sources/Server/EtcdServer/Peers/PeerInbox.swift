@@ -19,9 +19,10 @@ import NIOPosix
 struct PeerEvents {
     var messages: [Message] = []
     var unreachable: [MemberID] = []
+    var refusing: [MemberID] = []
     var snapshots: [(member: MemberID, succeeded: Bool)] = []
 
-    var isEmpty: Bool { messages.isEmpty && unreachable.isEmpty && snapshots.isEmpty }
+    var isEmpty: Bool { messages.isEmpty && unreachable.isEmpty && refusing.isEmpty && snapshots.isEmpty }
 }
 
 /// Confined to the member's event loop.
@@ -50,6 +51,11 @@ final class PeerInbox: PeerTransportDelegate {
 
     func reportUnreachable(_ id: MemberID) {
         events.unreachable.append(id)
+        member.scheduleIteration()
+    }
+
+    func reportRefusal(_ id: MemberID) {
+        events.refusing.append(id)
         member.scheduleIteration()
     }
 

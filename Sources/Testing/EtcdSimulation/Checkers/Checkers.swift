@@ -2,6 +2,7 @@
 
 struct Checkers {
     var elections = ElectionSafety()
+    var stability: StableLeadership = StableLeadership()
     var matching = LogMatching()
     var committed = CommittedLog()
     var completeness = LeaderCompleteness()

@@ -78,7 +78,7 @@ struct ReferenceStore {
         var number = ClientNumber.find(in: entry.data) ?? request.requestID
         if case .leaseGrant(let grant) = request.body { number = UInt64(bitPattern: grant.id) }
         if outcomes.updateValue(outcome, forKey: number) != nil {
-            throw Violation(checker: "no acknowledged write lost", text: "request \(number) is in the log twice")
+            throw Violation(checker: "no write applied twice", text: "request \(number) is in the log twice")
         }
         return request
     }

@@ -62,6 +62,9 @@ enum Event {
     case deliver(LinkID, epoch: Int)
     case snapshotArrives(Int)
     case snapshotReported(slot: Int, incarnation: Int, target: UInt64, success: Bool)
+    /// A new connection to the member in the slot `by` is refused.
+    case refused(slot: Int, incarnation: Int, by: Int)
+    case wake(slot: Int, incarnation: Int)
     case client(Int)
     case flood
     case watch(Int, epoch: Int)

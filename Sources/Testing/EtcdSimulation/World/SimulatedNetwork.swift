@@ -79,6 +79,14 @@ struct SnapshotPost {
     var isUnproven: Bool
 }
 
+/// What a firewall between a member and another one stops.
+enum Firewall: CaseIterable {
+    case connectionsOfOne
+    /// Also the messages to that member.
+    case oneDirection
+    case everything
+}
+
 struct SimulatedNetwork {
     struct Direction: Hashable {
         var source: Int
