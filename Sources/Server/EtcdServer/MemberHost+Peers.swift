@@ -161,7 +161,7 @@ extension MemberHost {
     // MARK: The first election
 
     /// Advances the election clock by one tick less than the election timeout, so that the first election comes early: at once
-    /// in a cluster of one, otherwise when more than one other member is connected.
+    /// in a cluster of one, otherwise when more than one other member is connected and none leads.
     func advanceTicks() {
         let raft = configuration.raft
         let members = membership.members.count
@@ -182,7 +182,8 @@ extension MemberHost {
         eventLoop.scheduleRepeatedTask(initialDelay: .milliseconds(50), delay: .milliseconds(50)) { task in
             let member = bound.value
             let active = member.transport?.activePeers ?? 0
-            if active > 1 {
+            // The ticks could make a follower give up the leader that it has just found.
+            if active > 1, member.raftStatus.lead == 0 {
                 member.logger.info(
                     "initialized peer connections; fast-forwarding election ticks",
                     member.tickFields(ticks: raft.electionTicks - 1) + [.int("active-remote-members", active)])
