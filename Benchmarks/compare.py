@@ -14,6 +14,7 @@ import http.client
 import json
 import os
 import resource
+import signal
 import socket
 import statistics
 import subprocess
@@ -21,7 +22,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -30,6 +31,8 @@ from typing import Any
 import distance
 import machine
 import pages
+import pauses
+import secure_load
 
 Figures = dict[str, float]
 QUOTA_BYTES = 8 << 30
@@ -52,6 +55,8 @@ class Case:
     # Between any two members.
     round_trip_seconds: float = 0
     is_headline: bool = False
+    # For clients and peers. The load generator has no TLS, so h2load puts one key.
+    has_tls: bool = False
 
 
 CASES = {
@@ -76,9 +81,29 @@ MORE_CASES = {
     "far-pods": replace(CASES["pods"], title="30 ms apart: transactions of 15 KB", keys=1000, members=3, round_trip_seconds=0.03),
     "far-pods-beside-light": replace(
         CASES["pods-beside-light"], title="30 ms apart: 15 KB beside 8 light writers", keys=1000, members=3, round_trip_seconds=0.03),
+    "tls-put-1": replace(CASES["three-put-1"], title="TLS, 3 members: puts, one at a time", has_tls=True),
+    "tls-put-100x10": replace(CASES["three-put-100x10"], title="TLS, 3 members: puts, 100 × 10", has_tls=True),
+    "tls-15kb": Case("TLS, 3 members: puts of 15 KB", "put", 12, 192, value_bytes=15_000, members=3, has_tls=True),
     "nodes-100k": Case("renewals of 100,000 nodes", "txn", 12, 1000, keys=100_000, value_bytes=500),
     "nodes-1m": Case("renewals of 1,000,000 nodes", "txn", 12, 1000, keys=1_000_000, value_bytes=500),
     "three-nodes-100k": Case("3 members: renewals of 100,000 nodes", "txn", 12, 1000, keys=100_000, value_bytes=500, members=3),
+}
+
+
+@dataclass(frozen=True)
+class LeaderLoss:
+    title: str
+    how: signal.Signals
+    # Whether the leader is the program to compare with, whatever the followers are.
+    is_of_peer: bool = False
+
+
+# These, too, run only if --cases names them. Go etcd takes ten seconds for each loss.
+LEADER_LOSSES = {
+    "leader-killed": LeaderLoss("is killed", signal.SIGKILL),
+    "leader-frozen": LeaderLoss("freezes", signal.SIGSTOP),
+    "leader-stopped": LeaderLoss("stops in order", signal.SIGTERM),
+    "other-leader-killed": LeaderLoss("is of the other program, and is killed", signal.SIGKILL, is_of_peer=True),
 }
 
 
@@ -101,6 +126,8 @@ class Cluster:
     processes: list[subprocess.Popen[bytes]]
     ports: list[int]
     folder: Path
+    # With TLS, each member has a second port for clients.
+    secure_ports: list[int]
 
     def port(self, of_follower: bool) -> int:
         """The client port of the leader or of a follower. Waits until all members know a leader."""
@@ -117,6 +144,13 @@ class Cluster:
             status = post(connection, "/v3/maintenance/status", {})
         return bool(status["leader"] != status["header"]["member_id"])
 
+    def move_leader(self, port: int) -> None:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=20)) as connection:
+            target = post(connection, "/v3/maintenance/status", {})["header"]["member_id"]
+        while (leader := self.port(of_follower=False)) != port:
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", leader, timeout=20)) as connection:
+                post(connection, "/v3/maintenance/transfer-leadership", {"targetID": target})
+
     def processor_seconds(self) -> float:
         rows = [Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split() for process in self.processes]
         return sum(int(row[11]) + int(row[12]) for row in rows) / os.sysconf("SC_CLK_TCK")
@@ -127,25 +161,32 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def cluster(program: Path, size: int, directory: Path, round_trip_seconds: float = 0, quota_bytes: int = QUOTA_BYTES) -> Iterator[Cluster]:
-    # Those for clients, for peers, and of the relays.
-    ports = free_ports(3 * size)
-    urls = [f"http://127.0.0.1:{port}" for port in ports]
-    advertised = urls[2 * size:] if round_trip_seconds else urls[size:2 * size]
+def cluster(
+    program: Path | Sequence[Path], size: int, directory: Path, round_trip_seconds: float = 0, quota_bytes: int = QUOTA_BYTES,
+    has_tls: bool = False,
+) -> Iterator[Cluster]:
+    """`program` is that of all members, or of each."""
+    programs = [program] * size if isinstance(program, Path) else program
+    # Those for clients, for peers, of the relays, and for clients with TLS.
+    ports = free_ports(4 * size)
+    urls = [f"{'https' if has_tls and number >= size else 'http'}://127.0.0.1:{port}" for number, port in enumerate(ports)]
+    advertised = urls[2 * size:3 * size] if round_trip_seconds else urls[size:2 * size]
     peers = ",".join(f"m{number}={url}" for number, url in enumerate(advertised))
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
     with tempfile.TemporaryDirectory(dir=directory, prefix="compare-") as folder, contextlib.ExitStack() as stack:
-        started = Cluster([], ports[:size], Path(folder))
+        started = Cluster([], ports[:size], Path(folder), ports[3 * size:])
         # Go etcd writes a line for each call of a load that is ended, at any log level.
         log = stack.enter_context((started.folder / "log").open("ab"))
         try:
             for number, (client, peer) in enumerate(zip(urls[:size], urls[size:2 * size], strict=True)):
                 if round_trip_seconds:
                     stack.enter_context(distance.relay(ports[2 * size + number], ports[size + number], round_trip_seconds))
+                listened = f"{client},{urls[3 * size + number]}" if has_tls else client
                 started.processes.append(subprocess.Popen(
-                    [program, f"--name=m{number}", f"--data-dir={folder}/{number}", f"--initial-cluster={peers}",
-                     f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
-                     f"--initial-advertise-peer-urls={advertised[number]}", f"--quota-backend-bytes={quota_bytes}", "--log-level=fatal"],
+                    [programs[number], *["--auto-tls", "--peer-auto-tls"] * has_tls, f"--name=m{number}", f"--data-dir={folder}/{number}",
+                     f"--initial-cluster={peers}", f"--listen-client-urls={listened}", f"--advertise-client-urls={client}",
+                     f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={advertised[number]}",
+                     f"--quota-backend-bytes={quota_bytes}", "--log-level=fatal"],
                     env=environment, stderr=log))
             started.port(of_follower=False)
             yield started
@@ -172,7 +213,28 @@ def write_lightly(port: int, number: int, shares_address: bool, stop: threading.
     return waits
 
 
+def measure_with_tls(members: Cluster, case: Case, seconds: float) -> Figures:
+    leader = members.port(of_follower=False)
+
+    def revision() -> int:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", leader, timeout=60)) as connection:
+            return int(post(connection, "/v3/kv/range", {"key": "eA=="})["header"]["revision"])
+
+    first, before = revision(), members.processor_seconds()
+    port = members.secure_ports[members.ports.index(leader)]
+    waits = secure_load.put(port, case.value_bytes, case.connections, case.in_flight, seconds, members.folder)
+    # h2load takes gRPC's errors for successes, so the revision counts the puts.
+    puts = revision() - first
+    if not puts:
+        sys.exit(f"{case.title}: no call has succeeded")
+    return {
+        "rate": puts / seconds, "processor": (members.processor_seconds() - before) / puts, "p50": waits[len(waits) // 2],
+        "p99": waits[len(waits) * 99 // 100], "heap": members.heap_kilobytes(), "light": 0, "failed": max(0, len(waits) - puts)}
+
+
 def measure(members: Cluster, load: Path, case: Case, seconds: float) -> Figures:
+    if case.has_tls:
+        return measure_with_tls(members, case, seconds)
     port, leader = members.port(case.at_follower), members.port(of_follower=False)
     command = [
         str(load), case.workload, f"--endpoints=127.0.0.1:{port}", f"--keys={case.keys}", f"--value-bytes={case.value_bytes}",
@@ -204,7 +266,7 @@ def measure(members: Cluster, load: Path, case: Case, seconds: float) -> Figures
 
 def compare(case: Case, options: argparse.Namespace) -> pages.Row:
     rounds: tuple[list[Figures], list[Figures]] = ([], [])
-    shape = (case.members, options.directory, case.round_trip_seconds)
+    shape = (case.members, options.directory, case.round_trip_seconds, QUOTA_BYTES, case.has_tls)
     with cluster(options.ours, *shape) as ours, cluster(options.peer, *shape) as peer:
         for number in range(options.rounds):
             # The second of a round may pay for what the first has left on the disk, so they swap places.
@@ -214,6 +276,20 @@ def compare(case: Case, options: argparse.Namespace) -> pages.Row:
     our_failures, their_failures = (int(sum(figures["failed"] for figures in side)) for side in rounds)
     ratios = {name: our[name] / their[name] for name in our if their[name] and name != "failed"}
     return pages.Row(case.title, case.is_headline, our["rate"], ratios, (our_failures, their_failures))
+
+
+def lose_leader(loss: LeaderLoss, program: Path, options: argparse.Namespace) -> pauses.Pause:
+    with cluster([options.peer if loss.is_of_peer else program, program, program], 3, options.directory) as members:
+        if loss.is_of_peer:
+            members.move_leader(members.ports[0])
+        leader = members.port(of_follower=False)
+        process = members.processes[members.ports.index(leader)]
+        return pauses.measure([port for port in members.ports if port != leader], lambda: process.send_signal(loss.how))
+
+
+def compare_pauses(loss: LeaderLoss, options: argparse.Namespace) -> str:
+    rounds = [[lose_leader(loss, program, options) for program in (options.ours, options.peer)] for _ in range(options.losses)]
+    return pauses.line(loss.title, [ours for ours, _ in rounds], [theirs for _, theirs in rounds])
 
 
 def parser_of_programs(description: str) -> argparse.ArgumentParser:
@@ -248,10 +324,11 @@ def parse_options() -> argparse.Namespace:
     parser = parser_of_programs(__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2.5, help="of each program in a round")
-    parser.add_argument("--cases", nargs="+", choices=[*CASES, *MORE_CASES])
+    parser.add_argument("--cases", nargs="+", choices=[*CASES, *MORE_CASES, *LEADER_LOSSES])
+    parser.add_argument("--losses", type=int, default=20, help="of a leader, for each program in each such case")
     options = parse_programs(parser)
-    if options.rounds < 1 or options.seconds <= 0:
-        parser.error("--rounds and --seconds must be above 0")
+    if options.rounds < 1 or options.seconds <= 0 or options.losses < 1:
+        parser.error("--rounds, --seconds and --losses must be above 0")
     return options
 
 
@@ -261,10 +338,17 @@ def main() -> None:
     # A thousand connections need more than the usual 1,024 descriptors.
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     peer = peer_name(options)
+    if losses := [LEADER_LOSSES[name] for name in options.cases or [] if name in LEADER_LOSSES]:
+        print(f"Beside {peer}. Medians of {options.losses} losses. {machine.description(options.directory)}\n\n{pauses.HEAD}", flush=True)
+        for loss in losses:
+            print(compare_pauses(loss, options), flush=True)
+    names = [name for name in options.cases or CASES if name not in LEADER_LOSSES]
+    if not names:
+        return
     method = f"Medians of {options.rounds} interleaved rounds of {options.seconds:g} s. {machine.description(options.directory)}"
     print(f"Ratios to {peer}. {method}\n\n{pages.HEAD}", flush=True)
     rows = []
-    for name in options.cases or CASES:
+    for name in names:
         rows.append(compare((CASES | MORE_CASES)[name], options))
         print(rows[-1].line(), flush=True)
     print("".join(f"\n{note}" for row in rows for note in row.notes(peer)))
