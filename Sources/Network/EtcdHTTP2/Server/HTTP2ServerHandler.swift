@@ -22,7 +22,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     private let application: any HTTP2ServerApplication
     private let settings: HTTP2ServerSettings
     private let output: OutputBuffer
-    private var session: OpaquePointer?
+    private(set) var session: OpaquePointer?
     private var context: ChannelHandlerContext?
     /// All streams that are not closed, unordered. Each stream knows its index. nghttp2 has unowned pointers to the streams.
     private var streams: [ServerStream] = []
@@ -295,14 +295,6 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         pings.recordSent()
         submitResponse(session, stream.id, fields, endsStream: endsStream)
         becomeDirty()
-    }
-
-    /// Lets the stream take turns with the others, frame by frame. nghttp2 would otherwise finish the oldest response first.
-    func interleave(_ stream: ServerStream) {
-        guard let session else { return }
-        var priority: nghttp2_extpri = nghttp2_extpri(urgency: UInt32(NGHTTP2_EXTPRI_DEFAULT_URGENCY), inc: 1)
-        // SAFETY: nghttp2 copies the priority before it returns, and refuses a stream that it does not know.
-        nghttp2_session_change_extpri_stream_priority(session, stream.id, &priority, 1)
     }
 
     func resume(_ stream: ServerStream) {

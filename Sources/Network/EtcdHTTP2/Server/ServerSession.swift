@@ -153,3 +153,13 @@ func submitResponse(_ session: OpaquePointer, _ id: Int32, _ fields: [(String, S
         }
     }
 }
+
+extension HTTP2ServerHandler {
+    /// Lets the stream take turns with the others, frame by frame. nghttp2 would otherwise finish the oldest response first.
+    func interleave(_ stream: ServerStream) {
+        guard let session else { return }
+        var priority: nghttp2_extpri = nghttp2_extpri(urgency: UInt32(NGHTTP2_EXTPRI_DEFAULT_URGENCY), inc: 1)
+        // SAFETY: nghttp2 copies the priority before it returns, and refuses a stream that it does not know.
+        nghttp2_session_change_extpri_stream_priority(session, stream.id, &priority, 1)
+    }
+}

@@ -22,6 +22,10 @@ package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConverti
         self.description = description
     }
 
+    /// The description names the cause, so it alone tells errors apart.
+    package static func == (left: Self, right: Self) -> Bool { left.description == right.description }
+    package func hash(into hasher: inout Hasher) { hasher.combine(description) }
+
     fileprivate init(dialing url: PeerURL, _ reason: String, _ cause: any Error) {
         description = "dial tcp \(url.authority): \(reason)"
         isRefusal = (cause as? IOError)?.errnoCode == ECONNREFUSED
