@@ -62,6 +62,15 @@ BUGS = [
         first_seed=27,
     ),
     Bug(
+        name="removeRowsAheadOfHash",
+        description="A compaction removes rows that its hash has not read yet.",
+        file="Member/Member.swift",
+        text="before: services.hasher.firstNeededRow)",
+        replacement="before: PLANTED ? nil : services.hasher.firstNeededRow)",
+        checker="compaction",
+        first_seed=1,
+    ),
+    Bug(
         name="readWithoutPermission",
         description="A range request needs no permission.",
         file="Services/KVService.swift",

@@ -71,6 +71,8 @@ extension Limits {
     package static let snapshotWorkPerPause = 4
     /// Work that nobody waits for pauses for this many times as long as it runs.
     package static let backgroundPausePerWork = 9
-    /// The longest pause of both.
+    /// The same for the hash of a compaction. Its removals wait for it, and must keep up with the writes.
+    package static let compactionPausePerWork: Int = 3
+    /// The longest of these pauses.
     package static let backgroundPauseSeconds = 1
 }

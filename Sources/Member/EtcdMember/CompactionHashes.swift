@@ -3,6 +3,7 @@
 
 import EtcdBase
 package import EtcdMVCC
+import EtcdReplica
 
 /// The hashes that this member has computed for its last compactions. As in etcd since 3.5.5, a member hashes the rows as they are
 /// before the compaction. The rows that remain afterwards have a different hash, and members do not compact at the same time.
@@ -53,18 +54,22 @@ final class KeyHasher {
     /// A compaction whose hash is computed, or waits for that.
     struct Compaction {
         let revision: Int64
-        let before: StoreView
         fileprivate let hash: PendingHash
     }
 
+    private let member: MemberState
     private let jobs: WorkerJobs
     private let continuations: ContinuationQueue
     private(set) var compactions = CompactionHashes()
     private var isHashing = false
     /// The newest compaction that waits. Older ones get no hash, because each view keeps the database from reusing pages.
-    private var next: Compaction?
+    private var next: (compaction: Compaction, before: StoreView)?
+    /// The compaction must not remove rows from this revision on, because its hash will read them in a later view. Nil if no hash
+    /// leads the removals like this: it then keeps its view.
+    private(set) var firstNeededRow: Revision?
 
     init(_ shared: SharedComponents) {
+        member = shared.member
         jobs = shared.jobs
         continuations = shared.continuations
     }
@@ -79,28 +84,47 @@ final class KeyHasher {
             if compactions.wait(revision, continuation) { return }
             if revision < view.compactRevision { return continuations.append(.hash(continuation, .failure(.compacted))) }
         }
-        jobs.run(.hashKV(view, revision: revision, isCompaction: false), for: caller, then: .hashKV(continuation))
+        jobs.run(.hashKV(view, revision: revision), for: caller, then: .hashKV(continuation))
     }
 
     /// Hashes the keys as they are before a compaction at `revision`.
     /// - Parameter before: a view of the store before the compaction.
     func compactionBegins(at revision: Int64, _ before: StoreView) {
-        let begun = Compaction(revision: revision, before: before, hash: compactions.begin(revision))
+        let begun = Compaction(revision: revision, hash: compactions.begin(revision))
         begun.hash.callers.append(.compactionBegun)
-        guard isHashing else { return hash(begun) }
+        // If compactions come faster than their hashes, the removals must not wait. They would never end.
+        firstNeededRow = isHashing ? nil : Revision(main: 0)
+        guard isHashing else { return step(begun, CompactionHash(at: revision, before: before)) }
         let older = next.take()
-        next = begun
-        if let older { end(older, .failure(.compacted)) }
+        next = (begun, before)
+        if let older { end(older.compaction, .failure(.compacted)) }
     }
 
-    private func hash(_ compaction: Compaction) {
+    private func step(_ compaction: Compaction, _ hash: CompactionHash) {
         isHashing = true
-        jobs.run(.hashKV(compaction.before, revision: compaction.revision, isCompaction: true), then: .compactionHash(compaction))
+        // A hash that keeps its view must hurry, because the file grows meanwhile.
+        let leads: Bool = firstNeededRow != nil
+        let rowsMax: Int? = leads ? member.replica.apply.compactionRowsMax : nil
+        jobs.run(.compactionHash(hash, rowsMax: rowsMax ?? .max, isPaced: leads), then: .compactionHash(compaction))
     }
 
-    func hashed(_ compaction: Compaction, _ outcome: Result<HashKVResult, MVCCError>) {
-        isHashing = false
-        if let next = next.take() { hash(next) }
+    func stepped(_ compaction: Compaction, _ hash: CompactionHash, _ outcome: Result<HashKVResult?, MVCCError>) {
+        switch outcome {
+        case .success(let result?): hashed(compaction, .success(result))
+        case .failure(let error): hashed(compaction, .failure(error))
+        case .success(nil):
+            var hash: CompactionHash = hash
+            if firstNeededRow != nil {
+                hash.follow(member.view)
+                firstNeededRow = hash.position
+            }
+            step(compaction, hash)
+        }
+    }
+
+    private func hashed(_ compaction: Compaction, _ outcome: Result<HashKVResult, MVCCError>) {
+        (isHashing, firstNeededRow) = (false, nil)
+        if let (next, before) = next.take() { step(next, CompactionHash(at: next.revision, before: before)) }
         end(compaction, outcome)
     }
 
@@ -113,6 +137,7 @@ final class KeyHasher {
     /// only reach the callers that wait for them already.
     func storeReplaced() {
         compactions = CompactionHashes()
-        if let dropped = next.take() { end(dropped, .failure(.compacted)) }
+        firstNeededRow = nil
+        if let dropped = next.take() { end(dropped.compaction, .failure(.compacted)) }
     }
 }

@@ -115,6 +115,7 @@ private func withRowKey<R>(
 package struct RowReader {
     private let view: BackendView
     private var cursor: ReadCursor?
+    private var ahead: LookupReadAhead?
     /// Rows from this revision on are not in the file.
     private let firstUnwritten: Revision?
     /// The revision of the row at the cursor; nil if the last search found nothing.
@@ -122,8 +123,16 @@ package struct RowReader {
 
     init(_ view: BackendView) throws(BBoltError) {
         self.view = view
-        cursor = try view.storedRows()?.cursor()
+        let bucket: ReadBucket? = try view.storedRows()
+        cursor = bucket?.cursor()
+        ahead = bucket.map(LookupReadAhead.init)
         firstUnwritten = view.firstUnwritten
+    }
+
+    /// Call this before each of `count` rows is read, so that the missing ones come from the disk together.
+    @inline(__always)
+    package mutating func willRead(_ position: Int, of count: Int, revision: (Int) -> Revision) {
+        ahead?.willLookUp(position, of: count) { RevisionKey(revision($0)).bytes }
     }
 
     /// Calls `body` with the value of the row at `revision`, which must not be a tombstone. False if there is no such row.

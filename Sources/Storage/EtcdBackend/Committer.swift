@@ -166,15 +166,22 @@ package struct Committer: ~Copyable {
                 }
             }
             // The removals come last, because compaction may remove a row that is in one of these batches.
-            for batch in batches {
-                for key in batch.removed { try keys.delete(key.bytes) }
-            }
+            for batch in batches where !batch.removed.isEmpty { try remove(batch.removed, from: keys) }
         }
         for batch in batches {
             for change in batch.changes {
                 let old = change.bucket == .meta ? position.removeValue(forKey: change.key) : nil
                 try sums.write(change, to: try transaction.createBucketIfMissing(change.bucket.name), replacing: old)
             }
+        }
+    }
+
+    /// Compacted rows are old, and so the least likely to be in memory. All new rows wait while a commit waits for the disk.
+    private func remove(_ rows: [RevisionKey], from keys: WriteBucket) throws(BBoltError) {
+        var ahead: LookupReadAhead? = try database.beginRead().bucket(Bucket.key.name).map(LookupReadAhead.init)
+        for (position, row) in rows.enumerated() {
+            ahead?.willLookUp(position, of: rows.count) { rows[$0].bytes }
+            try keys.delete(row.bytes)
         }
     }
 

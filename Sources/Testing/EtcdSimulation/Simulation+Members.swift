@@ -189,6 +189,8 @@ extension Simulation {
         if member.slot % 2 == 0 { member.running?.services.limitIterations(toRequests: 1) }
         // The number of keys per slice differs between members, because it must not affect the state.
         member.state?.replica.apply.state.limits.keysPerSlice = 1 + member.slot % 3
+        // On half of the members, a compaction and its hash take many steps.
+        if member.slot % 2 == 0 { member.state?.replica.apply.compactionRowsMax = 16 }
         // On one member, jobs decode the entries of transactions.
         if member.slot == 1 { member.state?.replica.apply.state.limits.entryFieldsMax = 14 }
         // On another one, jobs encode their responses.

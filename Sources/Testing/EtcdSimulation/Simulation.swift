@@ -27,6 +27,7 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdMVCC
 import EtcdMember
 import EtcdMembership
 import EtcdRaft
@@ -51,6 +52,8 @@ package final class Simulation {
     var nextNumber: UInt64 = 0
     var knownLeases: [LeaseID] = []
     var observed: [MemberID: LogIndex] = [:]
+    /// The hashes that undamaged members have computed for compactions.
+    var compactionHashes: [HashKVResult] = []
     var faultsBegin: VirtualTime = 0
     var isHealed = false
     var isTransferDue = false

@@ -21,7 +21,7 @@ struct CorruptionTests {
             _ = try host.response(to: .put, PutRequest(key: "k", value: "v").encoded())
             _ = try host.response(to: .compact, CompactionRequest(revision: revision).encoded())
         }
-        #expect(host.jobKinds.filter { $0 == .hash }.count == 1)
+        #expect(host.jobKinds.filter { $0 == .compaction }.count == 1)
         host.areJobsPaused = false
         try host.run([])
         #expect(host.services?.compactionHashes.hashes.map(\.revision) == [2, 5])

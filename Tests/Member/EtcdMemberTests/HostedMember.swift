@@ -146,6 +146,11 @@ final class HostedMember {
         } while member?.hasWork == true || !events.isEmpty || (!endsWithMore && member?.hasMore == true)
     }
 
+    /// Carries out the paused jobs, but not those that follow from them.
+    func finishJobs() throws {
+        try run(exchange(&pausedJobs, with: []).map { .finished($0.token, $0.job.run(NoPasswords())) })
+    }
+
     /// Writes everything applied to the database, and lets the disk report this percentage of its pages as not in memory.
     func dropPages(percent: Int) throws {
         try run([.seal])

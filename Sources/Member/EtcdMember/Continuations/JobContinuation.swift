@@ -85,7 +85,8 @@ extension MemberServices {
         case .signedToken(let writer): if case .token(let outcome) = result { return auth.respond(withToken: outcome, writer) }
         case .hashKV(let next): if case .hashKV(let outcome) = result { return resume(next, outcome) }
         case .rowSum: if case .rowSum(let sum) = result { return rowsSummed(sum) }
-        case .compactionHash(let compaction): if case .hashKV(let outcome) = result { return hasher.hashed(compaction, outcome) }
+        case .compactionHash(let compaction):
+            if case .compactionHash(let hash, let outcome) = result { return hasher.stepped(compaction, hash, outcome) }
         case .backendHash(let revision, let writer):
             if case .backendHash(let outcome) = result { return maintenance.respond(withBackendHash: outcome, revision: revision, writer) }
         case .snapshotPiece(let begun, let writer):

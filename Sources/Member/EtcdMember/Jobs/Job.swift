@@ -13,8 +13,10 @@ package import EtcdStateMachine
 /// A job that reads much data, waits for the disk or needs much processor time. The host runs it on another thread, and returns the
 /// result with the job's token.
 package enum Job: Sendable {
-    /// - Parameter isCompaction: whether a compaction at `revision` computes the hash.
-    case hashKV(StoreView, revision: Int64, isCompaction: Bool)
+    case hashKV(StoreView, revision: Int64)
+    /// Runs the next step of the hash.
+    /// - Parameter isPaced: whether the thread pauses, to leave the disk and the processor to the clients.
+    case compactionHash(CompactionHash, rowsMax: Int, isPaced: Bool)
     case sumRows(RowChecksums, revision: Int64)
     case range(StoreView, RangeRequest, MessageHead?, ReadSize)
     case rangeStream(StoreView, RangeStreamer, MessageHead)
@@ -56,6 +58,7 @@ package enum Job: Sendable {
     package var kind: JobKind {
         switch self {
         case .hashKV, .backendHash, .prefixUsage, .findDamagedRows: .hash
+        case .compactionHash: .compaction
         case .checkDatabase(_, .some), .searchFreePages, .saveKeyIndex: .check
         case .hashPassword, .checkPassword, .signToken: .password
         case .verifyToken: .token
@@ -86,6 +89,8 @@ package enum JobKind: CaseIterable, Sendable {
     case smallRead
     /// Reads the whole store, which may take minutes.
     case hash
+    /// Hashes the rows that a compaction is about to remove.
+    case compaction
     /// Reads the whole database file once a day, or saves the key index, so slowly that other threads don't notice.
     case check
     /// Hashes or compares a password, or signs a token. A password takes a tenth of a second of processor time, and anybody can
@@ -100,6 +105,8 @@ package enum JobKind: CaseIterable, Sendable {
 
 package enum JobResult: Sendable {
     case hashKV(Result<HashKVResult, MVCCError>)
+    /// The hash with its progress, and its result, which is nil if more steps follow.
+    case compactionHash(CompactionHash, Result<HashKVResult?, MVCCError>)
     case rowSum(UInt64)
     case range(Result<RangeResult, MVCCError>)
     /// One piece of a range: the streamer that reads the next piece, and the message with this one.
@@ -146,10 +153,13 @@ package protocol CredentialOperations: Sendable {
 
 extension Job {
     /// Runs the job. It may take long, so never call this on the member's thread.
-    package func run(_ credentials: some CredentialOperations) -> JobResult {
+    /// - Parameter pace: slows down the hash of a compaction; called after each megabyte.
+    package func run(_ credentials: some CredentialOperations, pace: () -> Void = {}) -> JobResult {
         switch self {
-        case .hashKV(let view, let revision, let isCompaction):
-            return .hashKV(result { () throws(MVCCError) in try view.hashKV(revision, isCompaction: isCompaction) })
+        case .hashKV(let view, let revision): return .hashKV(result { () throws(MVCCError) in try view.hashKV(revision) })
+        case .compactionHash(var hash, let rowsMax, let isPaced):
+            let outcome = result { () throws(MVCCError) in try hash.step(rowsMax: rowsMax) { if isPaced { pace() } } }
+            return .compactionHash(hash, outcome)
         case .sumRows(let rows, let revision): return .rowSum(rows.sum(through: revision))
         case .range(let view, let request, let head, let size):
             var cost = size == .small ? ReadCost.small : ReadCost()

@@ -217,7 +217,7 @@ package struct Member: ~Copyable {
     private mutating func compactionSlice() {
         guard state.replica.apply.isCompacting, state.condition.allows(.compact) else { return }
         let begun = state.clock()
-        state.replica.apply.compactionSlice()
+        state.replica.apply.compactionSlice(before: services.hasher.firstNeededRow)
         effects.measurements.compaction = CompactionSlice(
             nanoseconds: state.clock().nanoseconds &- begun.nanoseconds, isLast: !state.replica.apply.isCompacting)
     }

@@ -307,9 +307,10 @@ package struct Applier: ~Copyable {
 
     /// Removes a limited number of compacted rows. Does nothing while the removals of the previous slice are not committed, or
     /// while an unfinished entry keeps batches from being sealed.
-    package mutating func compactionSlice() {
+    /// - Parameter end: rows from this revision on stay in the file for now.
+    package mutating func compactionSlice(before end: Revision? = nil) {
         if state.backend.hasUncommittedRemovals || state.isWriting { return }
-        let finished = state.store.compactionSlice(in: &state.backend, rowsMax: compactionRowsMax)
+        let finished = state.store.compactionSlice(in: &state.backend, rowsMax: compactionRowsMax, before: end)
         if finished != nil || state.backend.hasUncommittedRemovals { seal() }
         // A physical compaction is reported only when its batch is committed. Otherwise a crash could undo a compaction that was
         // reported.

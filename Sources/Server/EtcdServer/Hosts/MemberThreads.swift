@@ -1,6 +1,7 @@
 // The threads that work for a member: one for the log, one for commits to the database, and those for each kind of job.
 
 import Dispatch
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
@@ -85,12 +86,14 @@ final class MemberThreads: Sendable {
                 return false
             }
         }
-        let kinds = JobKind.allCases.map { kind in
+        let kinds = JobKind.allCases.map { [isStopping] kind in
             let threads = WorkerThreads<(UInt64, Job)>(
                 name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry, stackBytes: kind.stackBytes
             ) { token, job in
                 let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
-                let result = job.run(authenticator)
+                let pace: BackgroundPace? =
+                    kind == .compaction ? BackgroundPace(pauseFactor: Limits.compactionPausePerWork, until: isStopping) : nil
+                let result = job.run(authenticator) { pace?.pause() }
                 inbox.post(.job(token, result, seconds: secondsSince(begun), processorNanoseconds: threadProcessorNanoseconds() - used))
             }
             return (kind, threads)
@@ -162,6 +165,7 @@ extension JobKind {
         case .read: "etcd-reads"
         case .smallRead: "etcd-disk-reads"
         case .hash: "etcd-hashes"
+        case .compaction: "etcd-compaction"
         case .check: "etcd-check"
         case .password: "etcd-passwords"
         case .token: "etcd-tokens"

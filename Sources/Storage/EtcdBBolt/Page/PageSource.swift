@@ -68,6 +68,7 @@ final class PageSource: Sendable {
         guard bytes.number(0, as: UInt64.self) == id else {
             throw corruption(id, "it says it is page \(bytes.number(0, as: UInt64.self))")
         }
+        if bytes.count > pageSize, waitsForDisk { requestOverflow(of: id, bytes: bytes.count) }
         do throws(PageProblem) { return try PageView(id: id, bytes: bytes) } catch { throw corruption(id, error.reason) }
     }
 

@@ -37,6 +37,12 @@ extension PageSource {
         for part in ReadAhead.merged(parts) { region.readAhead(part) }
     }
 
+    /// Requests the rest of a node of several pages, so that its reader does not wait for each of them.
+    func requestOverflow(of page: PageID, bytes: Int) {
+        let start: Int = Int(page) * pageSize
+        if !region.isInMemory(start + pageSize..<start + bytes) { region.readAhead(start + pageSize..<start + bytes) }
+    }
+
     /// The position of a branch page in the file, in bytes; nil if the number is invalid, which happens only if a page is
     /// damaged.
     func extent(ofBranch page: PageID) -> Range<Int>? {
@@ -82,6 +88,8 @@ extension PageView {
 struct CursorReadAhead {
     private static let bytesMin = 64 << 10
     private static let bytesMax = 8 << 20
+    /// More is requested as soon as the cursor has passed this much. Syncs of the log wait behind each burst of requests.
+    private static let burstBytes: Int = 1 << 20
     /// How many branches directly above the leaves are requested in advance.
     private static let branchesMax = 8
 
@@ -122,7 +130,7 @@ struct CursorReadAhead {
             nextBranch = max(nextBranch, position + 1)
             ahead = 0
         }
-        if ahead > bytes / 2 { return }
+        if bytes - ahead < min(bytes / 2, Self.burstBytes) { return }
         var parts: [Range<Int>] = []
         var current: PageView? = self.branch == position ? branch : nil
         while ahead < bytes {

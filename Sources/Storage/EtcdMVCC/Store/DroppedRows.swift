@@ -25,7 +25,8 @@ struct DroppedRows {
     }
 
     /// Removes and returns up to `count` rows, in the order of their revisions.
-    mutating func take(_ count: Int) -> [RevisionMark] {
+    /// - Parameter end: rows from this revision on stay.
+    mutating func take(_ count: Int, before end: Revision? = nil) -> [RevisionMark] {
         var taken: [RevisionMark] = []
         while taken.count < count, !isEmpty {
             if current.isEmpty {
@@ -33,7 +34,9 @@ struct DroppedRows {
                 let marks = order.popLast().flatMap { groups.removeValue(forKey: $0) } ?? []
                 current = marks.sorted { $0.revision > $1.revision }
             }
-            let part = current.suffix(count - taken.count)
+            var part = current.suffix(count - taken.count)
+            if let end { part = part.drop { $0.revision >= end } }
+            if part.isEmpty { break }
             taken += part.reversed()
             current.removeLast(part.count)
         }

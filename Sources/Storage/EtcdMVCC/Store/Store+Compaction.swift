@@ -2,7 +2,7 @@
 // file.
 
 package import EtcdBackend
-import EtcdBase
+package import EtcdBase
 
 extension Store {
     /// The number of keys that one slice examines. This takes about a millisecond.
@@ -35,16 +35,20 @@ extension Store {
     /// A commit writes a new copy of every page that loses a row, and the old page is only free after the commit. The owner
     /// must therefore commit the removals of each slice before it calls for the next one. Otherwise the file would grow by the
     /// copies of all slices together.
-    /// - Parameter rowsMax: the maximal number of rows to remove; nil for a number that takes about a millisecond.
+    /// - Parameters:
+    ///   - rowsMax: the maximal number of rows to remove; nil for a number that takes about a millisecond.
+    ///   - end: rows from this revision on stay in the file for now; see `CompactionHash`.
     /// - Returns: the revision of the compaction if this slice has finished it, or else nil.
-    package mutating func compactionSlice(in backend: inout Backend, rowsMax: Int? = nil) -> Int64? {
+    package mutating func compactionSlice(in backend: inout Backend, rowsMax: Int? = nil, before end: Revision? = nil) -> Int64? {
         let slice = KeyIndex.Slice(keys: Self.keysPerSlice, rows: max(1, rowsMax ?? Self.rowsPerSlice))
         // The more is written, the longer each slice waits for its commit. With a fixed number, the writes would outrun the compaction.
         let rows = Self.rowsPerCommit + min(removal?.addedRows ?? 0, Self.rowsPerSlice)
-        return compactionSlice(slice, removing: max(1, rowsMax ?? rows), in: &backend)
+        return compactionSlice(slice, removing: max(1, rowsMax ?? rows), before: end, in: &backend)
     }
 
-    mutating func compactionSlice(_ slice: KeyIndex.Slice, removing rowsMax: Int, in backend: inout Backend) -> Int64? {
+    mutating func compactionSlice(
+        _ slice: KeyIndex.Slice, removing rowsMax: Int, before end: Revision? = nil, in backend: inout Backend
+    ) -> Int64? {
         guard var work = removal else { return nil }
         removal = nil
         work.addedRows = 0
@@ -59,7 +63,7 @@ extension Store {
             if case .more(let next) = progress { work.next = next } else { work.isIndexDone = true }
         }
         if work.isIndexDone {
-            let rows = work.rows.take(rowsMax)
+            let rows = work.rows.take(rowsMax, before: end)
             compactedRows += UInt64(rows.count)
             for row in rows { backend.removeRevision(row.rowKey) }
         }

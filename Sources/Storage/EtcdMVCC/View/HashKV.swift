@@ -42,9 +42,12 @@ extension StoreView {
     }
 }
 
-/// Computes the hash in steps, for hosts that cannot block a thread for the whole scan.
+/// Computes the hash in steps.
 package struct HashKVScan: Sendable {
-    private let rows: BackendView
+    private static let bytesBetweenPauses: Int = 1 << 20
+
+    /// May be replaced by a later state that still has all included rows from `next` on.
+    var rows: BackendView
     private let upTo: Int64
     private let compactRevision: Int64
     private let kept: CompactedRows
@@ -52,7 +55,7 @@ package struct HashKVScan: Sendable {
     private var crc = CRC32C()
     /// The sum of the checksums of the included rows in the index, minus that of the rows that were read.
     private var balance: UInt32 = 0
-    private var next = RevisionKey(Revision(main: 0))
+    private(set) var next = RevisionKey(Revision(main: 0))
 
     /// - Parameters:
     ///   - revision: the hash revision; 0 for the newest.
@@ -75,18 +78,25 @@ package struct HashKVScan: Sendable {
         key.revision.main > compactRevision || kept.contains(key)
     }
 
-    /// Continues with about `rowsMax` rows.
+    /// Continues with about `rowsMax` rows or `bytesMax` bytes.
+    /// - Parameter pause: called after each megabyte.
     /// - Returns: the result when all rows are read, or else nil.
-    package mutating func step(rowsMax: Int) throws(MVCCError) -> HashKVResult? {
+    package mutating func step(rowsMax: Int, bytesMax: Int = .max, pause: () -> Void = {}) throws(MVCCError) -> HashKVResult? {
+        var (bytes, nextPause): (Int, Int) = (0, Self.bytesBetweenPauses)
         var (left, crc, balance, stoppedAt) = (rowsMax, crc, balance, RevisionKey?.none)
         do throws(BBoltError) {
             try rows.forEachRow(from: next) { key, keyBytes, value in
                 if key.revision.main > upTo { return false }
-                if left == 0 {
+                if left == 0 || bytes >= bytesMax {
                     stoppedAt = key
                     return false
                 }
                 left -= 1
+                bytes += keyBytes.count + value.count
+                if bytes >= nextPause {
+                    pause()
+                    nextPause = bytes + Self.bytesBetweenPauses
+                }
                 guard isIncluded(key) else { return true }
                 balance &-= RevisionMark(key, row: value).summand
                 crc.update(keyBytes)

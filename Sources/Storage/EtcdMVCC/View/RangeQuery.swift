@@ -145,6 +145,7 @@ extension StoreView {
         var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: Self.responseOverhead))
         var reader = try rowReader()
         for (position, mark) in found[..<shown].enumerated() {
+            reader.willRead(position, of: shown) { found[$0].revision }
             try withRow(mark, from: &reader) { row in
                 // Rows of a range usually have similar sizes. Capacity based on the first row makes it rare that the response has to
                 // grow.
@@ -212,7 +213,8 @@ extension StoreView {
     ) throws(MVCCError) -> RangeResult {
         var selection = PairSelection(request)
         var reader = try rowReader()
-        for mark in found {
+        for (position, mark) in found.enumerated() {
+            reader.willRead(position, of: found.count) { found[$0].revision }
             var isPair = false
             try withRow(mark, from: &reader) { row in
                 cost.countExaminedRow(row.count)

@@ -99,25 +99,42 @@ extension StoreView {
         let revision: Int64 = try resolve(request.revision)
         var (count, left): (Int64, Int) = (0, bytes)
         var failure: MVCCError?
+        // Keys that are not counted yet, from the first one whose row must be read on. Such rows come from the disk together.
+        var waiting: [(revision: Revision, bytes: Int?)] = []
+        func add(_ size: Int) -> Bool {
+            left -= size + Self.rowOverhead
+            if left >= 0 { count += 1 }
+            return left >= 0 && count < limit
+        }
+        func addWaiting() -> Bool {
+            defer { waiting.removeAll(keepingCapacity: true) }
+            do throws(MVCCError) {
+                var reader: RowReader = try rowReader()
+                for (position, row) in waiting.enumerated() {
+                    reader.willRead(position, of: waiting.count) { waiting[$0].revision }
+                    // The read itself reports a missing row.
+                    var size: Int = row.bytes ?? 0
+                    if row.bytes == nil {
+                        _ = try reading { () throws(BBoltError) in try reader.withValue(at: row.revision) { size = $0.count } }
+                    }
+                    if !add(size) { return false }
+                }
+                return true
+            } catch {
+                failure = error
+                return false
+            }
+        }
         index.forEach(request.range) { key, history in
             guard cost.countKey() else { return false }
             guard let mark = history.revision(at: revision) else { return true }
-            if request.keysOnly {
-                left -= key.count + Self.revisionFieldBytes
-            } else if history.rowBytes > 0, mark == history.latest.revision {
-                left -= Int(history.rowBytes)
-            } else {
-                // The read itself reports a missing row.
-                do throws(MVCCError) {
-                    _ = try reading { () throws(BBoltError) in try rows.withValue(at: mark) { left -= $0.count } }
-                } catch {
-                    failure = error
-                }
-            }
-            left -= Self.rowOverhead
-            if left >= 0 { count += 1 }
-            return left >= 0 && count < limit && failure == nil
+            if request.keysOnly { return add(key.count + Self.revisionFieldBytes) }
+            let size: Int? = history.rowBytes > 0 && mark == history.latest.revision ? Int(history.rowBytes) : nil
+            if let size, waiting.isEmpty { return add(size) }
+            waiting.append((mark, size))
+            return waiting.count < min(Int64(LookupReadAhead.keysMax), limit - count) || addWaiting()
         }
+        if !waiting.isEmpty, !cost.isExceeded { _ = addWaiting() }
         if let failure { throw failure }
         try cost.check()
         return (count, left >= 0)
