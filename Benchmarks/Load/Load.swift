@@ -98,7 +98,9 @@ final class Load {
         while !isDone() {
             let next = startCalls()
             let time = now()
-            let timeout = next > time ? min(next - time, Self.silenceMax) : Self.silenceMax
+            // A call may have become due, or the load may have ended, since `startCalls` has read the clock.
+            let awaitsResponses = schedule.isOver(at: time) && !isDone()
+            let timeout = awaitsResponses ? Self.silenceMax : min(next - min(next, time), Self.silenceMax)
             for number in poller.wait(nanoseconds: timeout) { transfer(number, canRead: true) }
             if connections.allSatisfy({ $0 == nil }) { throw CommandExit(1, "all connections were lost") }
             if now() > lastArrival + Self.silenceMax, freeSlots.count < slots.count {
