@@ -11,7 +11,7 @@ FOLDER = Path(__file__).resolve().parent
 README, BENCHMARKS, CHART = FOLDER.parent / "README.md", FOLDER / "README.md", FOLDER / "comparison.svg"
 REGION = re.compile(r"(?s)(?<=<!-- measured -->\n).*?(?=<!-- /measured -->)")
 COLUMNS = ["rate", "processor", "p50", "p99", "heap"]
-HEAD = "| Work | Our requests/s | Requests/s | Processor time | p50 | p99 | Heap |\n|---|---|---|---|---|---|---|"
+HEAD = "| Work | Requests/s | Throughput ÷ Go | Processor time ÷ Go | p50 ÷ Go | p99 ÷ Go | Heap ÷ Go |\n|---|---|---|---|---|---|---|"
 
 
 @dataclass(frozen=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the pages in Documentation/Reference and the tables on the page about overload from the code.
+"""Writes the pages in Documentation/Reference and the table of queues on the page about overload from the code.
 
     dev/references.py .build/debug [--check]
 
@@ -130,7 +130,7 @@ def commented(text: str, declaration: str) -> list[tuple[str, ...]]:
     """The comment of each such declaration, and the groups of its pattern. A declaration without a comment is an error."""
     found = re.findall(rf"(?m)((?:^    /// .*\n)*)^    {declaration}$", text)
     if bare := [name for comment, name, *_ in found if not comment]:
-        sys.exit(f"These need a comment for the page on overload: {', '.join(bare)}")
+        sys.exit(f"These need a comment for the manual: {', '.join(bare)}")
     return [(" ".join(comment.replace("///", "").split()), *groups) for comment, *groups in found]
 
 
@@ -144,16 +144,20 @@ def quantity(name: str, expression: str) -> str:
 
 
 def overload(page: str) -> str:
-    """The page, with new tables after its mark."""
+    """The page, with a new table after its mark."""
     queues = commented(source("Resource.swift"), r"case (\w+)")
     rows = ((f"`{re.sub('([A-Z])', lambda letter: '_' + letter[1].lower(), name)}`", meaning) for meaning, name in queues)
-    parts = [page.partition(REST_NOTE)[0] + REST_NOTE, "## Queues", table(["Queue", "Meaning"], rows), "## Built-in limits"]
+    return "\n\n".join([page.partition(REST_NOTE)[0] + REST_NOTE, "## Queues", table(["Queue", "Meaning"], rows)]) + "\n"
+
+
+def built_in_limits() -> list[str]:
+    parts = ["# Built-in limits", "These are constants of the program. [Overload](../Operations/Overload.md) has the limits that you can set."]
     for path in sorted((ROOT / "Sources/Core/EtcdAdmission").glob("Limits*.swift"), key=lambda path: path.stem):
         for section in path.read_text(encoding="utf-8").split("// MARK: ")[1:]:
             limits = commented(section, r"package static let (\w+)(?:: \w+)? = (.*)")
             rows = ((quantity(name, value), f"{reason} (`{name}`)") for reason, name, value in limits)
-            parts += ["### " + section.partition("\n")[0], table(["Limit", "Of what, and why"], rows)]
-    return "\n\n".join(parts) + "\n"
+            parts += ["## " + section.partition("\n")[0], table(["Limit", "Of what, and why"], rows)]
+    return parts
 
 
 def main() -> None:
@@ -165,6 +169,7 @@ def main() -> None:
     if missing := [str(program) for program in programs if not program.is_file()]:
         parser.error(f"no such program: {', '.join(missing)}")
     pages = {"Flags": flags(etcd), "Etcdctl": tool(etcdctl), "Etcdutl": tool(etcdutl), "Metrics": metrics(), "AccessLog": access_log()}
+    pages["Limits"] = built_in_limits()
     changes: list[str] = []
     texts = {FOLDER / f"{name}.md": "\n\n".join(part for part in [NOTE, *parts] if part) + "\n" for name, parts in pages.items()}
     texts[OVERLOAD] = overload(OVERLOAD.read_text(encoding="utf-8"))
