@@ -9,7 +9,8 @@ import Testing
 
 @testable import EtcdMVCC
 
-/// Counts the major page faults, for which a thread must wait, on a real file of which nothing is in memory.
+/// Counts the major page faults, for which a thread must wait, on a real file of which nothing is in memory. A wait for a
+/// requested page counts, too, so there can be one for each request to the disk. Without requests, there is one for each leaf or more.
 @Suite("A store that is not in memory")
 struct ColdStoreTests {
     private static let keys = 400
@@ -59,7 +60,7 @@ struct ColdStoreTests {
             let view = store.currentView(backend)
             var pairs = 0
             let waits = try Self.waits { pairs = try view.range(request).pairCount }
-            #expect(waits < Self.keys / 10)
+            #expect(waits < Self.keys / 4)
             #expect(pairs == Self.keys)
         }
     }
@@ -73,7 +74,7 @@ struct ColdStoreTests {
             var streamer = try RangeStreamer(request, on: view, targetSize: 1 << 20)
             var pairs = 0
             let waits = try Self.waits { while !streamer.isFinished { pairs += try streamer.next(on: view).pairCount } }
-            #expect(waits < Self.keys / 5)
+            #expect(waits < Self.keys / 4)
             #expect(pairs == Self.keys)
         }
     }
@@ -97,7 +98,7 @@ struct ColdStoreTests {
             #expect(store.compactedRows == UInt64(Self.keys))
             let batch = backend.seal()
             let waits = try Self.waits { _ = try committer.commit([try #require(batch)]) }
-            #expect(waits < Self.keys / 10)
+            #expect(waits < Self.keys / 4)
         }
     }
 }

@@ -29,13 +29,14 @@ package struct LookupReadAhead {
     private mutating func beginWindow(_ lookups: Range<Int>, _ key: (Int) -> Bytes) {
         end = lookups.upperBound
         guard lookups.count > 1, bucket.transaction.source.waitsForDisk else { return }
-        // The lookup itself reports a damaged page.
-        guard let first = try? path(to: key(lookups.lowerBound)), first.depth > 0, isCold || first.wasMissing else { return }
+        // The first keys may be in memory only because the previous piece of a stream has requested them. A damaged page is reported
+        // by the lookup itself.
+        guard let last = try? path(to: key(lookups.upperBound - 1)), last.depth > 0, isCold || last.wasMissing else { return }
         // The size of a leaf is known only when its first page is read. Values of one bucket are often alike.
-        end = min(end, lookups.lowerBound + max(1, Self.bytesMax / first.leafBytes))
+        end = min(end, lookups.lowerBound + max(1, Self.bytesMax / last.leafBytes))
         let keys: [Bytes] = (lookups.lowerBound..<end).map(key)
-        let isMissing: Bool? = try? request(keys, depth: first.depth, leafBytes: min(first.leafBytes, ReadAhead.gapBytesMax))
-        isCold = first.wasMissing || isMissing == true
+        let isMissing: Bool? = try? request(keys, depth: last.depth, leafBytes: min(last.leafBytes, ReadAhead.gapBytesMax))
+        isCold = last.wasMissing || isMissing == true
     }
 
     /// Reads the way to a key.
