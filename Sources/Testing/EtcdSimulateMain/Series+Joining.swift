@@ -77,12 +77,17 @@ extension Series {
         findings.expect("unreadable sectors", \.unreadableSectors, in: runs, atLeast: 20)
         findings.expect("members that the operator has replaced", \.replacements, in: runs, atLeast: 10)
         findings.expect("checks of hashes", \.hashChecks, in: runs, atLeast: 80)
-        // One run in thirty has such an alarm, and a change of the member's timing changes which.
-        let hasAlarm: Bool =
-            runs.contains { $0.corruptAlarms > 0 }
-            || (UInt64(169)...400).contains { findings.run(JoiningPlan.harm.settings(seed: $0)).corruptAlarms > 0 }
-        findings.expect(hasAlarm, "these checks have raised no alarm")
-        findings.expect("databases that were distrusted", \.distrustedDatabases, in: runs, atLeast: 1)
+        // Few runs have these, and a change of the member's timing changes which.
+        let rare: [(count: KeyPath<SimulationCounts, Int>, lack: String)] = [
+            (\.corruptAlarms, "these checks have raised no alarm"), (\.distrustedDatabases, "no database was distrusted"),
+        ]
+        var seen: [SimulationCounts] = runs
+        for (count, lack) in rare {
+            while seen.count < 400, seen.allSatisfy({ $0[keyPath: count] == 0 }) {
+                seen.append(findings.run(JoiningPlan.harm.settings(seed: UInt64(seen.count + 1))))
+            }
+            findings.expect(seen.contains { $0[keyPath: count] > 0 }, lack)
+        }
         findings.expect("logins", \.logins, in: runs, atLeast: 80)
     }
 }

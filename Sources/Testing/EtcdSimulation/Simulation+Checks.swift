@@ -185,3 +185,14 @@ extension Simulation {
         return Set(watchClients.flatMap { client in client.watchers.filter { client.call == nil || !$0.isCreated }.map(\.number) })
     }
 }
+
+extension Simulation {
+    /// Members that are compacted alike must keep the same hashes, also if one has hashed a damaged database that is now replaced.
+    func compareCompactionHashes(of member: SimulatedMember) throws(Violation) {
+        for hash in member.running?.services.compactionHashes.hashes ?? [] {
+            let other: HashKVResult? = compactionHashes.first { $0.revision == hash.revision && $0.compactRevision == hash.compactRevision }
+            if other == nil { compactionHashes.append(hash) }
+            if let other, other != hash { throw Violation(checker: "compaction", text: "\(member.name) has \(hash), another \(other)") }
+        }
+    }
+}

@@ -157,14 +157,7 @@ extension Simulation {
                 throw Violation(checker: "watch", text: "\(member.name) cannot read its past: \(error)")
             }
         }
-        if case .compactionHash(_, .success(let hash?)) = result, !member.hasDamage { try compare(hash, of: member) }
         member.post(.finished(token, result))
         scheduleIteration(member)
-    }
-
-    private func compare(_ hash: HashKVResult, of member: SimulatedMember) throws(Violation) {
-        guard let other = compactionHashes.first(where: { $0.revision == hash.revision && $0.compactRevision == hash.compactRevision })
-        else { return compactionHashes.append(hash) }
-        if other != hash { throw Violation(checker: "compaction", text: "\(member.name) has computed \(hash), another member \(other)") }
     }
 }

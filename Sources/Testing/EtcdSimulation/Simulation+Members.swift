@@ -508,6 +508,7 @@ extension Simulation {
             guard member.hasDamage || member.harm.hasMetWrongMajority else {
                 throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
             }
+        case .compactionHashed where !member.hasDamage: try compareCompactionHashes(of: member)
         case .snapshotSaved: member.marks.hasDamagedSnapshot = false
         case .keysAgreed: counts.agreements += 1
         case .quotaExceeded: counts.alarmsRaised += 1
