@@ -151,6 +151,7 @@ ifeq ($(ETCD_GO_PROGRAMS),)
 	dev/test-environment.sh
 else
 	@test -x "$(ETCD_GO_PROGRAMS)/etcd" || { echo "ETCD_GO_PROGRAMS names $(ETCD_GO_PROGRAMS), which has no program etcd." >&2; exit 2; }
+	@command -v h2load >/dev/null || dev/install-tools.sh test
 endif
 	$(MAKE) build load
 	python3 -B Benchmarks/compare.py --ours $(RELEASE)/etcd --load $(RELEASE)/load $(if $(ETCD_GO_PROGRAMS),,--baseline "$(GO_PROGRAM)")

@@ -3,7 +3,7 @@
 
     ETCD_GO_PROGRAMS=FOLDER Benchmarks/compare.py --ours .build/release/etcd --load .build/release/load
 
-It takes about four minutes. With --cases, --baseline or another release than 3.7 it only prints, so that all figures of the pages come
+It takes about five minutes. With --cases, --baseline or another release than 3.7 it only prints, so that all figures of the pages come
 from one whole run.
 """
 
@@ -29,6 +29,7 @@ from pathlib import Path
 from typing import Any
 
 import distance
+import large_store
 import machine
 import pages
 import pauses
@@ -71,6 +72,9 @@ CASES = {
     "three-put-1": Case("3 members: puts, one at a time", "put", 1, 1, members=3),
     "three-put-100x10": Case("3 members: puts, 100 × 10", "put", 100, 1000, members=3, is_headline=True),
     "three-watch-100": Case("3 members: puts with 100 watchers", "watch", 12, 100, value_bytes=500, members=3, at_follower=True),
+    "tls-put-1": Case("TLS, 3 members: puts, one at a time", "put", 1, 1, members=3, has_tls=True),
+    "tls-put-100x10": Case("TLS, 3 members: puts, 100 × 10", "put", 100, 1000, members=3, has_tls=True),
+    "tls-15kb": Case("TLS, 3 members: puts of 15 KB", "put", 12, 192, value_bytes=15_000, members=3, has_tls=True),
 }
 # These run only if --cases names them. Creating the keys of the nodes takes minutes.
 MORE_CASES = {
@@ -81,9 +85,6 @@ MORE_CASES = {
     "far-pods": replace(CASES["pods"], title="30 ms apart: transactions of 15 KB", keys=1000, members=3, round_trip_seconds=0.03),
     "far-pods-beside-light": replace(
         CASES["pods-beside-light"], title="30 ms apart: 15 KB beside 8 light writers", keys=1000, members=3, round_trip_seconds=0.03),
-    "tls-put-1": replace(CASES["three-put-1"], title="TLS, 3 members: puts, one at a time", has_tls=True),
-    "tls-put-100x10": replace(CASES["three-put-100x10"], title="TLS, 3 members: puts, 100 × 10", has_tls=True),
-    "tls-15kb": Case("TLS, 3 members: puts of 15 KB", "put", 12, 192, value_bytes=15_000, members=3, has_tls=True),
     "nodes-100k": Case("renewals of 100,000 nodes", "txn", 12, 1000, keys=100_000, value_bytes=500),
     "nodes-1m": Case("renewals of 1,000,000 nodes", "txn", 12, 1000, keys=1_000_000, value_bytes=500),
     "three-nodes-100k": Case("3 members: renewals of 100,000 nodes", "txn", 12, 1000, keys=100_000, value_bytes=500, members=3),
@@ -105,6 +106,8 @@ LEADER_LOSSES = {
     "leader-stopped": LeaderLoss("stops in order", signal.SIGTERM),
     "other-leader-killed": LeaderLoss("is of the other program, and is killed", signal.SIGKILL, is_of_peer=True),
 }
+# This one, too. It takes about ten minutes for each program.
+LARGE_STORE = "large-store"
 
 
 def free_ports(count: int) -> list[int]:
@@ -292,6 +295,14 @@ def compare_pauses(loss: LeaderLoss, options: argparse.Namespace) -> str:
     return pauses.line(loss.title, [ours for ours, _ in rounds], [theirs for _, theirs in rounds])
 
 
+def measure_large_store(program: Path, options: argparse.Namespace) -> Figures:
+    size = int(options.gigabytes * 1e9)
+    with cluster(program, 1, options.directory, quota_bytes=QUOTA_BYTES + 4 * size) as member:
+        return large_store.measure(large_store.LargeStore(
+            member.processes, member.ports[0], member.folder / "0/member/snap/db", options.load, options.ours.with_name("etcdctl"),
+            keys=max(2, size // large_store.ROW_BYTES // 2)))
+
+
 def parser_of_programs(description: str) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--ours", required=True, type=Path, help="this project's etcd, optimised")
@@ -324,11 +335,14 @@ def parse_options() -> argparse.Namespace:
     parser = parser_of_programs(__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2.5, help="of each program in a round")
-    parser.add_argument("--cases", nargs="+", choices=[*CASES, *MORE_CASES, *LEADER_LOSSES])
+    parser.add_argument("--cases", nargs="+", choices=[*CASES, *MORE_CASES, *LEADER_LOSSES, LARGE_STORE])
     parser.add_argument("--losses", type=int, default=20, help="of a leader, for each program in each such case")
+    parser.add_argument("--gigabytes", type=float, default=30, help=f"of the case {LARGE_STORE}; the disk needs one and a half times that")
     options = parse_programs(parser)
-    if options.rounds < 1 or options.seconds <= 0 or options.losses < 1:
-        parser.error("--rounds, --seconds and --losses must be above 0")
+    if min(options.rounds, options.seconds, options.losses, options.gigabytes) <= 0:
+        parser.error("--rounds, --seconds, --losses and --gigabytes must be above 0")
+    if LARGE_STORE in (options.cases or []) and not options.ours.with_name("etcdctl").is_file():
+        parser.error(f"{LARGE_STORE} needs etcdctl beside {options.ours}")
     return options
 
 
@@ -342,11 +356,18 @@ def main() -> None:
         print(f"Beside {peer}. Medians of {options.losses} losses. {machine.description(options.directory)}\n\n{pauses.HEAD}", flush=True)
         for loss in losses:
             print(compare_pauses(loss, options), flush=True)
-    names = [name for name in options.cases or CASES if name not in LEADER_LOSSES]
+    if LARGE_STORE in (options.cases or []):
+        print(f"One run each. {machine.description(options.directory)}\n", flush=True)
+        ours, theirs = (measure_large_store(program, options) for program in (options.ours, options.peer))
+        print(large_store.table(ours, theirs, peer), flush=True)
+        if "compaction, s" not in ours:
+            sys.exit(1)
+    names = [name for name in options.cases or CASES if name in CASES | MORE_CASES]
     if not names:
         return
     method = f"Medians of {options.rounds} interleaved rounds of {options.seconds:g} s. {machine.description(options.directory)}"
-    print(f"Ratios to {peer}. {method}\n\n{pages.HEAD}", flush=True)
+    head = pages.HEAD.replace("÷ Go", "÷ baseline") if options.baseline else pages.HEAD
+    print(f"Ratios to {peer}. {method}\n\n{head}", flush=True)
     rows = []
     for name in names:
         rows.append(compare((CASES | MORE_CASES)[name], options))
