@@ -151,7 +151,7 @@ def overload(page: str) -> str:
 
 
 def built_in_limits() -> list[str]:
-    parts = ["# Built-in limits", "These are constants of the program. [Overload](../Operations/Overload.md) has the limits that you can set."]
+    parts = ["# Built-in limits", "These are constants. [Overload](../Operations/Overload.md) has the limits that you can set."]
     for path in sorted((ROOT / "Sources/Core/EtcdAdmission").glob("Limits*.swift"), key=lambda path: path.stem):
         for section in path.read_text(encoding="utf-8").split("// MARK: ")[1:]:
             limits = commented(section, r"package static let (\w+)(?:: \w+)? = (.*)")

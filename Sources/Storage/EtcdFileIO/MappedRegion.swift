@@ -13,6 +13,8 @@ package final class MappedRegion: @unchecked Sendable {
     private let prefetch: @Sendable (UnsafeRawBufferPointer) -> Void
     private let findResidentPages: @Sendable (UnsafeRawBufferPointer) -> UInt32
     private let residentPages = ResidentPages()
+    /// Kept apart, because the system soon drops the pages that a scan has read once, and `isInMemory` must not count on them.
+    private let scannedPages: ResidentPages = ResidentPages()
 
     /// - Parameters:
     ///   - release: unmaps the memory; called once.
@@ -55,15 +57,23 @@ package final class MappedRegion: @unchecked Sendable {
     /// Whether the pages of `range` can be read without waiting for the disk. Answers of the system are remembered until
     /// `forgetResidentPages`, because asking it for every read would take too long.
     /// - Parameter range: within the file, and not empty.
-    package func isInMemory(_ range: Range<Int>) -> Bool {
-        residentPages.contains(range) { group in
+    package func isInMemory(_ range: Range<Int>) -> Bool { contains(range, residentPages) }
+
+    /// The same for a reader that may wait, and only wants to know whether to read ahead.
+    package func seemsInMemory(_ range: Range<Int>) -> Bool { contains(range, scannedPages) }
+
+    private func contains(_ range: Range<Int>, _ pages: ResidentPages) -> Bool {
+        pages.contains(range) { group in
             let start = group * ResidentPages.groupBytes
             return findResidentPages(UnsafeRawBufferPointer(rebasing: bytes[start..<min(bytes.count, start + ResidentPages.groupBytes)]))
         }
     }
 
     /// Forgets which pages were in memory. Call this every few seconds, because the system may have dropped some of them.
-    package func forgetResidentPages() { residentPages.removeAll() }
+    package func forgetResidentPages() {
+        residentPages.removeAll()
+        scannedPages.removeAll()
+    }
 
     /// Reads the first `count` bytes into memory and keeps them there, until the region is unlocked or gone.
     /// - Throws: the system's error, for example if it does not allow locking that much memory.

@@ -40,7 +40,7 @@ extension PageSource {
     /// Requests the rest of a node of several pages, so that its reader does not wait for each of them.
     func requestOverflow(of page: PageID, bytes: Int) {
         let start: Int = Int(page) * pageSize
-        if !region.isInMemory(start + pageSize..<start + bytes) { region.readAhead(start + pageSize..<start + bytes) }
+        if !region.seemsInMemory(start + pageSize..<start + bytes) { region.readAhead(start + pageSize..<start + bytes) }
     }
 
     /// The position of a branch page in the file, in bytes; nil if the number is invalid, which happens only if a page is

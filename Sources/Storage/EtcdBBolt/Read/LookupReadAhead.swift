@@ -81,7 +81,7 @@ package struct LookupReadAhead {
     /// So many bytes of the file from a page on; nil if that page is in memory, or does not exist.
     private func missingPart(at page: PageID, bytes: Int) -> Range<Int>? {
         let source: PageSource = bucket.transaction.source
-        guard let first = source.extent(ofBranch: page), first.upperBound <= source.limit, !source.region.isInMemory(first) else {
+        guard let first = source.extent(ofBranch: page), first.upperBound <= source.limit, !source.region.seemsInMemory(first) else {
             return nil
         }
         return first.lowerBound..<min(source.limit, first.lowerBound + bytes)
