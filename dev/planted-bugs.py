@@ -67,8 +67,8 @@ BUGS = [
         file="Member/Member.swift",
         text="before: services.hasher.firstNeededRow)",
         replacement="before: PLANTED ? nil : services.hasher.firstNeededRow)",
-        checker="compaction",
-        first_seed=1,
+        checker="durability",
+        first_seed=17,
     ),
     Bug(
         name="readWithoutPermission",
