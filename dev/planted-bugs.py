@@ -104,7 +104,7 @@ BUGS = [
         text="shared.proposals.storeReplaced()",
         replacement="if !PLANTED { shared.proposals.storeReplaced() }",
         checker="no write applied twice",
-        first_seed=9,
+        first_seed=1001,
     ),
     Bug(
         name="respondToOldestPut",
