@@ -42,7 +42,7 @@ tests:
         alertname: EtcdMembersDiffer
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd, instance: a, code: leases-differ}
-            exp_annotations: {runbook: "Documentation/Operations/Findings.md#differences", summary: "a differs from other members (leases-differ). Its log names the remedy."}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#differences", summary: "a differs from other members (leases-differ). Its log names the remedy."}
       - {eval_time: 25m, alertname: EtcdMembersDiffer}
 
   - name: two clusters, and a member that has moved
@@ -55,13 +55,13 @@ tests:
         alertname: EtcdSplitBrain
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a, code: two-clusters}
-            exp_annotations: {runbook: "Documentation/Operations/Findings.md#identity", summary: "a has found one of its members in another cluster. Both may take writes."}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#two-clusters", summary: "a has found one of its members in another cluster. Both may take writes."}
       - {eval_time: 10m, alertname: EtcdPeerURLDiffers}
       - eval_time: 18m
         alertname: EtcdPeerURLDiffers
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd, instance: b, code: peer-url-differs}
-            exp_annotations: {runbook: "Documentation/Operations/Findings.md#identity", summary: "The cluster does not know the peer URL of b. `etcdctl check cluster` names the command."}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#peer-url-differs", summary: "The cluster does not know the peer URL of b. `etcdctl check cluster` names the command."}
       - {eval_time: 25m, alertname: EtcdSplitBrain}
 
   - name: the reserve refuses writes for a while
@@ -116,5 +116,5 @@ tests:
         alertname: EtcdMajorityAtRisk
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {runbook: "Documentation/Operations/Findings.md#members-and-alarms", summary: "If one more member fails, the cluster etcd accepts no writes."}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#member-silent", summary: "If one more member fails, the cluster etcd accepts no writes."}
       - {eval_time: 29m, alertname: EtcdMajorityAtRisk, exp_alerts: []}

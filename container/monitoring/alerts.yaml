@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not respond."
-          runbook: Documentation/Operations/Findings.md#members-and-alarms
+          runbook: Documentation/Operations/Runbook.md#member-silent
       - alert: EtcdAllMembersDown
         # Members that are down report nothing, and service discovery may have dropped them all.
         expr: absent(up{job="etcd"} == 1)
@@ -37,14 +37,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "If one more member fails, the cluster {{ $labels.job }} accepts no writes."
-          runbook: Documentation/Operations/Findings.md#members-and-alarms
+          runbook: Documentation/Operations/Runbook.md#member-silent
       - alert: EtcdNoLeader
         expr: etcd_server_has_leader{job="etcd"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader."
-          runbook: Documentation/Operations/Recovery.md#a-lost-majority
+          runbook: Documentation/Operations/Runbook.md#no-leader
       - alert: EtcdLeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total{job="etcd"}[15m]) > 3
         for: 5m
@@ -65,47 +65,47 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The data of {{ $labels.instance }} are corrupt. Its log names the remedy."
-          runbook: Documentation/Operations/Findings.md#damage
+          runbook: Documentation/Operations/Runbook.md#damage
       - alert: EtcdSplitBrain
         expr: etcd_server_finding{job="etcd",code="two-clusters"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has found one of its members in another cluster. Both may take writes."
-          runbook: Documentation/Operations/Findings.md#identity
+          runbook: Documentation/Operations/Runbook.md#two-clusters
       - alert: EtcdPeerURLDiffers
         expr: etcd_server_finding{job="etcd",code="peer-url-differs"} == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The cluster does not know the peer URL of {{ $labels.instance }}. `etcdctl check cluster` names the command."
-          runbook: Documentation/Operations/Findings.md#identity
+          runbook: Documentation/Operations/Runbook.md#peer-url-differs
       - alert: EtcdMembersDiffer
         expr: etcd_server_finding{job="etcd",code=~"data-undecided|members-differ|passwords-differ|leases-differ|settings-differ"} == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} differs from other members ({{ $labels.code }}). Its log names the remedy."
-          runbook: Documentation/Operations/Findings.md#differences
+          runbook: Documentation/Operations/Runbook.md#differences
       - alert: EtcdCannotRecover
         expr: etcd_server_finding{job="etcd",code=~"cannot-heal|cannot-repair|data-unconfirmed"} == 1
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "Damage or a lost disk would need an operator now ({{ $labels.code }} at {{ $labels.instance }})."
-          runbook: Documentation/Operations/Findings.md#risks
+          runbook: Documentation/Operations/Runbook.md#risks
       - alert: EtcdCertificateExpires
         expr: etcd_server_finding{job="etcd",code=~"certificate-expires|certificate-expired"} == 1
         labels: {severity: critical}
         annotations:
           summary: "A certificate of {{ $labels.instance }} ends soon, or has ended. `etcdctl check cluster` names it."
-          runbook: Documentation/Operations/Findings.md#risks
+          runbook: Documentation/Operations/Runbook.md#certificate-expires
       - alert: EtcdAlarm
         expr: max by (job, alarm_type, server_id) (etcd_debugging_server_alarms{job="etcd"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "Member {{ $labels.server_id }} has the alarm {{ $labels.alarm_type }}."
-          runbook: Documentation/Operations/Findings.md#members-and-alarms
+          runbook: Documentation/Operations/Runbook.md#members-and-alarms
       - alert: EtcdReserveRefusesWrites
         expr: increase(etcd_server_quota_reserve_refusals_total{job="etcd"}[10m]) > 0
         labels: {severity: critical}

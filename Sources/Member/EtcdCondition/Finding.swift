@@ -65,7 +65,7 @@ package struct Finding: Sendable, Equatable {
     }
 
     /// The place in the manual that explains each code.
-    package static let manual: String = "Documentation/Operations/Findings.md"
+    package static let manual: String = "Documentation/Operations/Runbook.md"
 
     package let code: Code
     package let cause: String

@@ -1,6 +1,6 @@
 // Harms any byte or page of any file, on any member, while it runs or together with a stop or a power failure.
 //
-// The blows spare only what `Documentation/Operations/Damage.md`, "What is not covered", leaves out.
+// The blows spare only what `Documentation/Operations/Guarantees.md`, "What is not covered", leaves out.
 
 import EtcdBase
 import EtcdCondition
