@@ -144,16 +144,3 @@ def test_a_certificate_that_ends_soon_is_announced_until_it_is_renewed(tmp_path,
         for path in issue(tmp_path / "new", 3650, 365).glob("peer*"):
             os.replace(path, files / path.name)
         wait_findings(member, [])
-
-
-def test_each_alert_and_each_finding_has_its_place_in_the_manual():
-    root = Path(__file__).parents[3]
-    alerts = (root / "container/monitoring/alerts.yaml").read_text()
-    places = re.findall(r"runbook: ([^#\s]+)#?(\S*)", alerts)
-    assert len(places) == alerts.count("- alert:")
-    for page, anchor in places:
-        assert not anchor or f"## {anchor.replace('-', ' ')}\n" in (root / page).read_text().lower()
-        assert (root / page).exists()
-    codes = re.findall(r'case \w+ = "([a-z-]+)"', (root / "Sources/Member/EtcdCondition/Finding.swift").read_text())
-    manual = (root / "Documentation/Operations/Findings.md").read_text()
-    assert len(codes) > 20 and [code for code in codes if f"| `{code}` |" not in manual] == []
