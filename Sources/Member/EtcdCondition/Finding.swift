@@ -35,6 +35,8 @@ package struct Finding: Sendable, Equatable {
         case certificateExpires = "certificate-expires"
         case certificateExpired = "certificate-expired"
         case settingsDiffer = "settings-differ"
+        /// A setting is valid, but hardly does what its user means.
+        case settingMisread = "setting-misread"
         /// A voter that lost its disk now could not come back by itself.
         case cannotHeal = "cannot-heal"
         case cannotRepair = "cannot-repair"
@@ -45,7 +47,7 @@ package struct Finding: Sendable, Equatable {
         package static let ofRunningMember: [Code] = [
             .cannotHeal, .cannotRepair, .certificateExpired, .certificateExpires, .dataDiffer, .dataDisputed, .dataUnconfirmed,
             .dataUndecided, .databaseDamaged, .databaseUnusable, .leasesDiffer, .membersDiffer, .passwordsDiffer, .peerURLDiffers,
-            .repairOff, .settingsDiffer, .twoClusters,
+            .repairOff, .settingMisread, .settingsDiffer, .twoClusters,
         ]
 
         /// Whether clients may get errors or wrong answers now. Other findings are warnings.
@@ -55,7 +57,7 @@ package struct Finding: Sendable, Equatable {
                 .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired, .twoClusters:
                 true
             case .membersDiffer, .passwordsDiffer, .leasesDiffer, .backupFailing, .certificateExpires, .settingsDiffer, .cannotHeal,
-                .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers:
+                .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers, .settingMisread:
                 false
             }
         }

@@ -26,6 +26,7 @@ package struct Remedy: Sendable, Equatable {
         case logIn
         case renewCertificate
         case alignSettings
+        case correctSetting
         case prepareHealing
         case enableRepair
         /// The finding ends when enough members of this release run.
@@ -64,6 +65,7 @@ package struct Remedy: Sendable, Equatable {
                 case (.statusRefused, _): .logIn
                 case (.certificateExpires, _), (.certificateExpired, _): .renewCertificate
                 case (.settingsDiffer, _): .alignSettings
+                case (.settingMisread, _): .correctSetting
                 case (.cannotHeal, _): .prepareHealing
                 case (.repairOff, _): .enableRepair
                 case (.cannotRepair, _), (.dataUnconfirmed, _): .awaitMembers
@@ -182,6 +184,7 @@ extension Remedy.Action {
         case .renewCertificate:
             "Write a renewed one to the same file, which needs no restart. Then check again"
         case .alignSettings: "Restart the members with the same value, one at a time. Then check again"
+        case .correctSetting: "Correct the setting, and restart this member. Then check again"
         case .prepareHealing: "Until this is changed, a voter that loses its disk needs an operator. Change it, and check again"
         case .enableRepair: "Restart this member without --auto-repair=false, unless you want to repair damage by hand. Then check again"
         case .awaitMembers: "Start the members that are down, and finish a migration from Go etcd. Then check again"
@@ -214,7 +217,7 @@ extension Remedy.Action {
         case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
             .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
-            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime:
+            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime, .correctSetting:
             nil
         }
     }
@@ -247,7 +250,8 @@ extension Circumstances {
         case .startMembers: ["etcdctl endpoint health --cluster"]
         case .repairOthers: ["etcdctl endpoint status --cluster -w table"]
         case .compare, .judgeAlarm: ["etcdctl endpoint hashkv --cluster -w table"]
-        case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers: ["etcdctl check cluster"]
+        case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .correctSetting:
+            ["etcdctl check cluster"]
         case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
         case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
         case .updateMember: ["etcdctl member update \(id == 0 ? "ID" : hexadecimal(id))" + peers]

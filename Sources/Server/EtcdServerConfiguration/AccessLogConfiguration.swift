@@ -1,5 +1,6 @@
 // The settings of the access log.
 
+import EtcdBase
 import EtcdGoCompatibility
 package import EtcdServerLog
 
@@ -40,15 +41,15 @@ package struct AccessLogConfiguration: Sendable, Equatable {
 
     private static func verbs(in text: String) throws(ConfigurationError) -> Set<AccessLogVerb> {
         var verbs: Set<AccessLogVerb> = []
-        for word in text.split(separator: ",", omittingEmptySubsequences: false) {
+        for word in text.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmingWhiteSpace) {
             if word == allVerbs {
                 verbs.formUnion(AccessLogVerb.allCases)
-            } else if let verb = AccessLogVerb(rawValue: String(word)) {
+            } else if let verb = AccessLogVerb(rawValue: word) {
                 verbs.insert(verb)
             } else {
                 let names = AccessLogVerb.allCases.map(\.rawValue).joined(separator: ", ")
                 throw ConfigurationError(
-                    "--access-log-verbs has the unknown verb \(goQuoted(String(word))): use \(names) or \(allVerbs)")
+                    "--access-log-verbs has the unknown verb \(goQuoted(word)): use \(names) or \(allVerbs)")
             }
         }
         return verbs

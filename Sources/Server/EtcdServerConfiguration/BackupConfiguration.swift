@@ -21,9 +21,29 @@ package struct BackupConfiguration: Sendable, Equatable {
     /// The program to run for each finished file; nil if there is none.
     package var command: BackupCommand? { try? BackupCommand(parsing: commandText) }
 
+    /// Why `directory` may not be what its user means; nil if it looks like a path. It is not refused, because it may have backups.
+    /// The text leaves the value out, which can have a password.
+    package var doubtAboutDirectory: String? {
+        let first: Substring = directory.prefix { $0 != "/" }
+        let cause: String
+        if first.hasPrefix("~") || first.hasPrefix("$") {
+            cause = "begins with \(first.prefix(1)), which only a shell expands"
+        } else if first.contains(":") {
+            cause = "looks like the name of a remote, which only --backup-command can reach"
+        } else {
+            return nil
+        }
+        return "--backup-to \(cause), so backups go to a directory of that name below the member's working directory"
+    }
+
     /// Checks the settings. Refuses the other flags for backups if `--backup-to` is missing, because their user expects backups.
     func check() throws(ConfigurationError) {
         if interval <= .zero { throw ConfigurationError("--backup-every must be >0 (set to \(interval))") }
+        if interval < .seconds(1) {
+            throw ConfigurationError(
+                "--backup-every must be at least 1s (set to \(interval)). In a configuration file, a bare number means nanoseconds: "
+                    + "write a unit, as in 24h")
+        }
         if !commandText.isEmpty { _ = try BackupCommand(parsing: commandText) }
         // A URL would become a local directory with a name such as `s3:`. The error leaves out the rest, which can have a password.
         let scheme = directory.prefix { $0 != ":" && $0 != "/" }

@@ -126,7 +126,7 @@ extension ClientLimits {
 
     private static func count(_ member: YAMLMember, _ number: Int, _ range: ClosedRange<Int> = 0...1_000_000_000) throws(Problem) -> Int {
         guard case .number(let text) = member.value, let count = Int(text), range.contains(count) else {
-            let cause = "\(member.key) of rule \(number) must be a number from \(range.lowerBound) to \(range.upperBound)"
+            let cause = "\(member.key) of rule \(number) must be a whole number from \(range.lowerBound) to \(range.upperBound)"
             throw Problem(cause, line: member.line)
         }
         // To YAML, `1.000` is 1, but many people mean a thousand.

@@ -1,6 +1,7 @@
 // Reads a configuration file: YAML, or JSON as its subset, with one key per setting. etcd converts YAML to JSON and decodes
 // that into a Go struct. The effects are the same here: keys match in any case, lists of URLs are comma-separated
-// strings, durations are nanoseconds, and errors about wrong types are worded as in Go. Unknown and doubled keys get a warning.
+// strings, a bare number for a duration is nanoseconds, and errors about wrong types are worded as in Go. Unknown and doubled keys get
+// a warning.
 import EtcdGoCompatibility
 import EtcdServerLog
 
@@ -137,8 +138,7 @@ enum ConfigurationFile {
             case .uint32(let field): configuration[keyPath: field] = try integer(value, path, "uint32")
             case .int(let field): configuration[keyPath: field] = try integer(value, path, "int")
             case .int64(let field): configuration[keyPath: field] = try integer(value, path, "int64")
-            case .duration(let field):
-                configuration[keyPath: field].nanoseconds = try integer(value, path, "time.Duration")
+            case .duration(let field): configuration[keyPath: field] = try duration(value, path)
             case .urls(let field): try setURLs(field, path: path, value)
             case .strings(let field): configuration[keyPath: field] = try strings(value, path)
             case .uniqueStrings(let field):
@@ -183,6 +183,15 @@ enum ConfigurationFile {
                 let name = path == "advertise-client-urls" ? "advertise-peer-urls" : path
                 throw .plain("unexpected error setting up \(name): \(error.description)")
             }
+        }
+
+        /// Go's etcd takes only nanoseconds.
+        private func duration(_ value: YAMLValue, _ path: String) throws(Problem) -> GoDuration {
+            guard case .string(let text) = value else { return GoDuration(nanoseconds: try integer(value, path, "time.Duration")) }
+            guard let duration = try? GoDuration(parsing: text) else {
+                throw .rejected("\(path) must be a duration such as 12h, 10m or 30s (set to \(goQuoted(text)))")
+            }
+            return duration
         }
 
         private func bool(_ value: YAMLValue, _ path: String) throws(Problem) -> Bool {

@@ -340,6 +340,7 @@ struct ConfigurationReader {
     private mutating func check() throws(Stop) {
         var checks = ConfigurationChecks()
         var problem: ConfigurationError?
+        configuration.monitoring.prefixMetrics = Set(configuration.monitoring.prefixMetrics.map(\.trimmingWhiteSpace)).sorted()
         do throws(ConfigurationError) {
             try checks.run(on: configuration)
             try configuration.applyLeaderPriorities()

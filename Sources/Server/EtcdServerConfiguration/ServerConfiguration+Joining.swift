@@ -7,7 +7,7 @@ extension ClusterConfiguration {
 
     /// The IDs in `--recover-without`; nil if it has something else.
     package var lostVoters: Set<UInt64>? {
-        let texts = lostVoterText.split(separator: ",")
+        let texts = lostVoterText.listItems
         let ids = texts.compactMap { $0.allSatisfy(\.isHexDigit) ? UInt64($0, radix: 16) : nil }
         return ids.count == texts.count && !ids.contains(0) ? Set(ids) : nil
     }

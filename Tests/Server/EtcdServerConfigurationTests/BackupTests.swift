@@ -25,6 +25,25 @@ import Testing
         #expect(backup.command?.arguments(path: "/b/x", name: "x") == ["cp", "/b/x", "/c"])
         #expect(try run([], environment: variables).configuration.backup == backup)
         #expect(try run(["--config-file", "f"], file: file).configuration.backup == backup)
+        #expect(try run(["--config-file", "f"], file: "backup-every: 12h\n").configuration.backup.interval == .hours(12))
+        #expect(try fail(["--config-file", "f"], file: "backup-every: 86400\n").message.contains("at least 1s (set to 86.4µs)"))
+    }
+
+    @Test(arguments: [
+        ("remote:etcd", true), ("backup@host:/etcd", true), ("~/backup", true), ("$HOME/backup", true), ("./remote:etcd", false),
+        ("/backup/12:00", false), ("backup", false),
+    ])
+    func aDirectoryThatLooksLikeSomethingElseIsKeptAndDoubted(directory: String, isDoubted: Bool) throws {
+        let backup = try run(["--backup-to=\(directory)"]).configuration.backup
+        #expect(backup.directory == directory && (backup.doubtAboutDirectory != nil) == isDoubted)
+    }
+
+    @Test func blanksInOurListsAreIgnored() throws {
+        let flags = ["--name=m2", "--leader-priorities=m0=2, m2 = 5 ,", "--prefix-metrics=/a/, /b/", "--access-log-verbs=all, all"]
+        let settings = try run(flags + ["--access-log=a.log"]).configuration
+        #expect(settings.cluster.leaderPriority == 5 && settings.monitoring.prefixMetrics == ["/a/", "/b/"])
+        #expect(settings.doubtAboutPriorities(members: ["m1", "m2"])?.contains("\"m0\", but") == true)
+        #expect(settings.doubtAboutPriorities(members: ["m0", "m2"]) == nil && settings.doubtAboutPriorities(members: ["", "m2"]) == nil)
     }
 
     @Test(arguments: [

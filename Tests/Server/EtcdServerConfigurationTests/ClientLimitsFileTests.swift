@@ -32,8 +32,8 @@ struct ClientLimitsFileTests {
         arguments: [
             ("user: a", "the file must be a list of rules"), ("- a", "rule 1 must have keys and values"),
             ("- weight: 1\n- wieght: 2", "line 2: rule 2 has the unknown key \"wieght\""),
-            ("- weight: 0", "line 1: weight of rule 1 must be a number from 1 to 1000"),
-            ("- leases: many", "line 1: leases of rule 1 must be a number from 0 to 1000000000"),
+            ("- weight: 0", "line 1: weight of rule 1 must be a whole number from 1 to 1000"),
+            ("- leases: many", "line 1: leases of rule 1 must be a whole number from 0 to 1000000000"),
             ("- leases: 1.000", "line 1: leases of rule 1 is ambiguous; write 1.000 without a point"),
             ("- user: “kube*”", "line 1: user of rule 1 has typographic quotes; write plain ones"),
             ("- user: []", "line 1: user of rule 1 must be a text or a list of texts"),
@@ -80,7 +80,7 @@ struct ClientLimitsFileTests {
         #expect(try run([flag], file: "- weight: 7").configuration.requests.clientLimits.rules.map(\.weight) == [7])
         #expect(try fail([flag]).message == "--client-limits=l.yaml cannot be used: open l.yaml: no such file or directory")
         let invalid = try fail([flag], file: "- weight: 0")
-        #expect(invalid.message == "--client-limits=l.yaml cannot be used: line 1: weight of rule 1 must be a number from 1 to 1000")
+        #expect(invalid.message == "--client-limits=l.yaml cannot be used: line 1: weight of rule 1 must be a whole number from 1 to 1000")
         #expect(invalid.exitCode == 1)
     }
 }

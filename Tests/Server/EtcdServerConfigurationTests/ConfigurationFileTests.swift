@@ -93,9 +93,10 @@ import Testing
         ("name: 123\nsnapshot-count: abc\n", unmarshal + "number into Go struct field configYAML.name of type string"),
         ("name: [a]\n", unmarshal + "array into Go struct field configYAML.name of type string"),
         (
-            "grpc-keepalive-min-time: 10m\n",
-            unmarshal + "string into Go struct field configYAML.grpc-keepalive-min-time of type time.Duration"
+            "grpc-keepalive-min-time: [10m]\n",
+            unmarshal + "array into Go struct field configYAML.grpc-keepalive-min-time of type time.Duration"
         ),
+        ("backup-every: 7d\n", "backup-every must be a duration such as 12h, 10m or 30s (set to \"7d\")"),
         ("- a\n", unmarshal + "array into Go value of type embed.configYAML"),
         (
             "pre-vote: \"x\"\nclient-transport-security: 3\nlog-outputs: x\n",

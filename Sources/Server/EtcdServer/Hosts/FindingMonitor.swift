@@ -1,9 +1,11 @@
-// Watches the certificate files, and logs the findings that do not count as damage. Damage is logged where it is found.
+// Watches the certificate files and the settings, and logs the findings that do not count as damage. Damage is logged where it is found.
 
 import EtcdBase
 import EtcdCondition
 import EtcdGoCompatibility
 import EtcdMember
+import EtcdMembership
+import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdTransportSecurity
 import FoundationEssentials
@@ -30,6 +32,7 @@ final class FindingMonitor {
 
     private unowned let member: MemberHost
     private var certificates: [WatchedCertificate]
+    private var certificateFindings: [Finding] = []
     private var isReading: Bool = false
     /// The findings of the last call. One is logged when two calls have seen it, because a start or a join causes some for a moment.
     private var seen: [Finding] = []
@@ -41,6 +44,7 @@ final class FindingMonitor {
 
     func run() {
         readCertificates()
+        member.state.hostFindings = certificateFindings + settingFindings
         let (findings, now): ([Finding], Instant) = (member.state.otherFindings, MemberHost.now())
         for (finding, _) in logged where !findings.contains(where: { $0.code == finding.code && $0.cause == finding.cause }) {
             member.logger.info("a finding has ended", [.string("ended", finding.code.rawValue), .error(finding.cause)])
@@ -54,6 +58,12 @@ final class FindingMonitor {
         seen = findings
     }
 
+    private var settingFindings: [Finding] {
+        let (settings, names): (ServerConfiguration, [String]) = (member.configuration, member.state.membership.members.map(\.name))
+        return [settings.backup.doubtAboutDirectory, names.isEmpty ? nil : settings.doubtAboutPriorities(members: names)]
+            .compactMap { $0.map { Finding(.settingMisread, cause: $0) } }
+    }
+
     private func readCertificates() {
         guard !certificates.isEmpty, let pool = member.peerComponents?.pool, !exchange(&isReading, with: true) else { return }
         let now: Int64 = Int64(Date().timeIntervalSince1970)
@@ -64,11 +74,12 @@ final class FindingMonitor {
         }.assumeIsolated().whenSuccess { [weak self] updated in
             guard let self else { return }
             (certificates, isReading) = (updated, false)
-            member.state.hostFindings = expiries.compactMap { expiry in
+            certificateFindings = expiries.compactMap { expiry in
                 // Certificates may end after the year 2262, which the nanoseconds do not reach.
                 let seconds: Int64 = max(0, min(expiry.end, Int64.max / 1_000_000_000))
                 return expiry.finding(now: now, date: WallTime(unixNanoseconds: seconds * 1_000_000_000).description)
             }
+            member.state.hostFindings = certificateFindings + settingFindings
         }
     }
 }
