@@ -1,6 +1,7 @@
 // A tree of commands that works as in etcd's own tools: subcommands accept the persistent flags of their parents, a unique
 // prefix is enough to name a command, and the help text shows commands in groups.
 
+import EtcdBase
 import EtcdGoCompatibility
 
 /// The error of a command that failed.
@@ -39,7 +40,7 @@ package struct Invocation: Sendable {
     package func duration(_ name: String) -> Duration { Duration(goText: string(name)) ?? .zero }
     package func list(_ name: String) -> [String] {
         let text = string(name)
-        return text.isEmpty ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+        return text.isEmpty ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmingWhiteSpace)
     }
 }
 
@@ -103,6 +104,9 @@ package struct Command: Sendable {
         self.group = group
         self.run = run
     }
+
+    /// Whether the command changes data for good. Each of these offers a dry run.
+    var changesData: Bool { flags.contains { $0.name == "dry-run" } }
 
     func child(_ word: String) -> Command? {
         if let exact = commands.first(where: { $0.name == word || $0.aliases.contains(word) }) { return exact }

@@ -16,6 +16,8 @@ package struct Flag: Sendable {
     package let isHidden: Bool
     /// The possible values if there are few, for shell completion.
     package let choices: [String]
+    /// For a switch that says how to read the command's argument: whether `--name=X` stands for `--name X`.
+    package let takesArgument: Bool
 
     package init(
         _ name: String,
@@ -24,7 +26,8 @@ package struct Flag: Sendable {
         _ defaultText: String = "",
         _ usage: String,
         hidden: Bool = false,
-        choices: [String] = []
+        choices: [String] = [],
+        takesArgument: Bool = false
     ) {
         self.name = name
         self.short = short
@@ -33,6 +36,7 @@ package struct Flag: Sendable {
         self.usage = usage
         self.isHidden = hidden
         self.choices = choices
+        self.takesArgument = takesArgument
     }
 
     /// The type of the value as help texts show it; empty for booleans.

@@ -13,8 +13,10 @@ package struct Interruption {
     private let restorers: [() -> Void]
 
     package init(exitCode: Int32, lastStep: @escaping @Sendable () -> Void) {
-        restorers = [SIGINT, SIGTERM].map { number in
+        restorers = [SIGHUP, SIGINT, SIGTERM].compactMap { number in
             let previous = signal(number, SIG_IGN)
+            // Under `nohup`, the command has to go on. Both values are C function pointers, which have the size of an `Int`.
+            if number == SIGHUP, unsafeBitCast(previous, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self) { return nil }
             let source = DispatchSource.makeSignalSource(signal: number)
             source.setEventHandler { @Sendable in
                 lastStep()

@@ -30,7 +30,7 @@ package enum Parser {
         }
         let command = path[path.count - 1]
         if path.count == 1, !command.commands.isEmpty, let word = rest.first(where: { !$0.hasPrefix("-") }) {
-            return .failure(message: unknownCommand(word, root), path: nil)
+            return .failure(message: unknownCommand(word, path), path: nil)
         }
         return parseFlags(early + rest, path, words)
     }
@@ -55,6 +55,13 @@ package enum Parser {
             }
             changed.insert(flag.name)
             return nil
+        }
+
+        /// An empty variable in a script leaves a flag without its value. Go's tools then take the next flag, which could be `--dry-run`.
+        func hasValue() -> Bool {
+            guard index < given.count else { return false }
+            let next: Substring = given[index].prefix { $0 != "=" }
+            return !((command.changesData || isAddition(path)) && known.contains { "--\($0.name)" == next })
         }
 
         while index < given.count {
@@ -85,11 +92,14 @@ package enum Parser {
                 }
                 let shown = flag.short.map { "-\($0), --\(name)" } ?? "--\(name)"
                 let value: String
-                if parts.count == 2 {
+                if parts.count == 2, flag.takesArgument, flag.problem(with: String(parts[1])) != nil {
+                    arguments.append(String(parts[1]))
+                    value = "true"
+                } else if parts.count == 2 {
                     value = String(parts[1])
                 } else if flag.kind == .bool {
                     value = "true"
-                } else if index < given.count {
+                } else if hasValue() {
                     value = given[index]
                     index += 1
                 } else {
@@ -109,7 +119,7 @@ package enum Parser {
                     if letters.first == "=" { letters.removeFirst() }
                     if !letters.isEmpty {
                         value = String(letters)
-                    } else if index < given.count {
+                    } else if hasValue() {
                         value = given[index]
                         index += 1
                     } else {
@@ -122,7 +132,13 @@ package enum Parser {
                 }
             }
         }
-        guard command.run != nil else { return .help(path: path) }
+        guard command.run != nil else {
+            // Go's tools print the help and succeed, which a script would take for a check that has passed.
+            guard let word = arguments.first, isAddition(path) || command.additions.contains(where: { isNear(word, $0) }) else {
+                return .help(path: path)
+            }
+            return .failure(message: unknownCommand(word, path), path: nil)
+        }
         return .run(Invocation(command: command, arguments: arguments, values: values, changed: changed, raw: raw))
     }
 
@@ -140,17 +156,23 @@ package enum Parser {
         return found.map { $0.kind != .bool } ?? true
     }
 
-    private static func unknownCommand(_ word: String, _ root: Command) -> String {
-        var text = "unknown command \"\(word)\" for \"\(root.name)\"\n"
-        let near = root.commands.filter {
-            !$0.isHidden
-                && (distance(word.lowercased(), $0.name.lowercased()) <= 2
-                    || $0.name.lowercased().hasPrefix(word.lowercased()))
-        }
+    /// Whether etcd's own tool lacks the last command of the path.
+    private static func isAddition(_ path: [Command]) -> Bool {
+        zip(path, path.dropFirst()).contains { $0.additions.contains($1.name) }
+    }
+
+    private static func isNear(_ word: String, _ name: String) -> Bool {
+        distance(word.lowercased(), name.lowercased()) <= 2 || name.lowercased().hasPrefix(word.lowercased())
+    }
+
+    private static func unknownCommand(_ word: String, _ path: [Command]) -> String {
+        let name: String = path.map(\.name).joined(separator: " ")
+        var text = "unknown command \"\(word)\" for \"\(name)\"\n"
+        let near = path[path.count - 1].commands.filter { !$0.isHidden && isNear(word, $0.name) }
         if !near.isEmpty {
             text += "\nDid you mean this?\n" + near.map { "\t\($0.name)\n" }.joined()
         }
-        return text + (near.isEmpty ? "" : "\n") + "Run '\(root.name) --help' for usage."
+        return text + (near.isEmpty ? "" : "\n") + "Run '\(name) --help' for usage."
     }
 
     /// Levenshtein's distance.

@@ -73,6 +73,7 @@ package enum Program {
             throw CommandExit(1)
         case .run(let invocation):
             handleSignalsInContainer()
+            if invocation.command.changesData, !invocation.bool("dry-run") { Terminal.outlastReaders() }
             try await invocation.command.run?(invocation)
         }
     }

@@ -18,8 +18,16 @@ package enum Terminal {
     /// The error number of the first failed write to standard output; 0 if all have succeeded.
     private static let outputError = Atomic<Int32>(0)
 
+    private static let outlastsReaders: Atomic<Bool> = Atomic(false)
+
+    /// From now on, a closed pipe only loses output. Otherwise `| head` would end a command in silence, with half of its work done.
+    static func outlastReaders() {
+        outlastsReaders.store(true, ordering: .relaxed)
+        signal(SIGPIPE, SIG_IGN)
+    }
+
     /// Why some output was lost; nil if none was. The command goes on, so that it leaves no work half done, and fails at its end.
-    static var outputFailure: String? {
+    package static var outputFailure: String? {
         let number = outputError.load(ordering: .relaxed)
         return number == 0 ? nil : String(cString: strerror(number)).lowercased()
     }
@@ -70,8 +78,9 @@ package enum Terminal {
                     continue
                 }
                 let number = count < 0 ? errno : EIO
-                if descriptor == 1, number != EPIPE { _ = outputError.compareExchange(expected: 0, desired: number, ordering: .relaxed) }
-                return number != EPIPE
+                if number == EPIPE, !outlastsReaders.load(ordering: .relaxed) { return false }
+                if descriptor == 1 { _ = outputError.compareExchange(expected: 0, desired: number, ordering: .relaxed) }
+                return true
             }
             start += count
         }

@@ -28,6 +28,7 @@ enum CheckCommand {
             group: "utility"
         )
         command.commands = [ClusterCheckCommand.command, dataScale, performance, UpgradeCheckCommand.command]
+        command.additions = ["cluster", "upgrade"]
         return command
     }()
 
