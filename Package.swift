@@ -168,7 +168,7 @@ let modules: [Target] = [
         "EtcdBackupThread", in: "Server",
         [
             "EtcdBBolt", "EtcdBackend", "EtcdBackup", "EtcdBase", "EtcdFileIO", "EtcdGoCompatibility", "EtcdMetrics", "EtcdRaftMessages",
-            "EtcdServerConfiguration", "EtcdServerLog", "EtcdThreads", "EtcdWAL", "EtcdMVCC", nioCore,
+            "EtcdServerConfiguration", "EtcdServerLog", "EtcdThreads", "EtcdWAL", "EtcdMVCC", nioCore, crypto,
         ]),
     module(
         "EtcdStatusPage", in: "Server",
@@ -193,7 +193,7 @@ let modules: [Target] = [
             "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition", "EtcdMemberTasks",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
-    module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility"]),
+    module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
     module(
         "EtcdGRPCProxy", in: "Server",
         [
@@ -216,6 +216,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup",
             "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdServerLog",
             "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", "EtcdTransportSecurity", protobuf, crypto, "EtcdCondition",
+            "CEtcdZlib",
         ]),
     module(
         "EtcdProgram", in: "Tools",

@@ -77,6 +77,20 @@ tests:
             exp_annotations: {runbook: "Documentation/Operations/DiskSpace.md", summary: "a refuses writes, because only the reserve of its quota is left."}
       - {eval_time: 30m, alertname: EtcdReserveRefusesWrites}
 
+  - name: the command of a backup hangs, while its directory is up to date
+    interval: 1m
+    input_series:
+      - {series: 'etcd_backup_age_seconds{job="etcd", instance="a"}', values: 0+60x20}
+      - {series: 'etcd_backup_lag_seconds{job="etcd", instance="a"}', values: 1x20}
+      - {series: 'etcd_backup_has_full_snapshot{job="etcd", instance="a"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EtcdBackupLate}
+      - eval_time: 12m
+        alertname: EtcdBackupLate
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#backup-failing", summary: The backup of a is 12m 0s behind.}
+
   - name: a backup fails without further attempts, and works after three hours
     interval: 1m
     input_series:

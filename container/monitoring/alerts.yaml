@@ -173,12 +173,13 @@ groups:
           runbook: Documentation/Operations/Overload.md#limits-for-single-clients
 
       - alert: EtcdBackupLate
-        expr: etcd_backup_lag_seconds{job="etcd"} > 300
+        # Members of earlier releases have only the lag. A first snapshot may take longer, and has an alert of its own.
+        expr: (etcd_backup_age_seconds{job="etcd"} > 300 and etcd_backup_has_full_snapshot{job="etcd"} == 1) or etcd_backup_lag_seconds{job="etcd"} > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind."
-          runbook: Documentation/Operations/Backups.md#continuous-backups
+          runbook: Documentation/Operations/Runbook.md#backup-failing
       - alert: EtcdBackupFails
         # The gauge stays at 1 however rare the attempts become. It has no type, so it keeps the alert on for each type that has failed.
         expr: increase(etcd_backup_failures_total{job="etcd"}[15m]) > 0 or (etcd_backup_failures_total{job="etcd"} > 0 and ignoring (type) etcd_backup_failing{job="etcd"} == 1)

@@ -129,6 +129,7 @@ public struct HistogramFamily<Key: Hashable & Sendable>: Sendable {
 
 /// The number as Go prints a float: whole numbers have no fraction.
 package func metricNumber(_ value: Double) -> String {
+    if value == .infinity { return "+Inf" }
     if value == value.rounded(), value.magnitude < 1e6 { return String(Int64(value)) }
     // From 1e+06 on, Go prints an exponent with at least two digits.
     var text = "\(value)"

@@ -1,7 +1,4 @@
 // Runs `--backup-command` for each finished file, without waiting for it.
-//
-// For each file that was copied, an empty file with the same name is kept in the directory `.copied`. After a restart, the command
-// runs for each file that lacks such an empty file.
 
 import EtcdBackup
 import EtcdBase
@@ -23,6 +20,7 @@ struct BackupCommandRunner {
     private let logger: ServerLogger
     private let meter: BackupMeter
     private let process: BackupCommandProcess
+    private(set) var record: CopyRecord
     private var queue = BackupCommandQueue()
     /// The file for which the command runs, and when it is ended.
     private var running: (name: String, deadline: Instant)?
@@ -31,9 +29,10 @@ struct BackupCommandRunner {
     private var errorBytes: [UInt8] = []
 
     init(
-        _ command: BackupCommand, directory: String, in fileSystem: any FileSystem, _ process: BackupCommandProcess,
+        _ command: BackupCommand, directory: String, member: MemberID, in fileSystem: any FileSystem, _ process: BackupCommandProcess,
         _ logger: ServerLogger, _ meter: BackupMeter
     ) {
+        record = CopyRecord(backup: directory, member: member, command: command.arguments(path: "%p", name: "%f"), in: fileSystem)
         self.command = command
         self.directory = directory
         self.process = process
@@ -44,31 +43,36 @@ struct BackupCommandRunner {
 
     var isRunning: Bool { running != nil }
 
-    private var copiedDirectory: String { directory + "/.copied" }
-
     /// Adds the finished files for which the command has not succeeded yet.
-    mutating func add(_ files: [BackupFile]) {
-        if files.isEmpty { return }
-        let copied = Set((try? fileSystem.list(copiedDirectory)) ?? [])
-        queue.add(files.filter(\.name.isFinished).map(\.name.description).filter { !copied.contains($0) })
+    /// - Parameter foreign: see `CopyRecord.load`.
+    /// - Returns: false if the command is new, so that its destination needs a full snapshot.
+    mutating func resume(_ files: [BackupFile], foreign: () throws -> [BackupFileName]) throws -> Bool {
+        let isKnown: Bool = try record.load(foreign: foreign)
+        queue.add(files.map(\.name).filter { $0.isFinished && !record.has($0) }.map(\.description))
+        return isKnown
     }
 
-    /// Adds files that were finished just now. The command runs for them even if it has already copied a file with this name: a file
-    /// of the log without entries can replace an earlier one.
+    /// Adds files that were finished just now. The command runs for them even if it has copied the same file before, as with the
+    /// snapshot of an idle member: the destination may have expired the earlier one.
     mutating func addFinished(_ files: [BackupFile]) {
-        let names = files.filter(\.name.isFinished).map(\.name.description)
-        for name in names { try? fileSystem.remove("\(copiedDirectory)/\(name)") }
-        queue.add(names)
+        for file in files { record.remove(file.name) }
+        queue.add(files.map(\.name.description))
+        // Without the record, a restart only costs a further snapshot.
+        if files.contains(where: \.name.isSnapshot) { try? record.noteSnapshot() }
     }
 
     /// Forgets files that were removed.
     mutating func remove(_ names: [String]) {
         queue.remove(names)
-        for name in names { try? fileSystem.remove("\(copiedDirectory)/\(name)") }
+        for name in names.compactMap(BackupFileName.init) { record.remove(name) }
     }
+
+    /// Whether the command has the file, or is at work on it, and so may have moved it.
+    func mayHaveMoved(_ name: BackupFileName) -> Bool { record.has(name) || running?.name == name.description }
 
     /// Looks whether the command has ended, and starts it for the next file.
     mutating func poll(now: Instant) {
+        defer { measure() }
         if let running {
             do {
                 guard let status = try process.exitStatus() else {
@@ -86,6 +90,9 @@ struct BackupCommandRunner {
         // If the disk does not say whether a file exists, the command finds out.
         let next = queue.next(now: now) { (try? fileSystem.exists("\(directory)/\($0)")) ?? true }
         if let next { start(next, now) }
+    }
+
+    private func measure() {
         let waiting = queue.names.count
         meter.record { measurements in
             measurements.waitingFiles = waiting
@@ -119,8 +126,7 @@ struct BackupCommandRunner {
         queue.succeeded(name)
         meter.record { $0.failing.remove(.command) }
         do throws(FileError) {
-            try fileSystem.createDirectory(copiedDirectory, mode: 0o700)
-            try fileSystem.open("\(copiedDirectory)/\(name)", .createOrOpen).close()
+            if let name = BackupFileName(name) { try record.add(name) }
         } catch {
             logger.warn("the backup command will run again for a file after a restart", [.string("file", name), .error(error)])
         }

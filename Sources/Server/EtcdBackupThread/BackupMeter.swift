@@ -14,6 +14,8 @@ package final class BackupMeter: Sendable {
         var completeAt: Double
         /// When the newest full snapshot was taken, in seconds since 1970; 0 if there is none.
         var snapshotAt: Double = 0
+        /// The time of the newest state that can be restored, in seconds since 1970; nil if the member knows none.
+        var restorableAt: Double?
         var bytes: [Work: UInt64] = [:]
         var failures: [Work: UInt64] = [:]
         /// Finished files for which the command has not succeeded yet.
@@ -23,6 +25,10 @@ package final class BackupMeter: Sendable {
 
         package var isFailing: Bool { !failing.isEmpty }
         package var hasFullSnapshot: Bool { snapshotAt > 0 }
+
+        /// The age of the newest state that can be restored, in seconds; infinite if the member knows none.
+        /// - Parameter now: seconds since 1970.
+        package func age(now: Double) -> Double { restorableAt.map { max(0, now - $0) } ?? .infinity }
     }
 
     private let measurements: Mutex<Measurements>
@@ -37,6 +43,7 @@ package final class BackupMeter: Sendable {
 extension BackupMeter.Measurements {
     /// - Parameter now: seconds since 1970.
     package func add(to page: inout MetricPage, now: Double) {
+        page.gauge("etcd_backup_age_seconds", age(now: now))
         page.gauge("etcd_backup_lag_seconds", max(0, now - completeAt))
         page.gauge("etcd_backup_last_success_timestamp_seconds", completeAt)
         page.gauge("etcd_backup_last_snapshot_timestamp_seconds", snapshotAt)

@@ -21,6 +21,9 @@ struct BackupPlanner {
     /// The shortest pause between two parts of a snapshot. A part has a megabyte, so a snapshot reads and writes at most 100 MB/s.
     private static let snapshotPause = Duration.milliseconds(10)
 
+    /// The time between two looks for lost files. A day of writes has more than a thousand files.
+    private static let checkInterval: Duration = .seconds(15)
+
     /// Short, because the member itself lets `open` wait for a majority.
     private static let postponement = Duration.milliseconds(100)
 
@@ -37,6 +40,11 @@ struct BackupPlanner {
     private var snapshotRetry = RetryPause(Duration.seconds(60) ... .seconds(3600))
     /// After a failed snapshot, the next one begins at this time or later.
     private var snapshotEarliest = Instant(nanoseconds: 0)
+    private var checkDue: Instant = Instant(nanoseconds: 0)
+    /// The pauses between snapshots that follow losses. A job that keeps removing files must not keep the member copying its database.
+    private var lossPause: RetryPause = RetryPause(Duration.seconds(60) ... .seconds(3600))
+    /// When the last such snapshot was due, and when the next one may be.
+    private var lastLoss: (due: Instant, next: Instant)?
 
     init(snapshotInterval: Duration) { self.snapshotInterval = snapshotInterval }
 
@@ -51,7 +59,7 @@ struct BackupPlanner {
     /// - Parameter snapshotAge: the age of the newest full snapshot that the log continues; nil if there is none. It is negative if
     ///   the clock was set back.
     mutating func opened(now: Instant, snapshotAge: Duration?) {
-        (isOpen, partDue, logDue) = (true, nil, now)
+        (isOpen, partDue, logDue, checkDue) = (true, nil, now, now + Self.checkInterval)
         snapshotDue = snapshotEarliest
         guard let snapshotAge else { return }
         let age = snapshotAge < .zero ? .zero - snapshotAge : snapshotAge
@@ -64,6 +72,18 @@ struct BackupPlanner {
         logDue = now + Self.logInterval
         if !isComplete { snapshotDue = max(snapshotDue, logDue) }
         openPause.succeeded()
+    }
+
+    /// Whether to look, after a copy of the log, if the files of the newest state are still there.
+    func isCheckDue(now: Instant) -> Bool { now >= checkDue }
+
+    /// - Parameter hasLoss: whether the newest state can no longer be restored, so that it needs a full snapshot.
+    mutating func filesChecked(now: Instant, hasLoss: Bool) {
+        checkDue = now + Self.checkInterval
+        guard hasLoss else { return }
+        if let lastLoss, now >= lastLoss.due + .seconds(2 * 3600) { lossPause.succeeded() }
+        let due: Instant = max(now, snapshotEarliest, lastLoss?.next ?? now)
+        (snapshotDue, lastLoss) = (min(snapshotDue, due), (due, due + lossPause.failed()))
     }
 
     mutating func snapshotBegun(now: Instant) { partDue = now }

@@ -96,7 +96,8 @@ private final class BackupWork {
         directory = BackupDirectory(configuration.directory, fileSystem: fileSystem, key: key)
         writer = BackupWriter(member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept))
         commands = configuration.command.map {
-            BackupCommandRunner($0, directory: configuration.directory, in: fileSystem, command, logger, meter)
+            BackupCommandRunner(
+                $0, directory: configuration.directory, member: member.source.memberID, in: fileSystem, command, logger, meter)
         }
         self.disk = disk
         self.logger = logger
@@ -108,6 +109,7 @@ private final class BackupWork {
     func step() -> Duration {
         let begun = HostClock.now()
         let step = planner.next(now: begun)
+        defer { measureAge() }
         if case .wait(let pause) = step {
             commands?.poll(now: begun)
             return pause
@@ -125,7 +127,7 @@ private final class BackupWork {
         switch step {
         case .wait: break
         case .open:
-            let snapshot = try writer.open()
+            var snapshot: BackupMark? = try writer.open()
             let unrelated = exchange(&writer.unrelatedHistories, with: [])
             if !unrelated.isEmpty {
                 logger.warn(
@@ -133,7 +135,11 @@ private final class BackupWork {
                     [.string("backup-dir", directory.path), .string("histories", unrelated.joined(separator: ","))])
             }
             // The directory can have files that were finished before a restart, and for which the command has not run yet.
-            commands?.add(try directory.files())
+            if try commands?.resume(directory.files(), foreign: writer.foreignFiles) == false, snapshot != nil {
+                logger.info("the backup command is new, so a full backup follows", [.string("backup-dir", directory.path)])
+                snapshot = nil
+            }
+            if snapshot == nil { writer.coverage.lost(keepsCopies: commands != nil) }
             let age = snapshot.map { Duration.nanoseconds(Self.unixTime - $0.time) }
             meter.record { $0.snapshotAt = Double(snapshot?.time ?? 0) / 1e9 }
             planner.opened(now: HostClock.now(), snapshotAge: age)
@@ -143,6 +149,7 @@ private final class BackupWork {
             if let time { meter.record { $0.completeAt = Double(time) / 1e9 } }
             planner.logCopied(now: HostClock.now(), isComplete: time != nil)
             if failing.remove(.log) != nil { logger.info("backups continue", [.string("backup-dir", directory.path)]) }
+            if planner.isCheckDue(now: begun) { try checkFiles() }
         case .beginSnapshot:
             snapshotBegun = begun
             try writer.beginSnapshot(checkSpace: disk.checkSpace)
@@ -161,6 +168,22 @@ private final class BackupWork {
                     .uint("size-bytes", sizeBytes), .duration("took", HostClock.now() - snapshotBegun),
                 ])
         }
+    }
+
+    private func checkFiles() throws {
+        let lost: BackupFile? = try writer.lostFile { commands?.mayHaveMoved($0) == true }
+        planner.filesChecked(now: HostClock.now(), hasLoss: lost != nil)
+        guard let lost else { return }
+        writer.coverage.lost(keepsCopies: commands != nil)
+        meter.record { $0.snapshotAt = 0 }
+        logger.warn(
+            "a file of the backup was removed or changed; a full backup follows",
+            [.string("backup-dir", directory.path), .string("file", lost.name.description)])
+    }
+
+    private func measureAge() {
+        let time: Int64? = writer.coverage.newest(isCopied: commands?.record.has)
+        meter.record { $0.restorableAt = time.map { Double($0) / 1e9 } }
     }
 
     private static var unixTime: Int64 { Int64(Date().timeIntervalSince1970 * 1e9) }
@@ -189,7 +212,7 @@ private final class BackupWork {
             logger.info("removed an old file of the backup", [.string("backup-dir", directory.path), .string("file", name)])
         }
         for file in finished {
-            let work: BackupMeter.Work = if case .snapshot = file.name { .snapshot } else { .log }
+            let work: BackupMeter.Work = file.name.isSnapshot ? .snapshot : .log
             meter.record { $0.bytes[work, default: 0] += file.sizeBytes }
         }
         commands?.addFinished(finished)

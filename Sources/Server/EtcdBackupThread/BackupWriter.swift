@@ -76,6 +76,7 @@ final class BackupWriter {
     private var hasGap = false
     /// The history of the log that this process has written. A new chain after a gap belongs to it, too.
     private var lineage: BackupLineage?
+    var coverage: BackupCoverage = BackupCoverage()
     private var finished: [BackupFile] = []
     private var removed: [String] = []
     private var unreadable: [BackupError] = []
@@ -96,16 +97,50 @@ final class BackupWriter {
         log = nil
         snapshot = nil
         try directory.create()
+        // A clean-up may have removed the file of the lock.
+        if let path = lock?.path, try directory.sizeBytes(at: path) == nil { lock.take()?.close() }
         if lock == nil { lock = try directory.lock(member.source) }
         let interrupted = try directory.completeInterruptedFiles(of: member.source)
         finished += interrupted.finished
         unreadable += interrupted.unreadable
-        let position = try continuation() ?? newChain()
+        let continued: BackupPosition? = try continuation()
+        let position = try continued ?? newChain()
+        coverage.begin(with: try continued.map(newestParts) ?? [])
         lineage = position.lineage
         log = try BackupLogCopier(directory, after: position, wal: member.walDirectory, in: fileSystem)
         hasGap = false
         lastTime = max(lastTime, position.mark.time)
-        return position.snapshot?.mark
+        return coverage.hasSnapshot ? position.snapshot?.mark : nil
+    }
+
+    private func newestParts(_ position: BackupPosition) throws -> [BackupCoverage.Part] {
+        let catalog: BackupCatalog = try directory.catalog()
+        guard let chain = catalog.chains.first(where: { $0.end.chain == position.chain }) else { return [] }
+        return directory.newestFiles(of: chain, catalog).map { BackupCoverage.Part(file: $0.file, time: $0.time) }
+    }
+
+    /// The files of the histories that this member does not write.
+    func foreignFiles() throws -> [BackupFileName] {
+        let histories: [BackupHistory] = directory.histories(in: try directory.catalog())
+        let (own, others) = (
+            histories.filter { $0.ids.contains(lineage?.id ?? 0) }, histories.filter { !$0.ids.contains(lineage?.id ?? 0) }
+        )
+        func names(_ part: [BackupHistory]) -> [BackupFileName] {
+            part.flatMap(\.chains).flatMap { $0.files.map(\.file.name) + $0.snapshots.map(\.name) }
+        }
+        return Set(names(others)).subtracting(names(own)).filter(\.isFinished)
+    }
+
+    /// Looks for the files that the newest state needs.
+    /// - Parameter mayBeGone: whether `--backup-command` may have moved a file.
+    /// - Returns: a finished file that is missing, or has another size.
+    /// - Throws: if the unfinished file is missing, because its further entries would go nowhere.
+    func lostFile(mayBeGone: (BackupFileName) -> Bool) throws -> BackupFile? {
+        if let path = log?.log.path, try directory.sizeBytes(at: path) == nil {
+            throw BackupInterruption(description: "\(path) was removed while the member wrote it")
+        }
+        guard coverage.hasSnapshot else { return nil }
+        return try coverage.parts.map(\.file).first { try !mayBeGone($0.name) && directory.sizeBytes(at: $0.path) != $0.sizeBytes }
     }
 
     private var entries: AppliedEntries { AppliedEntries(fileSystem, walDirectory: member.walDirectory) }
@@ -137,7 +172,10 @@ final class BackupWriter {
         guard var copier = log.take() else { return nil }
         guard let position = member.position() else { throw BackupInterruption.memberStopped }
         do {
+            let known: Int = finished.count
             let isComplete = try copier.copy(upTo: position, isLast: isLast, finished: &finished)
+            coverage.add(logs: finished.dropFirst(known))
+            if isComplete { coverage.completed(at: position.mark.time, isInFinishedFiles: !copier.log.hasEntries) }
             lastTime = max(lastTime, position.mark.time)
             // The snapshots of a chain with corruption are never trusted again.
             if copier.log.position.isCorrupt, !position.isCorrupt, isComplete, !isLast {
@@ -198,7 +236,9 @@ final class BackupWriter {
         // The member may have found out during the copy that it is corrupt.
         _ = try soundPosition()
         let result = (copier.mark, copier.sizeBytes)
-        finished += try copier.publish(in: &copied.log)
+        let files: [BackupFile] = try copier.publish(in: &copied.log)
+        finished += files
+        coverage.published(files, at: result.0)
         log = copied
         if snapshotsKept > 0 {
             _ = try directory.prune(keeping: snapshotsKept, of: member.source, chain: copied.log.position.chain) {

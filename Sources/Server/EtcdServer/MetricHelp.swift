@@ -7,6 +7,8 @@ enum MetricHelp {
         "etcd_admission_refusals_total": "Total number of calls that a queue or limit has refused.",
         "etcd_admission_waited_seconds_total": "Total time that work has waited in a queue, including the work that still waits.",
         "etcd_admission_waiting": "The number of calls or other pieces of work that wait in a queue.",
+        "etcd_backup_age_seconds":
+            "The age of the newest state that can be restored: from the copies of --backup-command, if it is set. +Inf if there is none.",
         "etcd_backup_command_waiting_files": "The number of finished backup files for which --backup-command has not succeeded yet.",
         "etcd_backup_failing": "1 while the last attempt to write the backup, or to run --backup-command, has failed.",
         "etcd_backup_failures_total": "Total number of failed attempts to write a backup, or to run --backup-command.",

@@ -117,7 +117,7 @@ extension MemberHost {
         let measured = backup?.meter.all
         return StatusReport.encoded(
             services.statusResponse, isBackupFailing: measured?.isFailing == true, lacksFullBackup: measured?.hasFullSnapshot == false,
-            remedy: state.finding?.remedy, warnings: state.otherFindings)
+            backupAge: measured?.age(now: Date().timeIntervalSince1970), remedy: state.finding?.remedy, warnings: state.otherFindings)
     }
 }
 

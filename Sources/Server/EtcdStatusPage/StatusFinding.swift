@@ -162,7 +162,14 @@ extension StatusPageData {
     }
 
     private func backupFinding(_ member: Member) -> StatusFinding? {
-        guard let report = member.report, report.isBackupFailing || report.lacksFullBackup else { return nil }
+        guard let report = member.report else { return nil }
+        guard report.isBackupFailing || report.lacksFullBackup else {
+            guard let problem = report.backupAge.flatMap(BackupAge.problem) else { return nil }
+            return StatusFinding(
+                severity: .warning, title: "The backup of \(member.name) is late",
+                text: "\(problem.prefix(1).uppercased())\(problem.dropFirst()). A slow or hanging --backup-command is the usual cause.",
+                commands: [])
+        }
         let loss = report.lacksFullBackup ? "Without a full snapshot, nothing can be restored from it." : "It may lack the newest changes."
         let cause = report.isBackupFailing ? "The member's log names the file or command that fails." : "The first one is not written yet."
         return StatusFinding(

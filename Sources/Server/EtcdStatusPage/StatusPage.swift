@@ -152,7 +152,17 @@ struct StatusPage {
             <small>per second, at this member</small></dd></div>
             <div><dt>Duration</dt><dd>\(newest?.slowRequest.map(durationText) ?? "–")\
             <small>or less for 99 of 100 requests</small></dd></div>
-            </dl>
+            \(backup)</dl>
+
+            """
+    }
+
+    /// One member's backup is enough for a restore, so the newest counts.
+    private var backup: HTML {
+        guard let age = data.members.compactMap({ $0.report?.backupAge }).filter({ $0 >= 0 }).min() else { return "" }
+        let text: String = UInt64(exactly: age.rounded()).map { "\(groupedDigits($0)) s old" } ?? "none"
+        return """
+            <div><dt>Backup</dt><dd>\(text)<small>the newest state that can be restored</small></dd></div>
 
             """
     }

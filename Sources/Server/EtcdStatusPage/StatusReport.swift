@@ -18,6 +18,8 @@ package struct StatusReport: Sendable, Equatable {
     var lastRepair: String?
     var isBackupFailing = false
     var lacksFullBackup = false
+    /// The age of the newest state that the backup can restore, in seconds; infinite if there is none, and nil without backups.
+    var backupAge: Double?
     /// The member's own verdict on its data. An earlier release sends none.
     var code: Finding.Code?
     var commands: [String] = []
@@ -30,15 +32,19 @@ extension StatusReport {
     /// Fields that only members send each other, with numbers far from etcd's. These problems are not among the errors, because
     /// clients would then take the member for unhealthy.
     private static let lastRepairField = 1000, backupFailingField = 1001, lacksFullBackupField = 1002, commandField = 1004, lossField = 1005
+    /// Has the bits of a floating-point number, plus one, because a zero is not sent.
+    private static let backupAgeField: Int = 1007
 
     /// Adds the state of the member's backup, its remedy and its warnings to an encoded `Status` response.
     package static func encoded(
-        _ response: Bytes, isBackupFailing: Bool, lacksFullBackup: Bool, remedy: Remedy? = nil, warnings: [Finding] = []
+        _ response: Bytes, isBackupFailing: Bool, lacksFullBackup: Bool, backupAge: Double? = nil, remedy: Remedy? = nil,
+        warnings: [Finding] = []
     ) -> Bytes {
         var writer = WireWriter()
         writer.append(response)
         writer.field(backupFailingField, isBackupFailing)
         writer.field(lacksFullBackupField, lacksFullBackup)
+        if let backupAge { writer.field(backupAgeField, backupAge.bitPattern &+ 1) }
         for command in remedy?.commands ?? [] { writer.explicit(commandField, command) }
         if let loss = remedy?.loss { writer.explicit(lossField, loss) }
         for finding in warnings { writer.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
@@ -61,6 +67,7 @@ extension StatusReport {
             case 12: quotaBytes = UInt64(clamping: try reader.int64(field))
             case Self.backupFailingField: isBackupFailing = try reader.uint64(field) != 0
             case Self.lacksFullBackupField: lacksFullBackup = try reader.uint64(field) != 0
+            case Self.backupAgeField: backupAge = Double(bitPattern: try reader.uint64(field) &- 1)
             case Self.lastRepairField: lastRepair = try reader.string(field)
             case Finding.Code.statusField: code = Finding.Code(rawValue: try reader.string(field))
             case Self.commandField: commands.append(try reader.string(field))

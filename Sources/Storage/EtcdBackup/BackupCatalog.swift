@@ -107,7 +107,7 @@ package struct BackupCatalog: Sendable {
                     // Without the key, no encrypted file can be read, so there is no catalog.
                     if case .missingKey = error { throw error }
                     switch (file.name, error) {
-                    case (.log, _), (.partialLog, .damaged): damaged.append((file, error))
+                    case (.log, _), (.partialLog, .damaged), (.partialLog, .otherKey): damaged.append((file, error))
                     // The writer has just begun, finished or removed the file, or has crashed before the header was written.
                     default: break
                     }
@@ -124,7 +124,7 @@ package struct BackupCatalog: Sendable {
 
     /// Describes a file that cannot be read. Its name tells which entries it has, and which file it follows.
     private static func unreadable(_ file: BackupFile, after ends: [BackupPosition]) -> BackupLogFile? {
-        guard case .log(let first, let last, let previous, _) = file.name, last >= first, last <= LogFormat.indexMax,
+        guard case .log(let first, let last, let previous, _, _) = file.name, last >= first, last <= LogFormat.indexMax,
             let start = ends.first(where: { $0.index + 1 == first && $0.digest.description == previous })
         else { return nil }
         var end = start
@@ -147,7 +147,8 @@ package struct BackupCatalog: Sendable {
     private func chain(_ files: [BackupLogFile]) -> BackupChain {
         var chain = BackupChain(
             files: files.sorted {
-                ($0.start.index, $0.end.index, $0.end.mark.time) < ($1.start.index, $1.end.index, $1.end.mark.time)
+                ($0.start.index, $0.end.index, $0.end.mark.time, $0.start.mark.time)
+                    < ($1.start.index, $1.end.index, $1.end.mark.time, $1.start.mark.time)
             })
         let named = Set(files.compactMap(\.start.snapshot)).filter { snapshotFiles[$0.name] != nil }
         chain.snapshots = named.sorted { ($0.mark.index, $0.mark.time) < ($1.mark.index, $1.mark.time) }
@@ -167,6 +168,9 @@ package struct BackupCatalog: Sendable {
         }
         return part
     }
+
+    /// Names a file that the key does not open; nil if there is none.
+    package var keyError: BackupError? { damaged.map(\.error).first { if case .otherKey = $0 { true } else { false } } }
 
     /// The snapshots that no log file names. Each can be restored, but without later changes.
     package var separateSnapshots: [BackupFile] {
@@ -197,7 +201,9 @@ package struct BackupCatalog: Sendable {
             }
             let snapshots = chain.snapshots.filter { $0.mark.time < first.time }.compactMap { snapshotFiles[$0.name] }
             // Comparing the times is not enough: a file can have entries after its last mark, and these can follow the snapshot.
-            let logs = chain.files.filter { $0.isFinished && $0.end.index <= first.index && $0.end.mark.time < first.time }.map(\.file)
+            // A snapshot also needs the files that name it.
+            let logs = chain.files.filter { $0.isFinished && $0.end.index <= first.index && $0.end.mark.time < first.time }
+                .filter { $0.start.snapshot?.mark.time ?? .min < first.time }.map(\.file)
             return snapshots + logs.filter { $0 != chain.lastWithEntries?.file }
         }
         var seen = needed

@@ -40,10 +40,17 @@ package struct BackupDirectory: Sendable {
 
     /// Creates the directory if it is missing.
     package func create() throws(BackupError) {
-        try mapped { (disk) throws(FileError) in
-            try disk.createDirectory(path, mode: 0o700)
-            try disk.syncDirectory(parentDirectory(of: path))
-        }
+        try mapped { (disk) throws(FileError) in try disk.createDirectory(path, mode: 0o700) }
+        try sync(parentDirectory(of: path), despite: Self.unsupported + [Self.accessDenied])
+    }
+
+    /// Linux's EINVAL and EOPNOTSUPP, with which some network file systems refuse to sync a directory.
+    private static let unsupported: [Int32] = [22, 95]
+    /// Linux's EACCES. A parent may let the member pass, but not read.
+    private static let accessDenied: Int32 = 13
+
+    private func sync(_ directory: String, despite numbers: [Int32] = unsupported) throws(BackupError) {
+        do throws(FileError) { try fileSystem.syncDirectory(directory) } catch { if !numbers.contains(error.number) { throw .file(error) } }
     }
 
     /// Locks the files of a member, so that a member of another cluster with the same identifier neither finishes nor removes them. All
@@ -72,21 +79,17 @@ package struct BackupDirectory: Sendable {
     }
 
     func createFile(_ path: String) throws(BackupError) -> any File {
-        try mapped { (disk) throws(FileError) in
-            let file = try disk.open(path, .createOrTruncate)
-            try disk.syncDirectory(self.path)
-            return file
-        }
+        let file: any File = try mapped { (disk) throws(FileError) in try disk.open(path, .createOrTruncate) }
+        try sync(self.path)
+        return file
     }
 
     /// Gives a complete file its final name.
     func publish(_ partial: String, as name: BackupFileName) throws(BackupError) -> BackupFile {
-        try mapped { (disk) throws(FileError) in
-            let target = path(name)
-            try disk.rename(partial, to: target)
-            try disk.syncDirectory(path)
-            return BackupFile(path: target, name: name, sizeBytes: try disk.status(target)?.sizeBytes ?? 0)
-        }
+        let target: String = path(name)
+        try mapped { (disk) throws(FileError) in try disk.rename(partial, to: target) }
+        try sync(path)
+        return BackupFile(path: target, name: name, sizeBytes: try sizeBytes(at: target) ?? 0)
     }
 
     /// Finishes the log files that this member left incomplete when it stopped, and removes its incomplete snapshots.
@@ -107,7 +110,7 @@ package struct BackupDirectory: Sendable {
                 switch error {
                 // Without its header, the file cannot have entries.
                 case .incompleteBeginning: try remove(file)
-                case .damaged: unreadable.append(error)
+                case .damaged, .otherKey: unreadable.append(error)
                 default: throw error
                 }
                 continue
@@ -159,7 +162,7 @@ package struct BackupDirectory: Sendable {
             try remove(file)
             removed(file)
         }
-        if !files.isEmpty { try mapped { (disk) throws(FileError) in try disk.syncDirectory(path) } }
+        if !files.isEmpty { try sync(path) }
     }
 
     // MARK: Reading
@@ -181,6 +184,13 @@ package struct BackupDirectory: Sendable {
             return files
         }
     }
+
+    /// - Returns: nil if there is no such file.
+    package func sizeBytes(at path: String) throws(BackupError) -> UInt64? {
+        try mapped { (disk) throws(FileError) in try disk.status(path)?.sizeBytes }
+    }
+
+    func bytes(at path: String) throws(BackupError) -> Bytes { try mapped { (disk) throws(FileError) in try disk.contents(of: path) } }
 
     func input(_ path: String, isSealed: Bool) throws(BackupError) -> BackupInput {
         try BackupInput(try mapped { (disk) throws(FileError) in try disk.open(path, .read) }, isSealed: isSealed, key: key)
@@ -216,7 +226,7 @@ package struct BackupDirectory: Sendable {
             try mapped({ (disk) throws(FileError) in try disk.status(file.path) }) == nil
         else { return nil }
         return try files().last { other in
-            guard case .log(first, _, previous, isSealed) = other.name else { return false }
+            guard case .log(first, _, previous, isSealed, _) = other.name else { return false }
             return true
         }
     }

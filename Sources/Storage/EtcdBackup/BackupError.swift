@@ -13,6 +13,8 @@ package enum BackupError: Error, Sendable, Hashable {
     case missingEntries(expected: LogIndex, found: LogIndex)
     /// The file is encrypted, and there is no key.
     case missingKey(path: String)
+    /// The key does not open the beginning of the file.
+    case otherKey(path: String)
     case invalidKey(path: String)
     /// A member with the same identifier writes to the directory.
     case inUse(path: String)
@@ -26,6 +28,7 @@ extension BackupError: CustomStringConvertible {
         case .incompleteBeginning(let path): "\(path) is damaged: its beginning is incomplete"
         case .missingEntries(let expected, let found): "the log continues with entry \(found) instead of \(expected)"
         case .missingKey(let path): "\(path) is encrypted, and needs --backup-key-file"
+        case .otherKey(let path): "\(path) was encrypted with another key than that of --backup-key-file, or is damaged"
         case .invalidKey(let path): "\(path) is not a key file: it must contain 32 random bytes, as they are or in base64"
         case .inUse(let path): "another member with the same identifier writes backups to \(path); each cluster needs its own directory"
         }

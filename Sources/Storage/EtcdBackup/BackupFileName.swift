@@ -1,14 +1,18 @@
 // The names of the files in a backup. Each name contains the indices of the entries in the file, so that programs can copy and list
 // files without reading them. All numbers are sixteen hexadecimal digits.
+//
+// No name has two contents, because a bucket may refuse to overwrite a file. Where the indices and digests do not determine the bytes,
+// a name ends with a further number, its tag. Earlier releases wrote no tags.
 
+import Crypto
 package import EtcdBase
 
 package enum BackupFileName: Sendable, Hashable {
-    /// `snapshot-<applied index>-<digest>.db`
-    case snapshot(index: LogIndex, digest: String, isSealed: Bool)
+    /// `snapshot-<applied index>-<digest>.db`. An encrypted one has a tag.
+    case snapshot(index: LogIndex, digest: String, isSealed: Bool, tag: UInt64? = nil)
     /// `log-<first index>-<last index>-<digest of the file before it>.entries`. If a file has no entries, its last index is below
-    /// its first index.
-    case log(first: LogIndex, last: LogIndex, previous: String, isSealed: Bool)
+    /// its first index, and it has a tag.
+    case log(first: LogIndex, last: LogIndex, previous: String, isSealed: Bool, tag: UInt64? = nil)
     /// `log-<first index>-<member>-<digest of the file before it>.partial`, while the member writes the file.
     case partialLog(first: LogIndex, member: MemberID, previous: String, isSealed: Bool)
     /// `snapshot-<applied index>-<member>.partial`, while the member writes the file.
@@ -24,10 +28,12 @@ package enum BackupFileName: Sendable, Hashable {
         let numbers = fields.dropFirst().compactMap { parsePaddedHexadecimal($0) }
         guard parts.count == 2, let kind = fields.first, numbers.count == fields.count - 1 else { return nil }
         switch (kind, parts[1], numbers.count) {
-        case ("snapshot", "db", 2): self = .snapshot(index: numbers[0], digest: String(fields[2]), isSealed: isSealed)
+        case ("snapshot", "db", 2...3):
+            self = .snapshot(index: numbers[0], digest: String(fields[2]), isSealed: isSealed, tag: numbers.dropFirst(2).first)
         case ("snapshot", "partial", 2): self = .partialSnapshot(index: numbers[0], member: numbers[1], isSealed: isSealed)
-        case ("log", "entries", 3):
-            self = .log(first: numbers[0], last: numbers[1], previous: String(fields[3]), isSealed: isSealed)
+        case ("log", "entries", 3...4):
+            self = .log(
+                first: numbers[0], last: numbers[1], previous: String(fields[3]), isSealed: isSealed, tag: numbers.dropFirst(3).first)
         case ("log", "partial", 3):
             self = .partialLog(first: numbers[0], member: numbers[1], previous: String(fields[3]), isSealed: isSealed)
         default: return nil
@@ -36,22 +42,37 @@ package enum BackupFileName: Sendable, Hashable {
         if description != name { return nil }
     }
 
+    /// The tag for a file that these bytes tell from all others.
+    static func tag(of bytes: Bytes) -> UInt64 {
+        // The header of a log file cannot record a zero.
+        max(1, BackupDigest(Bytes(Array(SHA256.hash(data: bytes.array)))).number)
+    }
+
     package var isSealed: Bool {
         switch self {
-        case .snapshot(_, _, let isSealed), .log(_, _, _, let isSealed), .partialLog(_, _, _, let isSealed),
+        case .snapshot(_, _, let isSealed, _), .log(_, _, _, let isSealed, _), .partialLog(_, _, _, let isSealed),
             .partialSnapshot(_, _, let isSealed):
             isSealed
+        }
+    }
+
+    /// The last entry that the file is known to have, or to follow.
+    package var lastIndex: LogIndex {
+        switch self {
+        case .snapshot(let index, _, _, _), .log(_, let index, _, _, _), .partialSnapshot(let index, _, _): index
+        case .partialLog(let first, _, _, _): first - min(first, 1)
         }
     }
 }
 
 extension BackupFileName: CustomStringConvertible {
     package var description: String {
+        func suffix(_ tag: UInt64?) -> String { tag.map { "-" + paddedHexadecimal($0) } ?? "" }
         let name =
             switch self {
-            case .snapshot(let index, let digest, _): "snapshot-\(paddedHexadecimal(index))-\(digest).db"
-            case .log(let first, let last, let previous, _):
-                "log-\(paddedHexadecimal(first))-\(paddedHexadecimal(last))-\(previous).entries"
+            case .snapshot(let index, let digest, _, let tag): "snapshot-\(paddedHexadecimal(index))-\(digest)\(suffix(tag)).db"
+            case .log(let first, let last, let previous, _, let tag):
+                "log-\(paddedHexadecimal(first))-\(paddedHexadecimal(last))-\(previous)\(suffix(tag)).entries"
             case .partialLog(let first, let member, let previous, _):
                 "log-\(paddedHexadecimal(first))-\(paddedHexadecimal(member))-\(previous).partial"
             case .partialSnapshot(let index, let member, _):

@@ -101,7 +101,7 @@ struct BackupInput {
         let isFirst = offset == UInt64(SealedFormat.headerBytes)
         if isFirst, chunk.count < length { throw .incompleteBeginning(path: file.path) }
         guard chunk.count == length, let opened = cipher?.openNext(head.littleEndian32(at: 4), chunk) else {
-            if isFirst { throw .damaged(path: file.path, reason: "it was changed, or encrypted with another key") }
+            if isFirst { throw .otherKey(path: file.path) }
             return nil
         }
         offset += UInt64(head.count + chunk.count)

@@ -10,7 +10,7 @@ package struct BackupHistory: Sendable {
     package let chains: [BackupChain]
 
     /// Chains of version 1, and members that do not know the first request, give one history several identifiers.
-    var ids: Set<UInt64> { Set(chains.map(\.historyID)) }
+    package var ids: Set<UInt64> { Set(chains.map(\.historyID)) }
     var id: UInt64 { chains.reduce(.max) { min($0, $1.historyID) } }
     /// The identifier as `--history` takes it.
     package var name: String { paddedHexadecimal(id) }
@@ -56,6 +56,9 @@ package struct BackupHistory: Sendable {
     fileprivate var isBlank: Bool {
         snapshots.isEmpty && firstRevision == lastRevision && (lastRevision <= 1 || !predecessors.isEmpty || chains[0].beginsInVersion1)
     }
+
+    /// Whether a client may have written a key.
+    package var mayHaveWrites: Bool { lastRevision > 1 || mayHave(revision: 2) }
 
     package func mayHave(revision: Int64) -> Bool {
         // Each entry after the last mark adds at most one revision.

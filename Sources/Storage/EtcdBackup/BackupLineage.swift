@@ -34,7 +34,7 @@ package struct BackupLineage: Sendable, Hashable {
     /// More predecessors would not fit into the part of a file that is read for its header.
     static let predecessorsMax = 100
 
-    var id: UInt64
+    package var id: UInt64
     /// The last request before the chain. It identifies the log as long as the chain has no request of its own.
     var anchor: RequestIdentity?
     var predecessors: [Predecessor] = []

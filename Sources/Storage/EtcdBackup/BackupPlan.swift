@@ -137,6 +137,37 @@ extension BackupDirectory {
         return ranges
     }
 
+    /// The files that restore the end of a chain, in the order in which a copy can use them, each with the time of its last mark.
+    /// - Returns: none if the chain lacks a snapshot, or entries after it.
+    package func newestFiles(of chain: BackupChain, _ catalog: BackupCatalog) -> [(file: BackupFile, time: Int64)] {
+        guard let snapshot = chain.snapshots.last, let file = catalog.snapshotFiles[snapshot.name] else { return [] }
+        let continued: ContinuedSnapshot = ContinuedSnapshot(snapshot, chain)
+        let logs: [BackupLogFile] = continued.files.filter(\.isFinished)
+        guard continued.missing == nil, let naming = chain.files.first(where: { $0.isFinished && $0.start.snapshot == snapshot }) else {
+            return []
+        }
+        let base: [BackupFile] = (logs.contains { $0.file == naming.file } ? [] : [naming.file]) + [file]
+        return base.map { ($0, snapshot.mark.time) } + logs.map { ($0.file, max($0.end.mark.time, snapshot.mark.time)) }
+    }
+
+    /// Plans that apply each entry of a history that a snapshot leads to, the oldest first. They overlap if members take turns.
+    /// - Parameter isEarlyEnough: whether the first plan may begin at this snapshot. Of such snapshots, it takes the newest.
+    package func walk(
+        through history: BackupHistory, _ catalog: BackupCatalog, isEarlyEnough: (BackupMark) -> Bool
+    ) -> [RestorePlan] {
+        let all: [(source: BackupSource, continued: ContinuedSnapshot)] = history.soundChains.flatMap { chain in
+            chain.snapshots.map { (chain.source, ContinuedSnapshot($0, chain)) }
+        }.sorted { ($0.continued.snapshot.mark.index, $0.continued.end) < ($1.continued.snapshot.mark.index, $1.continued.end) }
+        var plans: [RestorePlan] = []
+        var next = all.last { isEarlyEnough($0.continued.snapshot.mark) } ?? all.first
+        while let (source, continued) = next {
+            if let plan = continued.plan(source, catalog, upTo: continued.end) { plans.append(plan) }
+            let later = all.filter { $0.continued.end > continued.end }
+            next = later.last { $0.continued.snapshot.mark.index <= continued.end } ?? later.first
+        }
+        return plans
+    }
+
     /// If several members write backups, their marks for the same state are at most this many nanoseconds apart, unless a member is
     /// overloaded.
     private static let markDistanceMax: Int64 = 10_000_000_000

@@ -53,8 +53,10 @@ package struct BackupSnapshot: Sendable, Hashable {
     package var mark: BackupMark
     package var digest: BackupDigest
     package var isSealed: Bool
+    /// Tells encrypted files of the same database apart.
+    package var tag: UInt64?
 
-    package var name: BackupFileName { .snapshot(index: mark.index, digest: digest.description, isSealed: isSealed) }
+    package var name: BackupFileName { .snapshot(index: mark.index, digest: digest.description, isSealed: isSealed, tag: tag) }
 }
 
 /// The end of a log file, at which the next file of the chain continues.

@@ -14,6 +14,17 @@ package struct HistoryPlan: Sendable {
     package var corruptPart: CorruptPart?
     /// If the wanted time lies in a pause of the backup in which the revision has changed: the first mark after the pause.
     package var endOfPause: BackupMark?
+    /// If the wanted time is after the last mark: the number of later entries, whose time is unknown.
+    package var unmarkedEntries: UInt64 = 0
+}
+
+/// What the marks of a history say about the revision at a time.
+package enum RevisionAtTime: Sendable, Equatable {
+    /// The last revision before the time. Those of the last second can be missing.
+    case known(Int64)
+    case beforeFirstMark(BackupMark)
+    case inPause(from: BackupMark, to: BackupMark)
+    case afterLastMark(BackupMark)
 }
 
 extension BackupDirectory {
@@ -35,8 +46,22 @@ extension BackupDirectory {
             next.revision > mark.revision, next.time - Self.pauseMin > mark.time
         {
             found.endOfPause = next
+        } else if case .time(let time) = target, found.plan.mark != nil,
+            !history.chains.flatMap(\.marks).contains(where: { $0.time > time })
+        {
+            found.unmarkedEntries = history.lastIndex - min(history.lastIndex, found.plan.lastIndex)
         }
         return found
+    }
+
+    package func revision(at time: Int64, in history: BackupHistory) -> RevisionAtTime {
+        let marks: [BackupMark] = marks(around: time, history)
+        guard let before = marks.filter({ $0.time <= time }).max(by: { ($0.revision, $0.time) < ($1.revision, $1.time) }) else {
+            return .beforeFirstMark(marks.min { $0.time < $1.time } ?? history.chains[0].end.mark)
+        }
+        guard let after = firstMark(after: time, notBelow: before.index, history) else { return .afterLastMark(before) }
+        let isPause: Bool = after.revision > before.revision && after.time - Self.pauseMin > before.time
+        return isPause ? .inPause(from: before, to: after) : .known(before.revision)
     }
 
     /// About how many bytes `checkedPlan` reads; 0 if that is unknown.
@@ -89,9 +114,14 @@ extension BackupDirectory {
     }
 
     private func firstMark(after time: Int64, notBelow index: LogIndex, _ history: BackupHistory) -> BackupMark? {
+        marks(around: time, history).filter { $0.time > time && $0.index >= index }.min { $0.time < $1.time }
+    }
+
+    /// Includes the last mark before the time and the first one after it, of each chain.
+    private func marks(around time: Int64, _ history: BackupHistory) -> [BackupMark] {
         history.chains.flatMap { chain -> [BackupMark] in
             guard let file = chain.files.first(where: { $0.firstTime != nil && $0.end.mark.time > time }) else { return chain.marks }
             return chain.marks + ((try? contents(of: file.file).marks) ?? [])
-        }.filter { $0.time > time && $0.index >= index }.min { $0.time < $1.time }
+        }
     }
 }

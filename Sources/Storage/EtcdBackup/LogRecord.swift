@@ -188,6 +188,7 @@ extension BackupSnapshot {
         mark.encode(1, into: &writer)
         writer.field(2, digest.bytes)
         writer.field(3, isSealed)
+        if let tag { writer.field(4, tag) }
         return writer.bytes
     }
 
@@ -199,6 +200,7 @@ extension BackupSnapshot {
             case 1: mark = try BackupMark(decoding: try reader.bytes(field))
             case 2: digest = BackupDigest(try reader.bytes(field).detached())
             case 3: isSealed = try reader.bool(field)
+            case 4: tag = try reader.uint64(field)
             default: try reader.skip(field)
             }
         }

@@ -14,7 +14,8 @@ package struct BackupLogWriter: Sendable {
     private static let bufferBytes = 256 << 10
 
     private let directory: BackupDirectory
-    private let path: String
+    /// Of the unfinished file.
+    package let path: String
     private var output: BackupOutput
     private var encoder: LogRecordEncoder
     /// The position at which this file begins.
@@ -103,7 +104,8 @@ package struct BackupLogWriter: Sendable {
         try write()
         try output.finish()
         let name = BackupFileName.log(
-            first: start.index + 1, last: position.index, previous: start.digest.description, isSealed: directory.isSealed)
+            first: start.index + 1, last: position.index, previous: start.digest.description, isSealed: directory.isSealed,
+            tag: hasEntries ? nil : BackupFileName.tag(of: try directory.bytes(at: path)))
         return try directory.publish(path, as: name)
     }
 }

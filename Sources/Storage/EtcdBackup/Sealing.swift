@@ -8,12 +8,14 @@
 // because the content of each finished file ends with a digest.
 
 import Crypto
-import EtcdBase
+package import EtcdBase
 import EtcdFileIO
 
 /// The key of `--backup-key-file`.
 package struct BackupKey: Sendable {
     package static let byteCount = 32
+    /// The beginning of each encrypted file.
+    package static var fileMagic: Bytes { SealedFormat.name }
 
     fileprivate let key: SymmetricKey
     fileprivate let salt: @Sendable () -> [UInt8]

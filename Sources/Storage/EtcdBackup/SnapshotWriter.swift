@@ -3,7 +3,7 @@
 
 import Crypto
 package import EtcdBase
-import EtcdFileIO
+package import EtcdFileIO
 
 package struct BackupSnapshotWriter: ~Copyable {
     private let directory: BackupDirectory
@@ -59,18 +59,21 @@ package struct BackupSnapshotWriter: ~Copyable {
     package mutating func checkNext() throws(BackupError) -> Bool { try reader?.next() == nil }
 
     /// Gives the file its final name. Also finishes `log`, and replaces it with a new log file whose header names the snapshot. The
-    /// header tells a restore which log continues the snapshot.
+    /// header tells a restore which log continues the snapshot, and to which history it belongs.
     /// - Parameter log: the log that has all entries after the snapshot's index, or will get them.
-    /// - Returns: the finished files: the log and the snapshot.
+    /// - Returns: the finished files, in the order in which to copy them: the log, an empty one that names the snapshot, and the snapshot.
     package consuming func publish(in log: inout BackupLogWriter) throws(BackupError) -> [BackupFile] {
         guard let digest, let reader, reader.isValid else { throw .damaged(path: path, reason: "it was not checked") }
         let finished = try log.finish()
         var position = log.position
-        let snapshot = BackupSnapshot(mark: mark, digest: digest, isSealed: directory.isSealed)
+        let snapshot = BackupSnapshot(
+            mark: mark, digest: digest, isSealed: directory.isSealed, tag: cipher.map { BackupFileName.tag(of: $0.header) })
         position.snapshot = snapshot
+        // Only finished files are copied, and without writes the next one is finished at the next snapshot.
         log = try directory.beginLog(after: position)
-        try log.sync()
-        return [finished, try directory.publish(path, as: snapshot.name)]
+        let naming: BackupFile = try log.finish()
+        log = try directory.beginLog(after: log.position)
+        return [finished, naming, try directory.publish(path, as: snapshot.name)]
     }
 }
 
@@ -87,6 +90,24 @@ package struct BackupSnapshotReader {
     init(_ input: BackupInput, path: String) {
         self.input = input
         self.path = path
+    }
+
+    /// Reads an encrypted snapshot, whatever its name is.
+    package init(sealed file: any File, key: BackupKey?) throws(BackupError) {
+        self.init(try BackupInput(file, isSealed: true, key: key), path: file.path)
+    }
+
+    /// Writes the whole database, and checks it.
+    /// - Parameter didCopy: gets the size of each part.
+    @discardableResult
+    package func copy(to output: (any File)?, didCopy: (Int) -> Void = { _ in }) throws(BackupError) -> BackupDigest {
+        var (reader, offset): (BackupSnapshotReader, UInt64) = (self, 0)
+        while let piece = try reader.next() {
+            try mapFileError { () throws(FileError) in try output?.write(piece, at: offset) }
+            offset += UInt64(piece.count)
+            didCopy(piece.count)
+        }
+        return BackupDigest(reader.held)
     }
 
     /// - Returns: the next part of the database; nil at its end.

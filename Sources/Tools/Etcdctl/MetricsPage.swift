@@ -4,6 +4,7 @@ import EtcdBase
 import EtcdCertificates
 import EtcdClient
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdGoCompatibility
 import EtcdPeerTransport
 import FoundationEssentials
@@ -43,7 +44,7 @@ package struct MetricsPage: Sendable {
         if value(of: "etcd_backup_failing") == 1 { return "the backup fails" }
         // Members of earlier releases have only the time.
         let snapshot = value(of: "etcd_backup_has_full_snapshot") ?? value(of: "etcd_backup_last_snapshot_timestamp_seconds")
-        return snapshot == 0 ? "the backup has no full snapshot" : nil
+        return snapshot == 0 ? "the backup has no full snapshot" : value(of: "etcd_backup_age_seconds").flatMap(BackupAge.problem)
     }
 
     /// The codes of the member's findings.

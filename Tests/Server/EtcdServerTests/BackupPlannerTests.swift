@@ -98,6 +98,27 @@ struct BackupPlannerTests {
         #expect(planner.next(now: at(1)) == .beginSnapshot)
     }
 
+    @Test("a loss brings a snapshot at once, and further losses after longer and longer pauses")
+    func losses() {
+        var planner = BackupPlanner(snapshotInterval: .seconds(86400))
+        planner.opened(now: at(0), snapshotAge: .zero)
+        var (begun, hasSnapshot) = ([Int](), true)
+        for second in 1...500 {
+            let now = at(Double(second))
+            planner.logCopied(now: now)
+            if planner.isCheckDue(now: now) {
+                // Each snapshot is removed before the next check, and each loss is reported once.
+                planner.filesChecked(now: now, hasLoss: second > 20 && hasSnapshot)
+                hasSnapshot = hasSnapshot && second <= 20
+            }
+            guard planner.next(now: now) == .beginSnapshot else { continue }
+            planner.snapshotFinished(now: now)
+            begun.append(second)
+            hasSnapshot = true
+        }
+        #expect(begun == [30, 90, 210, 450])
+    }
+
     @Test("the command runs for one file after the other, and again after a failure")
     func commands() {
         var queue = BackupCommandQueue()

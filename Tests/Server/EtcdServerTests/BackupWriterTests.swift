@@ -295,12 +295,101 @@ struct BackupWriterTests {
             #expect(done?.sizeBytes == needed.last)
         }
         let changes = writer.takeChanges()
-        #expect(changes.finished.count == 4)
+        #expect(changes.finished.count == 6)
         #expect(changes.removed.count >= 1)
         let names = try directory.files().map(\.name.description)
         #expect(names.count { $0.hasPrefix("snapshot") } == 1)
 
         try writer.close()
         #expect(try makeWriter().open()?.index == 4)
+    }
+
+    /// Writes, snapshots, restarts and copies in a random order. The figure is then held against a real restore from the copies.
+    @Test("the copies restore what the member says they do, and no name has two contents", arguments: 1...12 as ClosedRange<UInt64>)
+    func coverage(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        let salts = Mutex<UInt8>(0)
+        let key = try BackupKey(contents: Array(repeating: 1, count: 32), path: "key") {
+            Array(
+                repeating: salts.withLock {
+                    $0 &+= 1
+                    return $0
+                }, count: 32)
+        }
+        let (own, bucket) = (
+            BackupDirectory("backup", fileSystem: disk, key: seed % 2 == 0 ? key : nil),
+            BackupDirectory("bucket", fileSystem: disk, key: key)
+        )
+        try bucket.create()
+        var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
+        let database = try Database.open("db", fileSystem: disk)
+        var (index, queue, copies): (LogIndex, [BackupFile], [BackupFileName: Bytes]) = (1, [], [:])
+        try append(1...1, to: &log)
+        try commit(1, to: database)
+        // The last entry at each time at which the backup was complete.
+        var states: [(time: Int64, index: LogIndex)] = []
+        var (writer, claims) = (BackupWriter(member.backedUp(wal: "wal"), own, in: disk, snapshotsKept: 0), 0)
+        _ = try writer.open()
+        for _ in 1...150 {
+            switch Int.random(in: 0..<20, using: &random) {
+            case 0..<4:
+                index += 1
+                try append(index...index, to: &log)
+                try commit(index, to: database)
+            case 4:
+                member.provides(database.beginRead())
+                try writer.beginSnapshot { _ in }
+                var done: (mark: BackupMark, sizeBytes: UInt64)?
+                while done == nil { done = try writer.copySnapshot() }
+                states.append((try #require(done).mark.time, index))
+            case 5:
+                try writer.close()
+                queue += writer.takeChanges().finished
+                writer = BackupWriter(member.backedUp(wal: "wal"), own, in: disk, snapshotsKept: 0)
+                _ = try writer.open()
+            case 6..<12 where !queue.isEmpty:
+                let file = queue.removeFirst()
+                let bytes = try disk.contents(of: file.path)
+                #expect(copies.updateValue(bytes, forKey: file.name) ?? bytes == bytes, "\(file.name)")
+                try disk.open("bucket/\(file.name)", .createOrTruncate).write(bytes, at: 0)
+            default: break
+            }
+            states.append((try #require(try writer.copyLog()), index))
+            queue += writer.takeChanges().finished
+            guard let time = writer.coverage.newest(isCopied: { copies[$0] != nil }) else { continue }
+            claims += 1
+            var catalog = try bucket.catalog()
+            let history = try #require(bucket.histories(in: catalog).last { !$0.snapshots.isEmpty })
+            let plan = try bucket.checkedPlan(for: .newest, in: history, &catalog).plan
+            #expect(plan.source != nil && plan.lastIndex >= states.last { $0.time <= time }?.index ?? 0)
+            // With everything copied, the figure is not behind.
+            if queue.isEmpty, plan.lastIndex == index, writer.coverage.hasSnapshot { #expect(time == states.last?.time) }
+        }
+        #expect(claims > 0)
+    }
+
+    @Test("a lost file of the newest state is noticed, also after a restart, unless the command has it")
+    func lostFiles() throws {
+        var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
+        try append(1...3, to: &log)
+        var writer = makeWriter()
+        _ = try writer.open()
+        try commit(1, to: Database.open("db", fileSystem: disk))
+        _ = try writer.copyLog()
+        try writer.beginSnapshot { _ in }
+        while try writer.copySnapshot() == nil {}
+        for index in [2, 3] as [LogIndex] {
+            member.applied(index)
+            _ = try writer.copyLog()
+            try writer.close()
+            writer = makeWriter()
+            #expect(try writer.open()?.index == 1 && writer.lostFile { _ in false } == nil)
+        }
+        let file = try #require(try directory.files().first { $0.name.lastIndex == 2 })
+        try disk.remove(file.path)
+        #expect(try writer.lostFile { _ in false } == file && writer.lostFile { $0 == file.name } == nil)
+        #expect(try writer.open() == nil)
+        for file in try directory.files() where !file.name.isFinished { try disk.remove(file.path) }
+        #expect(throws: BackupInterruption.self) { try writer.lostFile { _ in false } }
     }
 }

@@ -47,6 +47,17 @@ struct StatusPageTests {
         #expect(page.contains("2 % of 2.0 GB"))
     }
 
+    @Test("a late backup is a finding, and the newest one of all members is a fact")
+    func backupAges() throws {
+        var data = healthy
+        for (position, age) in [0, 400, .infinity].enumerated() {
+            data.members[position].report = try StatusReport(
+                StatusReport.encoded(Bytes(), isBackupFailing: false, lacksFullBackup: false, backupAge: age))
+        }
+        #expect(data.findings.map(\.title) == ["The backup of m2 is late", "The backup of m3 is late"])
+        #expect(data.findings[0].text.contains("6 minutes old") && StatusPage(data).html.text.contains("<dt>Backup</dt><dd>0 s old"))
+    }
+
     @Test("a backup that fails or has no full snapshot is shown, and is no error of its member")
     func backups() throws {
         var data = healthy

@@ -10,6 +10,8 @@ import Testing
 /// A disk on which no file can be opened for reading, as in a process with too many open files.
 private struct BusyDisk: FileSystem {
     let disk: SimulatedDisk
+    /// The error number with which the sync of a directory fails.
+    var syncErrors: [String: Int32] = [:]
 
     func open(_ path: String, _ options: OpenOptions) throws(FileError) -> any File {
         if options == .read { throw FileError(operation: "open", path: path, number: 24, reason: "too many open files") }
@@ -23,7 +25,10 @@ private struct BusyDisk: FileSystem {
     func remove(_ path: String) throws(FileError) { try disk.remove(path) }
     func removeTree(_ path: String) throws(FileError) { try disk.removeTree(path) }
     func isLinkOrMountPoint(_ path: String) -> Bool { disk.isLinkOrMountPoint(path) }
-    func syncDirectory(_ path: String) throws(FileError) { try disk.syncDirectory(path) }
+    func syncDirectory(_ path: String) throws(FileError) {
+        if let number = syncErrors[path] { throw FileError(operation: "fsync", path: path, number: number, reason: "refused") }
+        try disk.syncDirectory(path)
+    }
 }
 
 @Suite("Directory of backups")
@@ -95,6 +100,40 @@ struct DirectoryTests {
         #expect(throws: BackupError.self) { try busy.completeInterruptedFiles(of: source) }
         let restarted = try BackupDirectory(disk, key: testKey(salt: 7))
         #expect(try restarted.completeInterruptedFiles(of: source).finished.count == 1)
+    }
+
+    @Test("a parent that cannot be read and a file system that cannot sync directories are no obstacles, but a failed sync is")
+    func directorySyncs() throws {
+        func begin(_ errors: [String: Int32]) throws {
+            let directory = BackupDirectory("top/backup", fileSystem: BusyDisk(disk: SimulatedDisk(seed: 1), syncErrors: errors))
+            try directory.create()
+            _ = try directory.newLog()
+        }
+        try begin(["top": 13, "top/backup": 22])
+        #expect(throws: BackupError.self) { try begin(["top/backup": 5]) }
+        #expect(throws: BackupError.self) { try begin(["top": 5]) }
+    }
+
+    @Test("the revision at a time is known only between marks that are close together, or equal")
+    func revisionsAtTimes() throws {
+        let directory = try BackupDirectory(SimulatedDisk(seed: 1))
+        var log = try directory.newLog(after: 5)
+        try directory.writeSnapshot(at: 5, in: &log)
+        try log.write(6...8)
+        try log.mark(BackupMark(time: 15 * second, index: 8, revision: 8))
+        try log.append(entries(9...19))
+        try log.write(20...20)
+        try log.append(entries(21...22))
+        try log.sync()
+        var catalog = try directory.catalog()
+        let history = try #require(directory.histories(in: catalog).first)
+        #expect(
+            [4, 7, 12, 17, 30].map { directory.revision(at: $0 * second + 1, in: history) } == [
+                .beforeFirstMark(mark(5)), .known(7), .known(8),
+                .inPause(from: BackupMark(time: 15 * second, index: 8, revision: 8), to: mark(20)), .afterLastMark(mark(20)),
+            ])
+        let unmarked = try [7, 30].map { try directory.checkedPlan(for: .time($0 * second), in: history, &catalog).unmarkedEntries }
+        #expect(unmarked == [0, 2])
     }
 
     @Test("an unfinished file is removed if a crash has interrupted its header", arguments: [false, true])
@@ -210,7 +249,7 @@ struct DirectoryTests {
         #expect(left.chains.map(\.source).contains(silent) == false, "it has written nothing since")
         #expect(left.chains.map(\.source).contains(idle), "it may only have had nothing to write")
         let kept = try directory.files().filter { try !isFile($0, of: source, directory) }
-        #expect(kept.count == others.count - 4, "the files of a member that writes are its own")
+        #expect(kept.count == others.count - 5, "the files of a member that writes are its own")
         #expect(try directory.prune(keeping: 2, of: source).isEmpty)
         for index in 4025...4065 as ClosedRange<LogIndex> {
             var catalog = left

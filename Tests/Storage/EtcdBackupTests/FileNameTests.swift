@@ -12,6 +12,8 @@ struct FileNameTests {
             let names: [BackupFileName] = [
                 .snapshot(index: 7, digest: digest, isSealed: isSealed),
                 .log(first: 8, last: .max, previous: digest, isSealed: isSealed),
+                .snapshot(index: 7, digest: digest, isSealed: isSealed, tag: 5),
+                .log(first: 8, last: 7, previous: digest, isSealed: isSealed, tag: .max),
                 .partialLog(first: 8, member: 3, previous: digest, isSealed: isSealed),
                 .partialSnapshot(index: 7, member: 3, isSealed: isSealed),
             ]

@@ -22,10 +22,7 @@ enum HistoryChoice {
 
     /// Why `plan` may not lead to the newest state: a snapshot with later entries has lost its log, and with it the name of its history.
     static func doubt(about plan: RestorePlan, _ catalog: BackupCatalog) -> String? {
-        let later = catalog.separateSnapshots.last { file in
-            guard plan.source != nil, case .snapshot(let index, _, _) = file.name else { return false }
-            return index > plan.lastIndex
-        }
+        let later = catalog.separateSnapshots.last { plan.source != nil && $0.name.lastIndex > plan.lastIndex }
         return later.map { "\($0.path) has no log, and may be newer than the history that has one" }
     }
 
