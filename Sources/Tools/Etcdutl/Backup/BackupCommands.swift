@@ -67,9 +67,7 @@ enum BackupCommands {
             let catalog = try directory.catalog()
             let histories = directory.histories(in: catalog)
             let history = try HistoryChoice.named(call.string("history"), among: histories)
-            if !history.snapshots.isEmpty, !histories.contains(where: { $0.name != history.name && !$0.snapshots.isEmpty }) {
-                throw failure("history \(history.name) is the only one that can be restored")
-            }
+            try requireSuccessor(of: history, among: histories, directory, catalog)
             let files: [BackupFile]
             do throws(BackupError) {
                 files = try directory.removableFiles(of: history, catalog)
@@ -83,13 +81,30 @@ enum BackupCommands {
         }
     }
 
+    /// Throws if the removal of a history would leave nothing that can be restored, or only an empty store in place of keys.
+    private static func requireSuccessor(
+        of history: BackupHistory, among histories: [BackupHistory], _ directory: BackupDirectory, _ catalog: BackupCatalog
+    ) throws(CommandExit) {
+        if history.snapshots.isEmpty { return }
+        var catalog: BackupCatalog = catalog
+        var hasEmptyOne: Bool = false
+        for other in histories.reversed() where other.name != history.name {
+            guard let found = try? BackupRestore.checkedPlan(for: .newest, in: other, directory, &catalog) else { continue }
+            if !history.mayHaveWrites || found.plan.mark?.revision ?? 0 > 1 { return }
+            hasEmptyOne = true
+        }
+        throw failure("history \(history.name) is the only one that can be restored" + (hasEmptyOne ? " and has a client's write" : ""))
+    }
+
     static func directory(_ path: String, _ call: Invocation) throws -> BackupDirectory {
         try requireFile(path)
-        let keyPath = call.string(keyFlag.name)
-        guard !keyPath.isEmpty else { return BackupDirectory(path, fileSystem: disk) }
+        return BackupDirectory(path, fileSystem: disk, key: try key(call))
+    }
+
+    static func key(_ call: Invocation) throws -> BackupKey? {
+        let path: String = call.string(keyFlag.name)
         // Reading needs no salt.
-        let key = try BackupKey(contents: try disk.contents(of: keyPath).array, path: keyPath) { [] }
-        return BackupDirectory(path, fileSystem: disk, key: key)
+        return path.isEmpty ? nil : try BackupKey(contents: try disk.contents(of: path).array, path: path) { [] }
     }
 }
 
@@ -130,14 +145,21 @@ struct BackupOverview {
     var text: String {
         var lines: [String] = []
         var unnamed = histories[...]
-        for chain in chains {
+        // A member begins a new chain after a gap or a repair, and is named once for all of them.
+        func isSameMember(_ one: Chain, _ other: Chain) -> Bool { one.history == other.history && one.source == other.source }
+        let firsts: [Int] = chains.map { chain in chains.firstIndex { isSameMember($0, chain) } ?? 0 }
+        for position in chains.indices.sorted(by: { (firsts[$0], $0) < (firsts[$1], $1) }) {
+            let chain: Chain = chains[position]
             if let history = unnamed.first, history.name == chain.history {
                 lines.append(HistoryChoice.line(unnamed.removeFirst(), among: histories))
             }
-            lines.append(
-                "member \(hexadecimal(chain.source.memberID)) of cluster \(hexadecimal(chain.source.clusterID)): "
-                    + "\(humanizedBytes(chain.sizeBytes)), files of the log: \(chain.logCount)")
-            if chain.isCorrupt { lines.append("  the member has found its data corrupt") }
+            if firsts[position] == position {
+                let own: [Chain] = chains.filter { isSameMember($0, chain) }
+                lines.append(
+                    "member \(hexadecimal(chain.source.memberID)) of cluster \(hexadecimal(chain.source.clusterID)): "
+                        + "\(humanizedBytes(own.reduce(0) { $0 + $1.sizeBytes })), files of the log: \(own.reduce(0) { $0 + $1.logCount })")
+            }
+            if chain.isCorrupt { lines.append("  the member has found its data corrupt during the next period") }
             for range in chain.ranges {
                 lines.append(
                     "  can be restored: \(timeText(range.first.time)) to \(timeText(range.last.time)), "

@@ -160,6 +160,11 @@ extension HistoryPlan {
                     + "\(timeText(after.time)) (revision \(after.revision)): the state before the pause is restored, "
                     + "and --revision chooses a later one")
         }
+        if let last = plan.mark, unmarkedEntries > 0 {
+            warnings.append(
+                "the backup's last known time is \(timeText(last.time)) (revision \(last.revision)), and \(unmarkedEntries) later entries "
+                    + "have none: they are left out, although they may be from before --at. Without --at, they are restored")
+        }
         return warnings
     }
 }

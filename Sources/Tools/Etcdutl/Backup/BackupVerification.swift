@@ -6,18 +6,6 @@ import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdReplica
 
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
-
-var temporaryDirectory: String {
-    // `getenv` returns a terminated string, and nothing in this program changes the environment while it is copied.
-    let path = getenv("TMPDIR").map { String(cString: $0) } ?? ""
-    return path.isEmpty ? "/tmp" : path
-}
-
 /// What `backup verify` finds.
 struct BackupVerification {
     /// `--max-age`, and the current time in nanoseconds since 1970.
@@ -32,7 +20,8 @@ struct BackupVerification {
         let catalog = try directory.catalog()
         let histories = directory.histories(in: catalog)
         let tips = try name.map { [try HistoryChoice.named($0, among: histories)] } ?? histories.candidates(for: .newest)
-        var findings = [Self.snapshots(directory, catalog), Self.logs(directory, catalog), try Self.gaps(directory, catalog)]
+        let gaps: CheckFinding = try Self.gaps(directory, catalog)
+        var findings: [CheckFinding] = []
         if tips.count > 1 {
             findings.append(
                 .failed(
@@ -41,14 +30,40 @@ struct BackupVerification {
                     repair: "see 'etcdutl backup list', and name one with --history, or remove the others with 'etcdutl backup prune'"))
         }
         var times: [Int64] = []
+        var restored: [BackupFile] = []
         for history in tips.isEmpty ? [nil] : tips.map(Optional.some) {
             let label = tips.count > 1 ? "history \(history?.name ?? ""): " : ""
             let newest = Self.newest(history, label: label, isChosen: name != nil, directory, catalog, scratch: scratch)
             findings += newest.findings
-            if let time = newest.time { times.append(time) }
+            guard let plan = newest.plan, let time = plan.mark?.time else { continue }
+            times.append(time)
+            restored.append(plan.snapshot)
         }
         if let ageLimit { findings.append(Self.age(of: times.max(), ageLimit)) }
-        self.findings = findings
+        let replaced: Set<BackupFile> = Self.replaced(by: restored, catalog)
+        self.findings = [Self.snapshots(directory, catalog, replaced), Self.logs(directory, catalog, replaced), gaps] + findings
+    }
+
+    /// The files that no readable chain knows, and that end before a snapshot that restores. If the key does not open them, they are
+    /// from before a change of the key, and the newest state does not need them.
+    private static func replaced(by restored: [BackupFile], _ catalog: BackupCatalog) -> Set<BackupFile> {
+        guard let index = restored.map(\.name.lastIndex).max() else { return [] }
+        let unknown: Set<BackupFile> = Set(catalog.separateSnapshots + catalog.damaged.map(\.file))
+        return unknown.subtracting(catalog.chains.flatMap(\.files).map(\.file)).filter { $0.name.lastIndex <= index }
+    }
+
+    private typealias Problem = (file: BackupFile, error: BackupError)
+
+    private static func finding(
+        _ check: String, _ problems: [Problem], _ replaced: Set<BackupFile>, _ success: String, repair: String
+    ) -> CheckFinding {
+        let others: [Problem] = problems.filter { $0.error != .otherKey(path: $0.file.path) || !replaced.contains($0.file) }
+        guard others.isEmpty, let first = problems.first else {
+            return finding(check, others.map(\.error.description), success, repair: repair)
+        }
+        return .warned(
+            check, "older files need another key, number: \(problems.count), such as \(first.file.name)",
+            repair: "keep the earlier key as long as you keep these files. Members never remove them")
     }
 
     private static func finding(_ check: String, _ problems: [String], _ success: String, repair: String) -> CheckFinding {
@@ -56,7 +71,7 @@ struct BackupVerification {
         return .failed(check, problems.count == 1 ? first : "\(first), and \(problems.count - 1) more problems", repair: repair)
     }
 
-    private static func problems(_ files: [BackupFile], kind: String, _ directory: BackupDirectory) -> [String] {
+    private static func problems(_ files: [BackupFile], kind: String, _ directory: BackupDirectory) -> [Problem] {
         Progress.show("checking \(kind)", total: files.reduce(0) { $0 + $1.sizeBytes }) { progress in
             let directory = directory.reporting(to: progress.advance)
             return files.compactMap { file in
@@ -64,24 +79,24 @@ struct BackupVerification {
                     try directory.check(file)
                     return nil
                 } catch {
-                    return "\(error)"
+                    return (file, error)
                 }
             }
         }
     }
 
-    private static func snapshots(_ directory: BackupDirectory, _ catalog: BackupCatalog) -> CheckFinding {
+    private static func snapshots(_ directory: BackupDirectory, _ catalog: BackupCatalog, _ replaced: Set<BackupFile>) -> CheckFinding {
         let files = catalog.snapshotFiles.values.sorted { $0.path < $1.path }
         if files.isEmpty { return .failed("snapshots", "there is no full snapshot", repair: "start a member with --backup-to") }
         return finding(
-            "snapshots", problems(files, kind: "snapshots", directory), "all have the right SHA-256, number: \(files.count)",
+            "snapshots", problems(files, kind: "snapshots", directory), replaced, "all have the right SHA-256, number: \(files.count)",
             repair: "use another full snapshot, or a copy")
     }
 
-    private static func logs(_ directory: BackupDirectory, _ catalog: BackupCatalog) -> CheckFinding {
+    private static func logs(_ directory: BackupDirectory, _ catalog: BackupCatalog, _ replaced: Set<BackupFile>) -> CheckFinding {
         let files = catalog.chains.flatMap(\.files).filter { !$0.isDamaged }.map(\.file)
         return finding(
-            "log", catalog.damaged.map(\.error.description) + problems(files, kind: "the log", directory),
+            "log", catalog.damaged + problems(files, kind: "the log", directory), replaced,
             "all files are complete, number: \(files.count)",
             repair: "use a copy of the file")
     }
@@ -95,10 +110,10 @@ struct BackupVerification {
     }
 
     /// A log can be complete and yet useless, because there is no full snapshot before it, or because it cannot be applied.
-    /// - Returns: the findings, and the time of the state if it can be restored and has one.
+    /// - Returns: the findings, and the plan if the state can be restored.
     private static func newest(
         _ history: BackupHistory?, label: String, isChosen: Bool, _ directory: BackupDirectory, _ catalog: BackupCatalog, scratch: String
-    ) -> (findings: [CheckFinding], time: Int64?) {
+    ) -> (findings: [CheckFinding], plan: RestorePlan?) {
         var catalog = catalog
         let plan: RestorePlan
         var findings: [CheckFinding] = []
@@ -125,7 +140,7 @@ struct BackupVerification {
             if let mark = plan.mark, revision < mark.revision {
                 throw BackupError.damaged(path: plan.snapshot.path, reason: "it leads to revision \(revision) instead of \(mark.revision)")
             }
-            return ([.passed("newest", "\(label)the newest state can be restored, revision \(revision)")] + findings, plan.mark?.time)
+            return ([.passed("newest", "\(label)the newest state can be restored, revision \(revision)")] + findings, plan)
         } catch {
             let repair = "if \(scratch) lacks room for the database, set TMPDIR; otherwise restore an earlier moment"
             return ([.failed("newest", "\(label)a trial restore failed: \(error)", repair: repair)] + findings, nil)
@@ -134,23 +149,14 @@ struct BackupVerification {
 
     /// - Returns: the revision that the plan leads to.
     private static func trialRestore(_ plan: RestorePlan, _ directory: BackupDirectory, scratch: String) throws -> Int64 {
-        // Others can neither guess nor read the directory, which has the keys without encryption.
-        let folder = "\(scratch)/etcdutl-verify-\(hexadecimal(UInt64.random(in: 0 ... .max)))"
-        let interruption = Interruption(exitCode: 1) { try? disk.removeTree(folder) }
-        defer { interruption.end() }
-        try disk.createDirectory(folder, mode: 0o700)
-        defer { try? disk.removeTree(folder) }
-        try Progress.show("copying the database", total: plan.snapshot.sizeBytes) { progress in
-            var (snapshot, offset) = (try directory.snapshot(plan.snapshot), UInt64(0))
-            let output = try disk.open(folder + "/db", .createOrTruncate)
-            defer { output.close() }
-            while let piece = try snapshot.next() {
-                try output.write(piece, at: offset)
-                offset += UInt64(piece.count)
-                progress.advance(by: piece.count)
+        try withScratchFolder(in: scratch, named: "verify") { folder in
+            try Progress.show("copying the database", total: plan.snapshot.sizeBytes) { progress in
+                let output = try disk.open(folder + "/db", .createOrTruncate)
+                defer { output.close() }
+                try directory.snapshot(plan.snapshot).copy(to: output, didCopy: progress.advance)
             }
+            return try BackupRestore.replay(plan, from: directory, onto: folder + "/db").revision
         }
-        return try BackupRestore.replay(plan, from: directory, onto: folder + "/db").revision
     }
 
     private static func age(of time: Int64?, _ limit: AgeLimit) -> CheckFinding {

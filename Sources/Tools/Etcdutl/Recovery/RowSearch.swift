@@ -30,12 +30,13 @@ struct RowSearch {
     mutating func read(_ path: String, _ call: Invocation) throws {
         try requireFile(path)
         guard (try? disk.list(path)) != nil else {
-            do { return try read(database: path, call) } catch BBoltError.locked { throw failure("a member uses \(path). Stop it first") }
+            do { return try read(file: path, call) } catch BBoltError.locked { throw failure("a member uses \(path). Stop it first") }
         }
         let directory = try BackupCommands.directory(path, call)
         var catalog = try directory.catalog()
         let histories = directory.histories(in: catalog)
-        if histories.isEmpty { throw failure("\(path) has no backups") }
+        if histories.isEmpty { throw failure(catalog.keyError?.description ?? "\(path) has no backups") }
+        if let error = catalog.keyError { ConsoleLog.warn("the key does not open all backups", ["error": .text(error.description)]) }
         for history in histories {
             // A restored state has most older rows, too. Only those that were compacted by then need an earlier one.
             var last = history.lastRevision
@@ -65,11 +66,7 @@ struct RowSearch {
         let file = try disk.open(path, .createOrTruncate)
         do {
             defer { file.close() }
-            var (snapshot, offset) = (try directory.snapshot(plan.snapshot), UInt64(0))
-            while let piece = try snapshot.next() {
-                try file.write(piece, at: offset)
-                offset += UInt64(piece.count)
-            }
+            try directory.snapshot(plan.snapshot).copy(to: file)
         }
         var options = DatabaseOptions()
         options.noSync = true
@@ -77,6 +74,16 @@ struct RowSearch {
             try BackupReplay(plan, from: directory, onto: path, fileSystem: disk, options: options)
         }
         try read(database: path, call)
+    }
+
+    private mutating func read(file path: String, _ call: Invocation) throws {
+        let file: SnapshotFile = try SnapshotFile(path, call)
+        if file.isPlain { return try read(database: path, call) }
+        let unpacked: String = scratch
+        defer { try? disk.removeTree(unpacked) }
+        // Each row is checked by itself, so the file's hash does not matter.
+        _ = try file.unpack(to: unpacked)
+        try read(database: unpacked, call)
     }
 
     private mutating func read(database path: String, _ call: Invocation) throws {

@@ -16,18 +16,42 @@ enum SnapshotCommands {
             let path = call.arguments[0]
             try requireFile(path)
             let format = try OutputFormat(call)
-            let status = try exitOnError {
-                let file = try SharedDatabase(path, call)
-                return try SnapshotStatus(file.database.beginRead())
-            }
-            Terminal.out(try format.text(status))
+            Terminal.out(try format.text(try exitOnError { try checkedStatus(of: path, call) }))
         }
+        command.flags = [
+            BackupCommands.keyFlag, Flag("skip-hash-check", nil, .bool, "", "Do not check the SHA-256 at the end of the file"),
+        ]
         command.long = """
             Checks the file and prints its hash, revision, number of keys, size and storage version,
-            separated by commas if --write-out is simple.
+            separated by commas if --write-out is simple. It fails if the SHA-256 at the end of a snapshot
+            is wrong or cut off. A compressed or encrypted file is unpacked into TMPDIR.
             """
         return command
     }()
+
+    private static func checkedStatus(of path: String, _ call: Invocation) throws -> SnapshotStatus {
+        func status(_ path: String) throws -> SnapshotStatus {
+            let file: SharedDatabase = try SharedDatabase(path, call)
+            defer { withExtendedLifetime(file) {} }
+            return try SnapshotStatus(file.database.beginRead())
+        }
+        func check(_ ending: SnapshotFile.Ending) throws {
+            // A database from a data directory has no hash.
+            if case .nothing = ending { return }
+            if !call.bool("skip-hash-check") { try ending.requireHash() }
+        }
+        let file: SnapshotFile = try SnapshotFile(path, call)
+        guard file.isPlain else {
+            return try withScratchFolder(in: temporaryDirectory, named: "status") { folder in
+                try check(try file.unpack(to: folder + "/db"))
+                return try status(folder + "/db")
+            }
+        }
+        // The database comes first, so that its errors are those of Go etcd.
+        let found: SnapshotStatus = try status(path)
+        if !file.isBareDatabase { try check(try Progress.show("checking the hash", total: file.sizeBytes) { try file.copy(to: nil, $0) }) }
+        return found
+    }
 
     /// The flags that describe the new cluster, and this member of it.
     static let newClusterFlags = [

@@ -1,6 +1,5 @@
 // snapshot restore: creates a data directory for one member of a new cluster that starts with a snapshot's keys.
 
-import Crypto
 import EtcdBBolt
 import EtcdBackend
 import EtcdBackup
@@ -21,11 +20,6 @@ struct SnapshotRestore {
     static let mapBytesDefault: UInt64 = 10 << 30
     /// The largest permitted mapping. A larger one could fail, because the address space is limited.
     private static let mapBytesMax: UInt64 = 1 << 44
-    private static let pieceBytes = 1 << 20
-    /// The size of the SHA-256 that follows the database in a snapshot.
-    private static let digestBytes: UInt64 = 32
-    /// The size of a database is a multiple of `sectorBytes`. If a file has `digestBytes` more, it is a snapshot with a digest.
-    private static let sectorBytes: UInt64 = 512
 
     private let source: String
     private let name: String
@@ -130,56 +124,15 @@ struct SnapshotRestore {
         let output = try disk.open(path, .createNew)
         defer { output.close() }
         try Progress.show("copying the database", total: (try? disk.status(source))?.sizeBytes ?? 0) { progress in
-            if let snapshot { try copy(snapshot, to: output, progress) } else { try copySource(to: output, progress) }
+            if let snapshot {
+                try snapshot.copy(to: output, didCopy: progress.advance)
+            } else {
+                let ending: SnapshotFile.Ending = try SnapshotFile(source, site.call).copy(to: output, progress)
+                if !skipsHashCheck { try ending.requireHash() }
+            }
             try output.synchronizeData()
         }
         try disk.syncDirectory(parentDirectory(of: path))
-    }
-
-    private func copy(_ snapshot: BackupSnapshotReader, to output: any File, _ progress: Progress) throws {
-        var (snapshot, offset) = (snapshot, UInt64(0))
-        while let piece = try snapshot.next() {
-            try output.write(piece, at: offset)
-            offset += UInt64(piece.count)
-            progress.advance(by: piece.count)
-        }
-    }
-
-    /// Copies the database without the digest, and verifies the digest.
-    private func copySource(to output: any File, _ progress: Progress) throws {
-        if try disk.status(source)?.isDirectory == true {
-            throw failure("read \(source): is a directory\nThe directory of a member's --backup-to is restored with --from")
-        }
-        let input = try disk.open(source, .read)
-        defer { input.close() }
-        let size = try input.size()
-        // The first line is that of Go etcd.
-        guard size >= Self.digestBytes else { throw failure("seek \(source): invalid argument\n\(size) bytes are too few for a snapshot") }
-        let hasDigest = size % Self.sectorBytes == Self.digestBytes
-        let end = hasDigest ? size - Self.digestBytes : size
-
-        var hash = SHA256()
-        var offset: UInt64 = 0
-        while offset < end {
-            let piece = try input.read(count: Int(min(UInt64(Self.pieceBytes), end - offset)), at: offset)
-            guard !piece.isEmpty else { throw failure("read \(source): unexpected EOF") }
-            hash.update(data: piece)
-            try output.write(Bytes(piece), at: offset)
-            offset += UInt64(piece.count)
-            progress.advance(by: piece.count)
-        }
-
-        if skipsHashCheck { return }
-        guard hasDigest else { throw failure("snapshot missing hash but --skip-hash-check=false") }
-        let expected = try input.read(count: Int(Self.digestBytes), at: end)
-        let computed = Array(hash.finalize())
-        guard expected == computed else {
-            throw failure("expected sha256 \(Self.list(expected)), got \(Self.list(computed))")
-        }
-    }
-
-    private static func list(_ bytes: [UInt8]) -> String {
-        "[" + bytes.map { "\($0)" }.joined(separator: " ") + "]"
     }
 
     private func changeDatabase(_ path: String) throws {

@@ -1,29 +1,34 @@
 // Times of backups, as the output of the commands has them and as people type them.
 
 import EtcdBase
-import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdServerLog
 
 /// A time in UTC, to the microsecond.
-func timeText(_ nanoseconds: Int64) -> String { CivilTime.timestamp(nanoseconds: nanoseconds) }
+package func timeText(_ nanoseconds: Int64) -> String { CivilTime.timestamp(nanoseconds: nanoseconds) }
 
-/// The value of `--at`.
-enum TypedTime {
+/// A time on the command line.
+package enum TypedTime {
+    /// The exit code of both tools.
+    private static let badArguments: Int32 = 128
     private static let second: Int64 = 1_000_000_000
     private static let units: [(names: [Substring], seconds: Int64)] = [
         (["s", "sec", "secs", "second", "seconds"], 1), (["m", "min", "mins", "minute", "minutes"], 60),
         (["h", "hour", "hours"], 3600), (["d", "day", "days"], 86400),
     ]
 
-    static func isRelative(_ text: String) -> Bool { text.lowercased().split(separator: " ").last == "ago" }
+    package static func isRelative(_ text: String) -> Bool { text.lowercased().split(separator: " ").last == "ago" }
 
     /// - Parameters:
+    ///   - flag: names the value in errors.
     ///   - now: nanoseconds since 1970.
     ///   - localOffset: the offset of the local time zone in seconds, at a time in seconds since 1970.
     /// - Returns: nanoseconds since 1970.
-    static func parse(_ text: String, now: Int64, localOffset: (Int64) -> Int64) throws(CommandExit) -> Int64 {
-        let invalid = badArguments("--at must be a time such as 2026-12-17T14:05:00Z, '2026-12-17 06:05 -0800' or '10m ago'")
+    package static func parse(
+        _ text: String, flag: String = "--at", now: Int64, localOffset: (Int64) -> Int64
+    ) throws(CommandExit) -> Int64 {
+        let invalid = CommandExit(
+            badArguments, "\(flag) must be a time such as 2026-12-17T14:05:00Z, '2026-12-17 06:05 -0800' or '10m ago'")
         if isRelative(text) {
             guard let age = age(text.lowercased().split(separator: " ").dropLast().joined()) else { throw invalid }
             return now - age
@@ -36,8 +41,9 @@ enum TypedTime {
         guard let asUTC = WallTime(local + "Z")?.unixNanoseconds else { throw invalid }
         guard let first = zone.first else {
             let offset = localOffset(asUTC / second - localOffset(asUTC / second))
-            throw badArguments(
-                "--at needs a time zone: \(local)Z is this time in UTC, and \(local)\(zoneText(offset)) is this machine's local time")
+            throw CommandExit(
+                badArguments,
+                "\(flag) needs a time zone: \(local)Z is this time in UTC, and \(local)\(zoneText(offset)) is this machine's local time")
         }
         // Go prints the name of the zone after its offset.
         let hasOnlyName = zone.count == 1 || zone.count == 2 && !first.allSatisfy(\.isLetter) && zone[1].allSatisfy { $0.isLetter }

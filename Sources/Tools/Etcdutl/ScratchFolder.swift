@@ -1,0 +1,28 @@
+// A temporary folder for a database.
+
+import EtcdBase
+import EtcdCommandLineKit
+import EtcdFileIO
+
+#if canImport(Glibc)
+import Glibc
+#elseif canImport(Musl)
+import Musl
+#endif
+
+var temporaryDirectory: String {
+    // `getenv` returns a terminated string, and nothing in this program changes the environment while it is copied.
+    let path: String = getenv("TMPDIR").map { String(cString: $0) } ?? ""
+    return path.isEmpty ? "/tmp" : path
+}
+
+/// Runs `body` with the path of a new folder, which is removed afterwards, also after an interruption. Others can neither guess nor read
+/// it, because it has the keys without encryption.
+func withScratchFolder<Result>(in parent: String, named name: String, _ body: (String) throws -> Result) throws -> Result {
+    let folder: String = "\(parent)/etcdutl-\(name)-\(hexadecimal(UInt64.random(in: 0 ... .max)))"
+    let interruption: Interruption = Interruption(exitCode: 1) { try? disk.removeTree(folder) }
+    defer { interruption.end() }
+    try disk.createDirectory(folder, mode: 0o700)
+    defer { try? disk.removeTree(folder) }
+    return try body(folder)
+}
