@@ -4,6 +4,7 @@
 package import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
+package import EtcdMVCC
 package import EtcdMembership
 package import EtcdRaftMessages
 package import EtcdStateMachine
@@ -31,6 +32,9 @@ package struct LogReplay: ~Copyable {
         // Leases get their deadlines from the leader of the new cluster, so the time does not matter.
         while case .unfinished = try applier.apply(entry, now: Instant(nanoseconds: 0)) {}
     }
+
+    /// The changes of keys since the last call of `takeBatches`.
+    package var changes: [StoreRevision] { applier.outbox.changes }
 
     /// Returns the changes so far that are ready to be committed.
     /// - Parameter isLast: whether to return all changes. If false, the last small changes are kept for a later batch, so that many

@@ -23,16 +23,24 @@ enum HistoryCommand {
             changes without a caller may belong to clients that have not waited for the response: their calls are shown separately.
 
             With --prefix, it shows a line for each revision that has changed keys with this prefix. "etcdctl undo" takes one back.
+
+            --from reads the changes from continuous backups, also compacted ones, with the time at which each was backed up. That
+            needs no cluster, and room for the database in TMPDIR.
             """,
         example: """
               etcdctl history greeting
               etcdctl history greeting --values --write-out=json
               etcdctl history --prefix /config/
+              etcdctl history --prefix /config/ --from /backup --since '2h ago'
               etcdctl history /config/a --access-log m1/access.log,m2/access.log,m3/access.log
             """,
         flags: [
             Flag("access-log", nil, .stringList, "", "access logs of the members, separated by commas"),
-            Flag("prefix", nil, .bool, "", "show the revisions that have changed keys with this prefix"),
+            Flag("prefix", nil, .bool, "", "show the revisions that have changed keys with this prefix", takesArgument: true),
+            Flag("from", nil, .string, "", "read the changes from the directory of a member's --backup-to"),
+            Flag("since", nil, .string, "", "with --from: the first revision to show, or a time such as '2h ago'"),
+            Flag("history", nil, .string, "", "with --from: the history to read, if there are several"),
+            Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),
             Flag("values", nil, .bool, "", "print the values, and not only their sizes"),
         ],
         group: "kv"
@@ -45,13 +53,7 @@ enum HistoryCommand {
         let logs = call.list("access-log")
         // Reads the logs first, because this may take longer than the timeout of requests.
         let calls = try await read(logs, key)
-        let context = try await connect(call)
-        var history: KeyHistory
-        do {
-            history = try await within(context.client.configuration.requestTimeout) { try await collect(key, context.client) }
-        } catch {
-            throw failed(error)
-        }
+        var history: KeyHistory = try await changes(of: key, call)
         history.add(calls)
         let values = call.bool("values")
         if printer.format == .json { return Terminal.out(history.json(values: values)) }
@@ -63,6 +65,23 @@ enum HistoryCommand {
         Terminal.out("\nCalls that may have made the changes without a caller:\n")
         let unconfirmed = history.unconfirmedTable
         Terminal.out(draw(unconfirmed.header, unconfirmed.rows))
+    }
+
+    private static func changes(of key: Data, _ call: Invocation) async throws -> KeyHistory {
+        if let backups = try await BackedUpChanges(call) {
+            let found = try await backups.reduce(in: KeyInterval(only: Bytes(key)), into: [(Mvccpb_Event, Int64?)]()) {
+                $0.append(($1, $2))
+            }
+            var history: KeyHistory = KeyHistory(key: key, start: found.start, latest: found.latest, lastChange: nil)
+            for (event, time) in found.value { history.add([event], backupTime: time) }
+            return history
+        }
+        let context = try await connect(call)
+        do {
+            return try await within(context.client.configuration.requestTimeout) { try await collect(key, context.client) }
+        } catch {
+            throw failed(error)
+        }
     }
 
     private static func read(_ logs: [String], _ key: Data) async throws(CommandExit) -> [AccessLogLine] {

@@ -1,6 +1,7 @@
 // The changes of one key. The cluster knows those since the last compaction. Access logs know who made them, and also older ones.
 
 import EtcdBase
+import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdMessages
 import EtcdServerLog
@@ -24,6 +25,8 @@ struct KeyChange: Sendable, Equatable {
     var lease: Int64 = 0
     /// The call that made the change; nil if the access logs don't have it.
     var call: AccessLogLine?
+    /// When a backup first had the change, in nanoseconds since 1970; nil if it was not read from one.
+    var backupTime: Int64?
 }
 
 struct KeyHistory: Sendable {
@@ -55,7 +58,7 @@ struct KeyHistory: Sendable {
         if pair.modRevision < start { changes.append(KeyChange(pair)) }
     }
 
-    mutating func add(_ events: [Mvccpb_Event]) {
+    mutating func add(_ events: [Mvccpb_Event], backupTime: Int64? = nil) {
         reports = 0
         for event in events {
             if event.type == .delete {
@@ -63,6 +66,7 @@ struct KeyHistory: Sendable {
             } else {
                 changes.append(KeyChange(event.kv))
             }
+            changes[changes.count - 1].backupTime = backupTime
         }
     }
 
@@ -156,6 +160,8 @@ extension KeyHistory {
     ///   - values: whether to show values, and not only their sizes.
     func table(callers: Bool, values: Bool) -> (header: [String], rows: [[String]]) {
         var header = ["revision", "change", "version", "size"]
+        let hasTimes: Bool = changes.contains { $0.backupTime != nil }
+        if hasTimes { header.append("backed up") }
         if callers { header += ["time", "caller", "address", "method"] }
         if values { header.append("value") }
         let rows = changes.map { change in
@@ -163,6 +169,7 @@ extension KeyHistory {
                 "\(change.revision)", change.kind.rawValue, change.version == 0 ? "-" : "\(change.version)",
                 change.value.map { "\($0.count)" } ?? "-",
             ]
+            if hasTimes { row.append(change.backupTime.map(timeText) ?? "-") }
             if callers {
                 let call = change.call
                 row += [call?.time, call?.caller, call?.address, call?.method].map { text in text.map(Self.printable) ?? "-" }
@@ -218,6 +225,7 @@ extension KeyChange {
         if version != 0 { add("version", .signed(version)) }
         add("size", value.map { .signed(Int64($0.count)) })
         if hasValue { add("value", value.map { .string($0.base64EncodedString()) }) }
+        add("backup_time", backupTime.map { .string(timeText($0)) })
         if lease != 0 { add("lease", .signed(lease)) }
         return .object(members + (call?.jsonMembers ?? []))
     }

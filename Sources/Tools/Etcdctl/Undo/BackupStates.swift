@@ -1,4 +1,4 @@
-// undo --from: restores past states from continuous backups into temporary files. No other command of etcdctl reads backups.
+// undo --from and history --from: restore past states from continuous backups into temporary files.
 
 import EtcdBBolt
 import EtcdBackend
@@ -15,15 +15,30 @@ import SwiftProtobuf
 
 struct BackupStates: Sendable {
     let histories: [BackupHistory]
-    private let directory: BackupDirectory
+    let directory: BackupDirectory
     private let catalog: BackupCatalog
     private let folder: String
     private let disk = POSIXFileSystem()
 
     var path: String { directory.path }
 
+    static func read(_ call: Invocation) async throws -> BackupStates {
+        let (path, keyPath): (String, String) = (call.string("from"), call.string("backup-key-file"))
+        return try await onThread { Result { try BackupStates(path: path, keyPath: keyPath) } }.get()
+    }
+
+    /// Refuses the flags for backups that cannot be obeyed.
+    static func checkFlags(_ call: Invocation) throws(CommandExit) {
+        for name in ["from", "history"] where call.changed.contains(name) && call.string(name).isEmpty {
+            throw badArguments("empty string is passed to --\(name) option")
+        }
+        for name in ["history", "backup-key-file"] where call.changed.contains(name) && !call.changed.contains("from") {
+            throw badArguments("--\(name) needs --from")
+        }
+    }
+
     /// - Parameter keyPath: empty if the backups are not encrypted.
-    init(path: String, keyPath: String) throws(CommandExit) {
+    private init(path: String, keyPath: String) throws(CommandExit) {
         do {
             // Reading needs no salt.
             let key =
@@ -33,8 +48,9 @@ struct BackupStates: Sendable {
         } catch {
             throw failed(error, ExitCode.io)
         }
-        for (_, error) in catalog.damaged { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
         histories = directory.histories(in: catalog)
+        if histories.isEmpty, let error = catalog.keyError { throw CommandExit(ExitCode.error, error.description) }
+        for (_, error) in catalog.damaged { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
         guard !histories.isEmpty else { throw CommandExit(ExitCode.error, "\(path) has no backups: --from takes a member's --backup-to") }
         folder = FileManager.default.temporaryDirectory.appendingPathComponent("etcdctl-undo-\(UUID())").path
     }
@@ -43,6 +59,40 @@ struct BackupStates: Sendable {
     /// - Parameter known: a store of the same history, which is returned if it has that state.
     func store(at revision: Int64, of history: BackupHistory, reusing known: RestoredStore? = nil) async throws -> RestoredStore {
         if let known, known.view.compactRevision <= revision, revision <= known.revision { return known }
+        return try await withDatabasePath { try restore(revision, of: history, to: $0) }
+    }
+
+    /// Applies the log of a history, and passes each change of a key in `interval` to `add`, with the time of its revision.
+    /// - Parameter since: earlier changes are left out; nil for all.
+    /// - Returns: the result, and the ranges of revisions that were read.
+    func reduce<Value: Sendable>(
+        _ history: BackupHistory, since: Moment?, in interval: KeyInterval, into empty: Value,
+        _ add: @escaping @Sendable (inout Value, Mvccpb_Event, _ time: Int64?) -> Void
+    ) async throws -> (value: Value, revisions: [Range<Int64>]) {
+        let first: Int64 =
+            switch since {
+            case .revision(let revision): revision
+            case .time(let time, _): directory.revision(at: time, in: history).lowerBound + 1
+            case nil: 0
+            }
+        let plans: [RestorePlan] = directory.walk(through: history, catalog) { $0.revision < first }
+        guard !plans.isEmpty else { throw CommandExit(ExitCode.error, "history \(history.name) in \(path) has no sound full snapshot") }
+        return try await withDatabasePath { target in
+            var (value, ranges): (Value, [Range<Int64>]) = (empty, [])
+            for plan in plans {
+                try replay(plan, onto: target) { revision, time in
+                    guard revision.main >= max(first, ranges.last?.upperBound ?? 0) else { return }
+                    let start: Int64 = ranges.last?.upperBound == revision.main ? ranges.removeLast().lowerBound : revision.main
+                    ranges.append(start..<revision.main + 1)
+                    for change in revision.changes where interval.contains(change.key) { add(&value, try Mvccpb_Event(change), time) }
+                }
+            }
+            return (value, ranges)
+        }
+    }
+
+    /// Runs `body` on another thread, with the path for a database.
+    private func withDatabasePath<Value: Sendable>(_ body: @escaping @Sendable (String) throws -> Value) async throws -> Value {
         // The files have all keys without encryption, so they must not outlast an interrupted command.
         let interruption = Interruption(exitCode: ExitCode.interrupted) { [disk, folder] in try? disk.removeTree(folder) }
         defer { interruption.end() }
@@ -50,7 +100,7 @@ struct BackupStates: Sendable {
             try disk.createDirectory(folder, mode: 0o700)
             // A database stays readable without its name.
             defer { try? disk.removeTree(folder) }
-            return try await onThread { Result { try restore(revision, of: history, to: folder + "/db") } }.get()
+            return try await onThread { Result { try body(folder + "/db") } }.get()
         } catch {
             throw failed(error, ExitCode.io)
         }
@@ -76,19 +126,26 @@ struct BackupStates: Sendable {
         if case .snapshot(let member) = found.corruptPart {
             throw refusal("only the files of member \(hex(member)) have it, and that member has found its data corrupt")
         }
-        let file = try disk.open(target, .createNew)
-        var (snapshot, offset) = (try directory.snapshot(found.plan.snapshot), UInt64(0))
-        while let piece = try snapshot.next() {
-            try file.write(piece, at: offset)
-            offset += UInt64(piece.count)
-        }
-        file.close()
+        let reached: Int64 = try replay(found.plan, onto: target)
+        guard reached == revision else { throw refusal("its log leads to revision \(reached)") }
         var options = DatabaseOptions()
-        options.noSync = true
-        let replay = try BackupReplay(found.plan, from: directory, onto: target, fileSystem: disk, options: options)
-        guard replay.revision == revision else { throw refusal("its log leads to revision \(replay.revision)") }
         options.readOnly = true
         return try RestoredStore(try Database.open(target, fileSystem: disk, options: options), revision: revision)
+    }
+
+    /// - Returns: the revision that the plan leads to.
+    @discardableResult
+    private func replay(_ plan: RestorePlan, onto target: String, didChange: ((StoreRevision, Int64?) throws -> Void)? = nil) throws
+        -> Int64
+    {
+        let file: any File = try disk.open(target, .createOrTruncate)
+        do {
+            defer { file.close() }
+            try directory.snapshot(plan.snapshot).copy(to: file)
+        }
+        var options = DatabaseOptions()
+        options.noSync = true
+        return try BackupReplay(plan, from: directory, onto: target, fileSystem: disk, options: options, didChange: didChange).revision
     }
 
     private static func text(of obstacle: RestoreObstacle) -> String {
@@ -99,6 +156,33 @@ struct BackupStates: Sendable {
         case .unreadable(let error): error.description
         default: "files up to it are missing or damaged. \"etcdutl backup verify\" says more"
         }
+    }
+}
+
+extension Mvccpb_Event {
+    fileprivate init(_ change: StoreChange) throws {
+        self.init()
+        (type, kv) = (change.isDelete ? .delete : .put, try Mvccpb_KeyValue(serializedBytes: change.row.array))
+        kv.modRevision = change.revision.main
+    }
+}
+
+extension RevisionAtTime {
+    /// A revision that is not later than the time.
+    fileprivate var lowerBound: Int64 {
+        switch self {
+        case .known(let revision): revision
+        case .inPause(let mark, _), .afterLastMark(let mark): mark.revision
+        case .beforeFirstMark: 0
+        }
+    }
+}
+
+extension BackupHistory {
+    /// An item of a list of histories in a message.
+    func line(_ remark: String? = nil) -> String {
+        "\n  history \(name): \(timeText(firstTime)) to \(timeText(lastTime)), revisions \(firstRevision) to \(lastRevision)"
+            + (remark.map { ": \($0)" } ?? "")
     }
 }
 

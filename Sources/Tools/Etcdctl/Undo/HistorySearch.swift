@@ -9,7 +9,6 @@ import EtcdClient
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdMessages
-import EtcdServerLog
 import FoundationEssentials
 import SwiftProtobuf
 
@@ -32,12 +31,12 @@ struct HistorySearch {
     ///   - revisions: the newest first, because its store usually has the older ones, too.
     ///   - name: the value of `--history`; empty if the user has named none.
     func states(at revisions: [Int64], name: String) async throws -> [StoreState] {
-        var (history, store) = try await find(having: revisions.min() ?? 0, name: name)
+        var (history, store) = try await find(.revision(revisions.min() ?? 0), name: name)
         var states: [StoreState] = []
         for revision in revisions {
             let found = try await backups.store(at: revision, of: history, reusing: store)
             let state = found.state(at: revision)
-            if case .different(let reason) = try await compare(state, of: history) { throw refusal(Self.foreign, [line(history, reason)]) }
+            if case .different(let reason) = try await compare(state, of: history) { throw refusal(Self.foreign, [history.line(reason)]) }
             store = found
             states.append(state)
         }
@@ -45,20 +44,39 @@ struct HistorySearch {
         return states
     }
 
+    /// The last revision before a time, to the second.
+    /// - Parameter text: the time as it was typed.
+    func revision(at time: Int64, _ text: String, name: String) async throws -> Int64 {
+        let history: BackupHistory = try await find(.time(time), name: name).0
+        func describe(_ mark: BackupMark) -> String { "\(timeText(mark.time)) (revision \(mark.revision))" }
+        let reason: String
+        switch backups.directory.revision(at: time, in: history) {
+        case .known(let revision): return revision
+        case .afterLastMark(let last) where last.revision >= cluster.latest: return cluster.latest
+        case .afterLastMark(let last): reason = "they end at \(describe(last))"
+        case .beforeFirstMark(let first): reason = "they begin at \(describe(first))"
+        case .inPause(let from, let to): reason = "they pause from \(describe(from)) to \(describe(to))"
+        }
+        throw CommandExit(
+            ExitCode.error,
+            "the backups in \(backups.path) do not show the revision at \(text.quoted): \(reason). "
+                + "Name a revision, which \"etcdctl history --prefix\" finds")
+    }
+
     // MARK: Choosing
 
     private static let foreign = "are not of this cluster's history"
 
     /// - Returns: the history, and its newest state if that was restored.
-    private func find(having revision: Int64, name: String) async throws -> (BackupHistory, RestoredStore?) {
+    private func find(_ target: RestoreTarget, name: String) async throws -> (BackupHistory, RestoredStore?) {
         let all = backups.histories
         guard !all.isEmpty else {
             throw CommandExit(ExitCode.error, "the backups in \(backups.path) have no log, or it is missing or damaged")
         }
         let own = all.filter { $0.clusterID == cluster.clusterID }
-        let candidates = name.isEmpty ? (own.isEmpty ? all : own.candidates(for: .revision(revision))) : all.filter { $0.isNamed(name) }
+        let candidates = name.isEmpty ? (own.isEmpty ? all : own.candidates(for: target)) : all.filter { $0.isNamed(name) }
         guard name.isEmpty || candidates.count == 1 else {
-            throw refusal("must have exactly one history that begins with \(name.quoted)", all.map { line($0) })
+            throw refusal("must have exactly one history that begins with \(name.quoted)", all.map { $0.line() })
         }
         var matches: [(history: BackupHistory, store: RestoredStore?, isExact: Bool)] = []
         var (lines, differing): ([String], Int) = ([], 0)
@@ -68,13 +86,13 @@ struct HistorySearch {
             case .same(let isExact):
                 // Each store takes the room of a database, so only one is kept.
                 matches.append((history, matches.isEmpty ? store : nil, isExact))
-                lines.append(line(history, "it agrees with the cluster"))
+                lines.append(history.line("it agrees with the cluster"))
             case .unknown(let reason):
                 if !name.isEmpty { return (history, store) }
-                lines.append(line(history, reason))
+                lines.append(history.line(reason))
             case .different(let reason):
                 differing += 1
-                lines.append(line(history, reason))
+                lines.append(history.line(reason))
             }
         }
         if matches.contains(where: \.isExact) { matches.removeAll { !$0.isExact } }
@@ -105,12 +123,6 @@ struct HistorySearch {
             return (.unknown(error.message ?? ""), nil)
         }
         return (try await compare(store.state(at: last), of: history), store)
-    }
-
-    private func line(_ history: BackupHistory, _ remark: String? = nil) -> String {
-        let (first, last) = (CivilTime.timestamp(nanoseconds: history.firstTime), CivilTime.timestamp(nanoseconds: history.lastTime))
-        return "\n  history \(history.name): \(first) to \(last), revisions \(history.firstRevision) to \(history.lastRevision)"
-            + (remark.map { ": \($0)" } ?? "")
     }
 
     private func refusal(_ text: String, _ lines: [String]) -> CommandExit {

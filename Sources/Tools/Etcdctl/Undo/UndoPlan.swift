@@ -55,13 +55,19 @@ enum UndoAction: Sendable, Equatable {
 
     /// - Parameters:
     ///   - old: the key before the undone revisions.
+    ///   - undone: the key after them; needed only if it has changed since.
     ///   - present: the key now.
     ///   - deletion: a revision after the undone ones that has deleted the key.
     ///   - endedLeases: contains the lease of `old` if it has ended.
-    init(_ difference: KeyDifference, old: Mvccpb_KeyValue?, present: Mvccpb_KeyValue?, deletion: Int64?, endedLeases: Set<Int64>) {
+    init(
+        _ difference: KeyDifference, old: Mvccpb_KeyValue?, undone: Mvccpb_KeyValue?, present: Mvccpb_KeyValue?, deletion: Int64?,
+        endedLeases: Set<Int64>
+    ) {
+        // As after an undo of the later changes. Nothing of them is left that this one could destroy.
+        let isAsUndone: Bool = undone?.value == present?.value && undone?.lease == present?.lease
         if old?.value == present?.value, old?.lease == present?.lease {
             self = .keep
-        } else if let present, present.modRevision != difference.after {
+        } else if let present, present.modRevision != difference.after, !isAsUndone {
             self = .leave(.changed(revision: present.modRevision))
         } else if present == nil, difference.after != 0 || deletion != nil {
             self = .leave(.deleted(revision: deletion))

@@ -32,14 +32,17 @@ struct UndoReport {
         (self.printer, self.revisions, self.isDryRun) = (printer, revisions, isDryRun)
     }
 
-    /// - Parameter isOpenEnded: whether the same command would take more revisions the next time.
-    func begin(_ scope: UndoScope, isOpenEnded: Bool) {
+    /// - Parameters:
+    ///   - isOpenEnded: whether the same command would take more revisions the next time.
+    ///   - hasTime: whether the revisions were given as times.
+    func begin(_ scope: UndoScope, isOpenEnded: Bool, hasTime: Bool) {
         let (first, last) = (revisions.lowerBound, revisions.upperBound)
         if printer.format == .json {
             return Terminal.out("{\"since\":\(first),\"until\":\(last),\"dry_run\":\(isDryRun),\"keys\":[")
         }
         let subject = first == last ? "Revision \(first)" : "Revisions \(first) to \(last)"
         Terminal.out("\(subject) deleted \(scope.deleted), updated \(scope.updated) and created \(scope.created) keys.\n")
+        if hasTime { return Terminal.out("To repeat this command, use --since=\(first) --until=\(last) in place of its times\n") }
         if isOpenEnded { Terminal.out("The last revision to undo is \(last). To repeat this command, add --until=\(last)\n") }
     }
 
@@ -86,6 +89,9 @@ struct UndoReport {
     func end(written: Set<Int64>, error: String?) {
         var range: (first: Int64, last: Int64)?
         if let first = written.min(), let last = written.max() { range = (first, last) }
+        let counts = "\(put) put back, \(deleted) deleted, \(unchanged) already as before, \(left) left."
+        // After `| head`, nobody reads the last line.
+        defer { if Terminal.outputFailure != nil, error == nil, !isDryRun { Terminal.error("The undo has run to its end: \(counts)\n") } }
         if printer.format == .json {
             var text = "],\"put\":\(put),\"deleted\":\(deleted),\"unchanged\":\(unchanged),\"left\":\(left)"
             if let range { text += ",\"first_written\":\(range.first),\"last_written\":\(range.last)" }
@@ -93,7 +99,6 @@ struct UndoReport {
             if let error { text += ",\"error\":\(jsonText(error))" }
             return Terminal.out(text + "}\n")
         }
-        let counts = "\(put) put back, \(deleted) deleted, \(unchanged) already as before, \(left) left."
         if isDryRun { return Terminal.out("Dry run, nothing was written. It would be: \(counts)\n") }
         let revisions = range.map {
             $0.first == $0.last ? " Written at revision \($0.last)." : " Written at revisions \($0.first) to \($0.last)."

@@ -52,14 +52,21 @@ struct UndoRun {
         async let reading = { [before] in try await before.pairs(keys) }()
         let present = try await cluster.state(at: 0).pairs(keys)
         let old = try await reading
+        let changed: [Int] = batch.indices.filter { index in
+            batch[index].after != 0 && present[index].map { $0.modRevision != batch[index].after } == true
+        }
+        let undone: [Int: Mvccpb_KeyValue?] = Dictionary(
+            uniqueKeysWithValues: zip(changed, try await after.pairs(changed.map { keys[$0] })))
         let ended = try await endedLeases(among: Set(old.compactMap { $0?.lease }))
         var (steps, bytes): ([UndoStep], Int) = ([], 1)
         for (index, difference) in batch.enumerated() {
             let isMissing = difference.after == 0 && present[index] == nil
             let deletion = isMissing ? try await laterDeletion(of: difference.key, in: interval) : nil
-            let action = UndoAction(difference, old: old[index], present: present[index], deletion: deletion, endedLeases: ended)
-            steps.append(UndoStep(key: difference.key, expected: difference.after, action: action))
-            bytes += 2 * difference.key.count + max(old[index]?.value.count ?? 0, present[index]?.value.count ?? 0)
+            let action = UndoAction(
+                difference, old: old[index], undone: undone[index] ?? nil, present: present[index], deletion: deletion, endedLeases: ended)
+            steps.append(UndoStep(key: difference.key, expected: present[index]?.modRevision ?? 0, action: action))
+            bytes +=
+                2 * difference.key.count + ([old[index], undone[index] ?? nil, present[index]].map { $0?.value.count ?? 0 }.max() ?? 0)
         }
         return (steps, bytes)
     }
