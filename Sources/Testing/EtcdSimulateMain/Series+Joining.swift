@@ -14,6 +14,11 @@ extension Series {
             Series("a damaged leader sends no snapshot, and blames nobody") { findings in
                 for seed in UInt64(1)...10 { findings.run(JoiningPlan.script(.damagedLeader).settings(seed: seed)) }
             },
+            Series("an alarm for a damaged follower ends, and a database that is ahead of its log is replaced") { findings in
+                for script: JoiningPlan.Script in [.damagedFollower, .databaseAhead] {
+                    for seed in UInt64(1)...10 { findings.run(JoiningPlan.script(script).settings(seed: seed)) }
+                }
+            },
             Series("a voter with a damaged log that a recovery has removed joins again once its directory is deleted") { findings in
                 for seed: UInt64 in [600_340_595, 700_000_705] { findings.run(JoiningPlan.random.settings(seed: seed)) }
             },
@@ -77,17 +82,6 @@ extension Series {
         findings.expect("unreadable sectors", \.unreadableSectors, in: runs, atLeast: 20)
         findings.expect("members that the operator has replaced", \.replacements, in: runs, atLeast: 10)
         findings.expect("checks of hashes", \.hashChecks, in: runs, atLeast: 80)
-        // Few runs have these, and a change of the member's timing changes which.
-        let rare: [(count: KeyPath<SimulationCounts, Int>, lack: String)] = [
-            (\.corruptAlarms, "these checks have raised no alarm"), (\.distrustedDatabases, "no database was distrusted"),
-        ]
-        var seen: [SimulationCounts] = runs
-        for (count, lack) in rare {
-            while seen.count < 400, seen.allSatisfy({ $0[keyPath: count] == 0 }) {
-                seen.append(findings.run(JoiningPlan.harm.settings(seed: UInt64(seen.count + 1))))
-            }
-            findings.expect(seen.contains { $0[keyPath: count] > 0 }, lack)
-        }
         findings.expect("logins", \.logins, in: runs, atLeast: 80)
     }
 }

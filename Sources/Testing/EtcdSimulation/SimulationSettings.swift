@@ -158,7 +158,10 @@ package struct SimulationSettings: Sendable {
     }
 
     var harmsFiles: Bool {
-        [.harm, .script(.outvotedSoundMember), .script(.damagedBranch), .script(.deletedLog), .script(.damagedLeader)].contains(joining)
+        let scripts: [JoiningPlan.Script] = [
+            .outvotedSoundMember, .damagedBranch, .deletedLog, .damagedLeader, .damagedFollower, .databaseAhead,
+        ]
+        return joining == .harm || scripts.contains { joining == .script($0) }
     }
     var hasDamage: Bool { damage != nil || harmsFiles }
 

@@ -38,6 +38,30 @@ extension Simulation {
         leader.process?.monitor?.checkPeriodically()
     }
 
+    func damageFollower() throws(Violation) {
+        try run(until: now + .milliseconds(3000))
+        guard let leader = members.first(where: \.isLeader), let follower = members.first(where: { !$0.isLeader }) else {
+            return try require("a member leads", false)
+        }
+        flipValues(of: follower)
+        leader.process?.monitor?.checkPeriodically()
+        try wait("the leader raises an alarm") { counts.corruptAlarms > 0 }
+    }
+
+    func putDatabaseAhead() throws(Violation) {
+        try run(until: now + .milliseconds(3000))
+        let (member, name): (SimulatedMember, String) = (members[1], "consistent_index")
+        shutDown(member)
+        member.disk.lose(SimulatedMember.directory.keyIndex, keepsName: false)
+        noteDamage(of: member)
+        // The number has eight bytes, with the lowest one last.
+        for offset in offsets(of: name, member) {
+            _ = member.disk.flipBit(of: SimulatedMember.directory.database, at: UInt64(offset + name.utf8.count + 5), bit: 0)
+        }
+        try operate()
+        try wait("the member gives up its database") { counts.distrustedDatabases > 0 }
+    }
+
     private func flipValues(of member: SimulatedMember) {
         noteDamage(of: member)
         for offset in offsets(of: "value-", member) {

@@ -59,6 +59,10 @@ package enum JoiningPlan: Sendable, Equatable {
         case deletedLog
         /// The leader's values change just as a new member needs its snapshot, and as it compares hashes.
         case damagedLeader
+        /// A follower's values change just before etcd's check of hashes, which blames it.
+        case damagedFollower
+        /// A flipped bit puts a stopped member's database ahead of its log, and the checksum that would show it is lost.
+        case databaseAhead
         /// For ten seconds, a proxy answers every request between members with 403.
         case forbiddingProxy
         /// A member replaces itself because its volume is missing, and then starts with that volume.
@@ -105,6 +109,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case .script(.outvotedSoundMember): settings.setup.repairsDatabase = seed % 2 == 1
         case .script(.damagedBranch): settings.clients = 5
         case .script(.damagedLeader): (settings.clients, settings.setup) = (5, ClusterSetup(repairsDatabase: true, checksHashes: true))
+        case .script(.damagedFollower): settings.setup = ClusterSetup(repairsDatabase: true, checksHashes: true)
+        case .script(.databaseAhead): settings.setup.repairsDatabase = true
         case .script(.twoOfFive), .script(.silentLearner): settings.members = 5
         default: break
         }

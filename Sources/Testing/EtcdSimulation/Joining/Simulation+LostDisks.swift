@@ -190,6 +190,8 @@ extension Simulation {
         case .outvotedSoundMember: try outvoteSoundMember()
         case .damagedBranch: try damageBranch()
         case .damagedLeader: try damageLeader()
+        case .damagedFollower: try damageFollower()
+        case .databaseAhead: try putDatabaseAhead()
         case .deletedLog: try deleteLog()
         case .forbiddingProxy: try forbidAll()
         case .returningVolume: try bringVolumeBack()
