@@ -136,8 +136,8 @@ struct RestoreSite {
                 "The cluster serves clients when it has \($0.voters) voters, so "
                     + "\($0.voters - 1) of \(others.joined(separator: ", ")) must join.\n"
             }
-            return start + "Unless a majority of the old cluster still serves:\n  Start it with its usual settings.\n" + joining
-                + (opening ?? "")
+            return start + "If a majority of the old cluster still serves, stop here. Otherwise:\n"
+                + "  Start \(name) with its usual settings.\n" + joining + (opening ?? "")
         case .replica:
             let others: [String] = learners.filter { $0.isStarted && $0.name != name }.sorted { $0.name < $1.name }
                 .flatMap { learner in learner.peerURLs.map { "\(learner.name)=\($0)" } }
