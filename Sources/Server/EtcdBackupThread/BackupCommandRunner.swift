@@ -44,11 +44,15 @@ struct BackupCommandRunner {
     var isRunning: Bool { running != nil }
 
     /// Adds the finished files for which the command has not succeeded yet.
-    /// - Parameter foreign: see `CopyRecord.load`.
+    /// - Parameters:
+    ///   - needed: the files of this member's newest state. Another member's copy of these does not count.
+    ///   - foreign: see `CopyRecord.load`.
     /// - Returns: false if the command is new, so that its destination needs a full snapshot.
-    mutating func resume(_ files: [BackupFile], foreign: () throws -> [BackupFileName]) throws -> Bool {
-        let isKnown: Bool = try record.load(foreign: foreign)
-        queue.add(files.map(\.name).filter { $0.isFinished && !record.has($0) }.map(\.description))
+    mutating func resume(_ files: [BackupFile], needed: [BackupFile], foreign: () throws -> [BackupFileName]) throws -> Bool {
+        var copied: Set<BackupFileName> = try record.load(foreign: foreign)
+        let isKnown: Bool = try record.confirmCommand()
+        if isKnown { copied.subtract(needed.map(\.name).filter { !record.has($0) }) }
+        queue.add(files.map(\.name).filter { $0.isFinished && !copied.contains($0) }.map(\.description))
         return isKnown
     }
 

@@ -135,7 +135,8 @@ private final class BackupWork {
                     [.string("backup-dir", directory.path), .string("histories", unrelated.joined(separator: ","))])
             }
             // The directory can have files that were finished before a restart, and for which the command has not run yet.
-            if try commands?.resume(directory.files(), foreign: writer.foreignFiles) == false, snapshot != nil {
+            let needed: [BackupFile] = writer.coverage.parts.map(\.file)
+            if try commands?.resume(directory.files(), needed: needed, foreign: writer.foreignFiles) == false, snapshot != nil {
                 logger.info("the backup command is new, so a full backup follows", [.string("backup-dir", directory.path)])
                 snapshot = nil
             }

@@ -147,7 +147,11 @@ extension BackupDirectory {
             return []
         }
         let base: [BackupFile] = (logs.contains { $0.file == naming.file } ? [] : [naming.file]) + [file]
-        return base.map { ($0, snapshot.mark.time) } + logs.map { ($0.file, max($0.end.mark.time, snapshot.mark.time)) }
+        var files: [(file: BackupFile, time: Int64)] =
+            base.map { ($0, snapshot.mark.time) } + logs.map { ($0.file, max($0.end.mark.time, snapshot.mark.time)) }
+        // Later files without entries show for how long the last state has lasted.
+        files[files.count - 1].time = chain.files.filter(\.isFinished).reduce(snapshot.mark.time) { max($0, $1.end.mark.time) }
+        return files
     }
 
     /// Plans that apply each entry of a history that a snapshot leads to, the oldest first. They overlap if members take turns.

@@ -80,6 +80,21 @@ def test_a_changed_command_gets_a_whole_chain_also_after_a_return(tmp_path):
             assert restored_keys(tmp_path, f"--from={tmp_path / name}") == keys
 
 
+def test_the_copy_of_another_member_does_not_count(tmp_path):
+    """The other member is made up: it has marked all files as copied, as it would a snapshot that both have."""
+    with writer(tmp_path, f"--backup-command=cp %p {tmp_path}/bucket/%f") as member:
+        wait_for(lambda: snapshots_saved(member) == 1)
+        member.put("k", "v")
+        member.stop()
+        for path in [*tmp_path.glob("backup/log-*"), *tmp_path.glob("backup/snapshot-*")]:
+            (tmp_path / "backup/.copied" / path.name).touch()
+        (tmp_path / "bucket").mkdir()
+        member.start()
+        wait_for(lambda: age(member) < math.inf)
+        member.stop()
+    assert restored_keys(tmp_path, f"--from={tmp_path / 'bucket'}") == {b"k": b"v"}
+
+
 def test_a_restore_shows_in_the_bucket_without_writes_and_old_files_are_not_sent_again(tmp_path):
     backup = tmp_path / "backup"
     with writer(tmp_path, bucket(tmp_path / "bucket")) as member:
