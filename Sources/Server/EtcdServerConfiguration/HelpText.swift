@@ -17,7 +17,7 @@ package enum HelpText {
 
           etcd --config-file
             Read all settings from a YAML or JSON file. Other flags and environment variables are then ignored.
-            Durations in the file are in nanoseconds (600000000000 for 10m).
+            Durations in the file take a unit, as in 10m. A bare number means nanoseconds.
 
           etcd dev
             Start a cluster of three on this machine, for development and tests.

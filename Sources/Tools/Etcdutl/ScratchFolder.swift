@@ -22,7 +22,11 @@ func withScratchFolder<Result>(in parent: String, named name: String, _ body: (S
     let folder: String = "\(parent)/etcdutl-\(name)-\(hexadecimal(UInt64.random(in: 0 ... .max)))"
     let interruption: Interruption = Interruption(exitCode: 1) { try? disk.removeTree(folder) }
     defer { interruption.end() }
-    try disk.createDirectory(folder, mode: 0o700)
+    do throws(FileError) {
+        try disk.createDirectory(folder, mode: 0o700)
+    } catch {
+        throw failure("\(error). Set TMPDIR to a directory with room for the database")
+    }
     defer { try? disk.removeTree(folder) }
     return try body(folder)
 }

@@ -52,7 +52,7 @@ def test_a_time_stands_for_the_revisions_after_it(writer, tmp_path):
     writer.put("c", "later")
     end = backed_up(writer)
     for words, cause in (
-        ([first, source], "needs --since"), (["--since", first], "needs --from"), (["--since", "1h ago", source], "they begin at"),
+        ([first, source], "needs --since"), (["--since", first], "needs --from"), (["--since", "1h ago", source], "there begins at"),
         (["--since", end, source], "no revision was written since"), (["--since", "yesterday", source], "or a time such as"),
         (["--since", "2026-12-17 14:05", source], "--since needs a time zone"),
     ):
@@ -96,6 +96,19 @@ def test_history_finds_compacted_revisions_without_a_cluster(writer, tmp_path):
         assert [line["revision"] for line in history("--prefix", "/app/", "--since", since)["revisions"]] == [3, 5]
     changes = history("/app/a", "--values")["changes"]
     assert [(line["change"], line.get("value")) for line in changes] == [("create", b64("1")), ("update", b64("2")), ("delete", None)]
+
+
+def test_history_names_the_revisions_of_a_missing_file(writer, tmp_path):
+    for value in "abc":
+        writer.put("k", value)
+        writer.stop()
+        writer.start()
+    writer.stop()
+    logs = sorted(path for path in tmp_path.glob("backup/*.entries") if path.name.count("-") == 3)
+    logs[1].unlink()
+    done = ctl(writer, "history", "k", f"--from={tmp_path / 'backup'}", "-w", "json")
+    assert done.returncode == 1 and "do not show revisions 3 to 4" in done.stderr, done.stderr
+    assert [line["revision"] for line in json.loads(done.stdout)["changes"]] == [2]
 
 
 def test_revisions_can_be_undone_one_after_the_other(member):

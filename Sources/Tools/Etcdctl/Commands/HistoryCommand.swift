@@ -49,11 +49,20 @@ enum HistoryCommand {
         let key = Data(word: call.arguments[0])
         let printer = try Context.printer(call)
         guard [.simple, .table, .json].contains(printer.format) else { throw printer.unsupported() }
-        if call.bool("prefix") { return try await PrefixHistory.show(key, call) }
+        let backups: BackedUpChanges? = try await BackedUpChanges(call)
+        if call.bool("prefix") {
+            try await PrefixHistory.show(key, from: backups, call)
+        } else {
+            try await show(key, from: backups, printer, call)
+        }
+        try backups?.requireAllRevisions()
+    }
+
+    private static func show(_ key: Data, from backups: BackedUpChanges?, _ printer: Printer, _ call: Invocation) async throws {
         let logs = call.list("access-log")
         // Reads the logs first, because this may take longer than the timeout of requests.
         let calls = try await read(logs, key)
-        var history: KeyHistory = try await changes(of: key, call)
+        var history: KeyHistory = try await changes(of: key, from: backups, call)
         history.add(calls)
         let values = call.bool("values")
         if printer.format == .json { return Terminal.out(history.json(values: values)) }
@@ -67,8 +76,8 @@ enum HistoryCommand {
         Terminal.out(draw(unconfirmed.header, unconfirmed.rows))
     }
 
-    private static func changes(of key: Data, _ call: Invocation) async throws -> KeyHistory {
-        if let backups = try await BackedUpChanges(call) {
+    private static func changes(of key: Data, from backups: BackedUpChanges?, _ call: Invocation) async throws -> KeyHistory {
+        if let backups {
             let found = try await backups.reduce(in: KeyInterval(only: Bytes(key)), into: [(Mvccpb_Event, Int64?)]()) {
                 $0.append(($1, $2))
             }

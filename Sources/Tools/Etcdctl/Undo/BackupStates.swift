@@ -64,11 +64,10 @@ struct BackupStates: Sendable {
 
     /// Applies the log of a history, and passes each change of a key in `interval` to `add`, with the time of its revision.
     /// - Parameter since: earlier changes are left out; nil for all.
-    /// - Returns: the result, and the ranges of revisions that were read.
     func reduce<Value: Sendable>(
         _ history: BackupHistory, since: Moment?, in interval: KeyInterval, into empty: Value,
         _ add: @escaping @Sendable (inout Value, Mvccpb_Event, _ time: Int64?) -> Void
-    ) async throws -> (value: Value, revisions: [Range<Int64>]) {
+    ) async throws -> (value: Value, revisions: ReadRevisions) {
         let first: Int64 =
             switch since {
             case .revision(let revision): revision
@@ -78,16 +77,16 @@ struct BackupStates: Sendable {
         let plans: [RestorePlan] = directory.walk(through: history, catalog) { $0.revision < first }
         guard !plans.isEmpty else { throw CommandExit(ExitCode.error, "history \(history.name) in \(path) has no sound full snapshot") }
         return try await withDatabasePath { target in
-            var (value, ranges): (Value, [Range<Int64>]) = (empty, [])
+            var (value, read): (Value, ReadRevisions) = (empty, ReadRevisions(wanted: first))
             for plan in plans {
-                try replay(plan, onto: target) { revision, time in
-                    guard revision.main >= max(first, ranges.last?.upperBound ?? 0) else { return }
-                    let start: Int64 = ranges.last?.upperBound == revision.main ? ranges.removeLast().lowerBound : revision.main
-                    ranges.append(start..<revision.main + 1)
+                let reached: Int64 = try replay(plan, onto: target) { revision, time in
+                    guard read.add(revision.main) else { return }
                     for change in revision.changes where interval.contains(change.key) { add(&value, try Mvccpb_Event(change), time) }
                 }
+                read.skip(through: reached)
             }
-            return (value, ranges)
+            read.skip(through: history.lastRevision)
+            return (value, read)
         }
     }
 
@@ -96,8 +95,12 @@ struct BackupStates: Sendable {
         // The files have all keys without encryption, so they must not outlast an interrupted command.
         let interruption = Interruption(exitCode: ExitCode.interrupted) { [disk, folder] in try? disk.removeTree(folder) }
         defer { interruption.end() }
-        do {
+        do throws(FileError) {
             try disk.createDirectory(folder, mode: 0o700)
+        } catch {
+            throw CommandExit(ExitCode.io, "\(error). Set TMPDIR to a directory with room for the database")
+        }
+        do {
             // A database stays readable without its name.
             defer { try? disk.removeTree(folder) }
             return try await onThread { Result { try body(folder + "/db") } }.get()

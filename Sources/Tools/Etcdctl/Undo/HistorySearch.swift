@@ -54,7 +54,7 @@ struct HistorySearch {
         case .known(let revision): return revision
         case .afterLastMark(let last) where last.revision >= cluster.latest: return cluster.latest
         case .afterLastMark(let last): reason = "they end at \(describe(last))"
-        case .beforeFirstMark(let first): reason = "they begin at \(describe(first))"
+        case .beforeFirstMark(let first): reason = "this cluster's history there begins at \(describe(first))"
         case .inPause(let from, let to): reason = "they pause from \(describe(from)) to \(describe(to))"
         }
         throw CommandExit(

@@ -19,12 +19,11 @@ struct PrefixHistory: Sendable {
 
     private var summaries: [Summary] = []
 
-    static func show(_ prefix: Data, _ call: Invocation) async throws {
+    static func show(_ prefix: Data, from backups: BackedUpChanges?, _ call: Invocation) async throws {
         for name in ["access-log", "values"] where call.changed.contains(name) {
             throw badArguments("--\(name) works only for one key, and not with --prefix")
         }
         do {
-            let backups: BackedUpChanges? = try await BackedUpChanges(call)
             let (history, start, latest): (PrefixHistory, Int64, Int64) = try await read(KeyInterval(prefix: prefix), backups, call)
             let printer = try Context.printer(call)
             if printer.format == .json { return Terminal.out(history.json(prefix, start: start, latest: latest)) }

@@ -10,7 +10,7 @@ import FoundationEssentials
 enum UndoCommand {
     static let command = Command(
         "undo",
-        "[options] {<revision> | --since <time>}",
+        "[options] {<revision> | --since <revision> | --since <time>}",
         "Puts back what a revision has changed",
         long: """
             Gives the keys that a revision has changed the values and leases that they had before it, and deletes those that it has
@@ -63,7 +63,9 @@ enum UndoCommand {
 
     /// - Returns: what to undo; `until` is nil for all up to the latest.
     private static func moments(_ call: Invocation) throws(CommandExit) -> (since: Moment, until: Moment?) {
-        guard call.arguments.count == 1 else { throw badArguments("undo command needs one argument as revision") }
+        guard call.arguments.count == 1 else {
+            throw badArguments("undo command needs one argument as revision, or --since with a time in quotes")
+        }
         let since: Moment = try Moment(call.arguments[0], flag: "--since")
         if case .revision(...1) = since {
             throw badArguments("\(call.arguments[0].quoted) is not the revision of a change: those are numbers from 2 on")

@@ -23,7 +23,8 @@ enum HistoryChoice {
     /// Why `plan` may not lead to the newest state: a snapshot with later entries has lost its log, and with it the name of its history.
     static func doubt(about plan: RestorePlan, _ catalog: BackupCatalog) -> String? {
         let later = catalog.separateSnapshots.last { plan.source != nil && $0.name.lastIndex > plan.lastIndex }
-        return later.map { "\($0.path) has no log, and may be newer than the history that has one" }
+        let lack: String = catalog.keyError == nil ? "no log" : "no log that this --backup-key-file opens"
+        return later.map { "\($0.path) has \(lack), and may be newer than the history that has one" }
     }
 
     static func named(_ name: String, among histories: [BackupHistory]) throws(CommandExit) -> BackupHistory {

@@ -24,9 +24,10 @@ final class SnapshotFile {
             let missing: String = "snapshot missing hash but --skip-hash-check=false"
             switch self {
             case .hash(let expected, let computed):
-                if expected != computed { throw failure("expected sha256 \(list(expected)), got \(list(computed))") }
+                if expected == computed { return }
+                throw failure("expected sha256 \(list(expected)), got \(list(computed))\nThe snapshot is damaged")
             case .nothing: throw failure(missing)
-            case .cut: throw failure(missing + "\nThe size of the file shows that it is cut off, or that bytes were added")
+            case .cut: throw failure(missing + "\nBy its size, the file is cut off, or bytes were added, or it is no snapshot")
             }
         }
     }
