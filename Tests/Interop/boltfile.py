@@ -4,6 +4,8 @@ import os
 import struct
 from pathlib import Path
 
+from pprof import fields
+
 BRANCH, LEAF = 1, 2
 BUCKET = 1
 
@@ -70,3 +72,16 @@ def damage(directory, key):
     start = next(number for number in file.leaves(root) if key in file.page(number)) * file.size
     path.write_bytes(file.content[:start] + bytes(file.size) + file.content[start + file.size:])
     os.utime(path, ns=(times.st_atime_ns, times.st_mtime_ns))
+
+
+def stored_keys(directory):
+    """The keys and values in the database of a restored data directory."""
+    keys = {}
+    for row, value in sorted(BoltFile(database(directory)).buckets()["key"].items()):
+        pair = dict(fields(value))
+        # The row that raises the revision has no key.
+        if row.endswith(b"t"):
+            keys.pop(pair[1], None)
+        elif 1 in pair:
+            keys[pair[1]] = pair.get(5, b"")
+    return keys

@@ -14,11 +14,10 @@ from pathlib import Path
 import pytest
 
 import harness
-from boltfile import BoltFile, database
+from boltfile import stored_keys
 from cluster import QUICK_ELECTIONS, Cluster
 from harness import b64, wait_for
 from test_disk import Writers, check
-from test_grpc import fields
 
 UTL = os.environ.get("UTL_UNDER_TEST", "")
 needs_etcdutl = pytest.mark.skipif(not UTL, reason="UTL_UNDER_TEST names no etcdutl to test")
@@ -94,19 +93,6 @@ class History:
     def restarted(self):
         """Finds out whether the member had carried out the last request before it was killed."""
         self.record(self.member.post("/v3/kv/range", {"key": b64("k")})[1])
-
-
-def stored_keys(directory):
-    """The keys and values in the database of a restored data directory."""
-    keys = {}
-    for row, value in sorted(BoltFile(database(directory)).buckets()["key"].items()):
-        pair = dict(fields(value))
-        # The row that raises the revision has no key.
-        if row.endswith(b"t"):
-            keys.pop(pair[1], None)
-        elif 1 in pair:
-            keys[pair[1]] = pair.get(5, b"")
-    return keys
 
 
 def microseconds(text):

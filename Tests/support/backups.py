@@ -5,8 +5,8 @@ import re
 import tempfile
 from pathlib import Path
 
+from boltfile import stored_keys
 from support.operating import tool
-from test_backup import stored_keys
 
 
 def restored_keys(folder, *source):
