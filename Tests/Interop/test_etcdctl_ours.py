@@ -11,6 +11,7 @@ import termios
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timezone
 
 import grpc
 import pytest
@@ -777,8 +778,10 @@ def test_examples_work_when_pasted(tmp_path):
                     yield from commands((*path, name))
 
     skipped = seen = 0
-    with harness.Member(tmp_path / "data") as member:
+    with harness.Member(tmp_path / "data", extra=[f"--backup-to={tmp_path / 'backup'}"]) as member:
         settings = environment(ETCDCTL_ENDPOINTS=member.endpoint, PATH=f"{tmp_path / 'bin'}:{os.environ['PATH']}")
+        wait_for(lambda: "saved full backup" in member.log())
+        begun = datetime.now(timezone.utc).isoformat()
         for number in range(5):
             member.put("greeting", str(number))
         for path, examples in commands():
@@ -793,7 +796,7 @@ def test_examples_work_when_pasted(tmp_path):
                     skipped += 1
                     continue
                 seen += 1
-                line = line.replace("--endpoints=127.0.0.1:2379 ", "")
+                line = line.replace("--endpoints=127.0.0.1:2379 ", "").replace(" /backup", " backup").replace("10m ago", begun)
                 got = subprocess.run(["bash", "-c", line], cwd=tmp_path, env=settings, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=60)
                 assert got.returncode == 0, (path, line, got.stderr)
     assert seen >= 20 and skipped < 20

@@ -32,6 +32,7 @@ TESTS = {
     "logIn": "test_a_valid_user_gets_the_status_that_was_refused",
     "renewCertificate": "test_an_expired_certificate_is_renewed_without_a_restart",
     "alignSettings": "test_different_settings_are_one_warning_until_they_are_equal",
+    "correctSetting": "test_a_corrected_setting_ends_its_finding",
     "prepareHealing": "test_the_flag_that_the_cause_names_ends_the_obstacle_to_healing",
     "enableRepair": "test_a_restart_without_the_flag_repairs_the_member",
     "awaitMembers": "test_a_finished_migration_makes_repairs_possible",
@@ -211,6 +212,16 @@ def test_a_restart_without_the_flag_repairs_the_member(tmp_path):
         victim.start(wait=False)
         wait_served(victim)
         wait_no_findings(sound, command)
+
+
+def test_a_corrected_setting_ends_its_finding(tmp_path):
+    with Member(tmp_path / "data", extra=["--leader-priorities=defualt=2"]) as member:
+        _, command = wait_finding(member, "setting-misread", "Correct the setting")
+        assert '"defualt", but no member' in finish(paste(command, member), 7)
+        member.stop()
+        member.extra = ["--leader-priorities=default=2"]
+        member.start()
+        wait_no_findings(member, command)
 
 
 def test_a_finished_migration_makes_repairs_possible(tmp_path):
