@@ -7,6 +7,11 @@ import Testing
 
 @Suite("Undo")
 struct UndoTests {
+    @Test("--until reads a number as every flag does, and an argument is decimal")
+    func leadingZeros() throws {
+        #expect(try Moment("010", flag: "--until") == .revision(8) && Moment("010", flag: "--since") == .revision(10))
+    }
+
     @Test("deletions that exceed the memory are all found in further passes")
     func passes() {
         // 37 and 100 have no common divisor, so this is each key once, out of order.

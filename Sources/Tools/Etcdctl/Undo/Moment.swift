@@ -11,7 +11,8 @@ enum Moment: Sendable, Equatable {
 
     /// - Parameter flag: names the value in errors.
     init(_ text: String, flag: String) throws(CommandExit) {
-        if let revision = Int64(text) ?? (try? GoNumber.int(text, base: 0)) {
+        // `--until` reads numbers as every flag does, with 010 for eight. An argument is decimal.
+        if let revision = (flag == "--until" ? nil : Int64(text)) ?? (try? GoNumber.int(text, base: 0)) {
             self = .revision(revision)
         } else if TypedTime.isRelative(text) || text.contains(":") || text.dropFirst().contains("-") {
             self = .time(
