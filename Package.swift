@@ -163,12 +163,18 @@ let modules: [Target] = [
     module("EtcdServerLog", in: "Server", ["CEtcdArguments", "CEtcdZlib", "EtcdBase", "EtcdGoCompatibility"]),
     module(
         "EtcdServerConfiguration", in: "Server",
-        ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdAdmission", "EtcdFileIO"]),
+        ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdAdmission", "EtcdFileIO", "EtcdBackup"]),
+    module(
+        "EtcdS3", in: "Network",
+        [
+            "EtcdBase", "EtcdGoCompatibility", "EtcdThreads", "EtcdFileIO", "EtcdBackup", "EtcdPeerTransport", "EtcdCertificates",
+            "EtcdServerConfiguration", nioCore, nioPosix, nioHTTP1, nioSSL, crypto,
+        ]),
     module(
         "EtcdBackupThread", in: "Server",
         [
             "EtcdBBolt", "EtcdBackend", "EtcdBackup", "EtcdBase", "EtcdFileIO", "EtcdGoCompatibility", "EtcdMetrics", "EtcdRaftMessages",
-            "EtcdServerConfiguration", "EtcdServerLog", "EtcdThreads", "EtcdWAL", "EtcdMVCC", nioCore, crypto,
+            "EtcdServerConfiguration", "EtcdServerLog", "EtcdThreads", "EtcdWAL", "EtcdMVCC", nioCore, crypto, "EtcdS3",
         ]),
     module(
         "EtcdStatusPage", in: "Server",
@@ -190,7 +196,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdHostLookup", "EtcdServiceLookup",
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
-            "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition", "EtcdMemberTasks",
+            "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition", "EtcdMemberTasks", "EtcdS3",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
@@ -208,7 +214,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
             "EtcdPeerTransport", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdReplica",
-            "EtcdMembership", "EtcdCondition", "EtcdWireFormat",
+            "EtcdMembership", "EtcdCondition", "EtcdWireFormat", "EtcdS3",
         ]),
     module(
         "Etcdutl", in: "Tools",
@@ -216,7 +222,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup",
             "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdServerLog",
             "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", "EtcdTransportSecurity", protobuf, crypto, "EtcdCondition",
-            "CEtcdZlib",
+            "CEtcdZlib", "EtcdS3",
         ]),
     module(
         "EtcdProgram", in: "Tools",
@@ -328,6 +334,7 @@ let modules: [Target] = [
     tests(
         "EtcdServerConfigurationTests", in: "Server",
         ["EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdServerConfiguration", "EtcdAdmission"]),
+    tests("EtcdS3Tests", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdBackup", "EtcdPeerTransport", "EtcdS3", nioHTTP1]),
     tests(
         "EtcdServerTests", in: "Server",
         [

@@ -54,6 +54,8 @@ package struct Circumstances: Sendable, Equatable {
         package var wal: String = ""
         package var backup: String = ""
         package var backupKey: String = ""
+        /// Whether `backup` is a bucket that needs `--backup-instance-role`.
+        package var usesInstanceRole: Bool = false
         package var process: String = "/proc/PID"
 
         package init() {}

@@ -230,7 +230,10 @@ extension Circumstances {
             + flag("initial-cluster-token", token)
     }
 
-    private var backup: String { flag("from", paths.backup.isEmpty ? "BACKUP" : paths.backup) + flag("backup-key-file", paths.backupKey) }
+    private var backup: String {
+        flag("from", paths.backup.isEmpty ? "BACKUP" : paths.backup) + flag("backup-key-file", paths.backupKey)
+            + (paths.usesInstanceRole ? " --backup-instance-role" : "")
+    }
 
     private var clusterOfOne: String {
         let urls: [String] = peerURLs.isEmpty ? ["URL"] : peerURLs

@@ -10,14 +10,25 @@ package import EtcdMember
 import EtcdMembership
 package import EtcdReplica
 
+/// Whether a backup shows that this is no first start. The texts are those of `Standing.obstacle`.
+package enum BackupKnowledge: Sendable {
+    case none
+    /// - Parameters:
+    ///   - revision: the newest one; nil if it cannot be read.
+    ///   - history: the only one with a client's write, if a restore would ask which to take.
+    case found(String, revision: Int64?, history: String? = nil)
+    /// A bucket has not answered yet. That never counts as an empty one.
+    case unknown(String)
+}
+
 package protocol StartHost {
     associatedtype Running
 
     var now: Instant { get }
     /// Of `--initial-cluster`, or of the SRV records as they are now.
     func listedMembers() throws -> [ListedMember]
-    /// A backup that shows that this is no first start, as `Standing.obstacle` words it, and its newest revision if that can be read.
-    func backupObstacle() -> (text: String, revision: Int64?)?
+    /// Is asked again in each round while the answer is `unknown`.
+    func earlierBackup() -> BackupKnowledge
     /// What the flags say about the member.
     var circumstances: Circumstances { get }
     /// Nil if it is unknown.
@@ -78,6 +89,8 @@ package final class AutomaticStart {
     private var damage: String?
     /// See `MemberFiles.storedMemberCount`. It is read only beside `damage`.
     private var storedMemberCount: Int?
+    /// Whether the search does not know yet if there is a backup.
+    private var awaitsBackup: Bool = false
     private var repeats: RepeatFilter = RepeatFilter()
 
     package init(_ settings: BootstrapSettings, _ flags: JoinSettings, _ files: MemberFiles, _ answers: WaitingAnswers) {
@@ -250,10 +263,8 @@ package final class AutomaticStart {
             mayFound: flags.mayFound && !flags.usesRecords && !flags.isReadReplica, token: flags.token, traits: flags.traits,
             electionTimeout: flags.electionTimeout)
         search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:))
-        if search.obstacle == nil, let (text, revision) = host.backupObstacle() {
-            let command: String = host.circumstances.restoreCommand(token: "restored-" + hexadecimal(randomNumber(host)))
-            (search.obstacle, search.backup) = (text, revision.map { ($0, command) })
-        }
+        awaitsBackup = search.obstacle == nil
+        if awaitsBackup { noteBackup(in: &search, host) }
         search.wantsRoot = flags.rootPassword != nil
         (search.hasDamagedLog, search.comparesNames) = (damage != nil, !flags.usesRecords)
         search.wasJoining = try !flags.isReadReplica && files.note() == .learner
@@ -262,10 +273,26 @@ package final class AutomaticStart {
         return askAround(begun, host)
     }
 
+    private func noteBackup(in search: inout ClusterSearch.Settings, _ host: some StartHost) {
+        switch host.earlierBackup() {
+        case .none: (search.obstacle, awaitsBackup) = (nil, false)
+        case .unknown(let text): search.obstacle = text
+        case .found(let text, let revision, let history):
+            let command: String =
+                host.circumstances.restoreCommand(token: "restored-" + hexadecimal(randomNumber(host)))
+                + (history.map { " --history=" + $0 } ?? "")
+            (search.obstacle, search.backup, awaitsBackup) = (text, revision.map { ($0, command) }, false)
+        }
+    }
+
     private var targets: [ListedMember] { answers.withSearch { $0?.targets ?? [] } }
 
     private func askAround<Host: StartHost>(_ begun: Instant, _ host: Host) -> StartStep<Host.Running> {
         phase = .searching(since: begun)
+        if awaitsBackup, var settings = answers.withSearch({ $0?.settings }) {
+            noteBackup(in: &settings, host)
+            answers.withSearch { $0?.settings = settings }
+        }
         // The records change while members start.
         if flags.usesRecords {
             do {
@@ -344,6 +371,7 @@ package final class AutomaticStart {
     private func setAside(_ damage: String, _ host: some StartHost) throws {
         let path: String = try files.setAside(as: .damaged(reason: damage))
         host.report(.setAside(copy: path, damage: damage))
+        awaitsBackup = false
         answers.withSearch { search in
             search?.settings.hasDamagedLog = false
             search?.settings.obstacle = Standing.obstacle(ofCopy: path)

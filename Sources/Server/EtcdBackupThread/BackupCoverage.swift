@@ -18,16 +18,39 @@ struct BackupCoverage {
     private var completeAt: Int64 = 0
     /// The last result of `newest`. It stays true while a new chain or a new snapshot is not ready.
     private var reached: Int64?
+    /// Nil unless logs are copied while a snapshot waits.
+    private var log: OvertakingLog?
+
+    /// Once a snapshot of the chain is copied, the log alone says how far a restore gets, also during the long upload of the next one.
+    private struct OvertakingLog {
+        var hasCopiedSnapshot: Bool = false
+        var uncopied: [Part] = []
+        /// When the log last had everything, and up to when its copy has.
+        var completeAt: Int64 = 0
+        var copiedAt: Int64 = 0
+    }
+
+    init(logsOvertakeSnapshots: Bool = false) { log = logsOvertakeSnapshots ? OvertakingLog() : nil }
 
     /// - Parameter parts: those of a chain that is continued; none if it needs a snapshot.
-    mutating func begin(with parts: [Part]) { (self.parts, hasSnapshot, completeAt) = (parts, !parts.isEmpty, parts.last?.time ?? 0) }
+    mutating func begin(with parts: [Part]) {
+        (self.parts, hasSnapshot, completeAt) = (parts, !parts.isEmpty, parts.last?.time ?? 0)
+        log = log.map { _ in OvertakingLog() }
+    }
 
-    mutating func add(logs: some Sequence<BackupFile>) { parts += logs.map { Part(file: $0, time: completeAt) } }
+    mutating func add(logs files: some Collection<BackupFile>) {
+        parts += files.map { Part(file: $0, time: completeAt) }
+        guard let time = log?.completeAt else { return }
+        log?.uncopied += files.filter { !$0.name.isSnapshot }.map { Part(file: $0, time: time) }
+    }
 
     /// - Parameter isInFinishedFiles: false if the unfinished file has entries.
     mutating func completed(at time: Int64, isInFinishedFiles: Bool) {
         completeAt = time
         if isInFinishedFiles, !parts.isEmpty { parts[parts.count - 1].time = time }
+        log?.completeAt = time
+        guard isInFinishedFiles else { return }
+        if let last = log?.uncopied.indices.last { log?.uncopied[last].time = time } else { log?.copiedAt = time }
     }
 
     /// - Parameter files: the result of publishing the snapshot.
@@ -35,6 +58,7 @@ struct BackupCoverage {
         completeAt = max(completeAt, mark.time)
         add(logs: files.dropLast(2))
         parts.removeAll { $0.file.name.isSnapshot || $0.file.name.lastIndex <= mark.index }
+        if log?.hasCopiedSnapshot == false { log?.uncopied.removeAll { $0.file.name.lastIndex <= mark.index } }
         add(logs: files.suffix(2))
         hasSnapshot = true
     }
@@ -43,6 +67,7 @@ struct BackupCoverage {
     /// - Parameter keepsCopies: whether the earlier states are restored from copies, which the loss does not touch.
     mutating func lost(keepsCopies: Bool) {
         hasSnapshot = false
+        log?.hasCopiedSnapshot = false
         if !keepsCopies { reached = nil }
     }
 
@@ -54,12 +79,19 @@ struct BackupCoverage {
             reached = completeAt
             return reached
         }
+        while let first = log?.uncopied.first, isCopied(first.file.name) {
+            log?.copiedAt = first.time
+            log?.uncopied.removeFirst()
+        }
+        if let log, log.hasCopiedSnapshot {
+            if log.copiedAt > 0 { reached = log.copiedAt }
+            return reached
+        }
         let copied: ArraySlice<Part> = parts.prefix { isCopied($0.file.name) }
-        if copied.contains(where: \.file.name.isSnapshot), let last = copied.last { reached = last.time }
+        if copied.contains(where: \.file.name.isSnapshot), let last = copied.last {
+            reached = last.time
+            log?.hasCopiedSnapshot = true
+        }
         return reached
     }
-}
-
-extension BackupFileName {
-    var isSnapshot: Bool { if case .snapshot = self { true } else { false } }
 }

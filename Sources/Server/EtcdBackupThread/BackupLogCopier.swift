@@ -25,6 +25,8 @@ struct BackupLogCopier {
     private var incompleteCalls = 0
     /// The last time at which nothing had changed since the last mark; nil if that time has a mark.
     private var unwritten: BackupMark?
+    /// When a copy first left something in the current file.
+    private var filledAt: Int64?
 
     /// - Parameters:
     ///   - position: where the log of the backup continues.
@@ -38,10 +40,13 @@ struct BackupLogCopier {
     /// Copies the entries that the member had applied before the call, and then its mark. All of them are durable afterwards.
     /// - Parameters:
     ///   - isLast: whether the member stops. The time is then marked even if nothing has changed.
+    ///   - uploadDelay: for a bucket: after this time a file is finished, even if it has only a mark, or only entries.
     ///   - finished: gets the files that are complete.
     /// - Returns: whether the backup has everything that was committed.
     /// - Throws: `BackupGap` if the WAL lacks the next entry.
-    mutating func copy(upTo position: MemberPosition, isLast: Bool, finished: inout [BackupFile]) throws -> Bool {
+    mutating func copy(upTo position: MemberPosition, isLast: Bool, uploadDelay: Duration? = nil, finished: inout [BackupFile]) throws
+        -> Bool
+    {
         let mark = position.mark
         // A restore has to know at once, so that it prefers the files of other members.
         if position.isCorrupt, !log.position.isCorrupt { finished.append(try finishFile(isCorrupt: true)) }
@@ -70,7 +75,10 @@ struct BackupLogCopier {
             return false
         }
         incompleteCalls = 0
-        if log.isDue(at: mark.time) { finished.append(try finishFile()) }
+        filledAt = log.hasEntries || log.hasMarks ? filledAt ?? mark.time : nil
+        // The clock may have been set back.
+        let isAwaited: Bool = if let uploadDelay, let filledAt { abs(mark.time - filledAt) >= uploadDelay.wholeNanoseconds } else { false }
+        if isAwaited || log.isDue(at: mark.time) { finished.append(try finishFile()) }
         return position.isCurrent
     }
 
@@ -91,6 +99,7 @@ struct BackupLogCopier {
     /// Completes the current file and begins the next one.
     mutating func finishFile(isCorrupt: Bool = false) throws -> BackupFile {
         let file = try log.finish()
+        filledAt = nil
         var position = log.position
         if isCorrupt { position.isCorrupt = true }
         log = try directory.beginLog(after: position)

@@ -6,7 +6,7 @@ import Synchronization
 /// Updated by the thread for backups, and read for the `/metrics` page.
 package final class BackupMeter: Sendable {
     enum Work: String, CaseIterable {
-        case log, snapshot, command
+        case log, snapshot, command, upload
     }
 
     package struct Measurements: Sendable {

@@ -101,6 +101,12 @@ struct BackupPlanner {
     /// Lets `open` be tried again soon, which was too early.
     mutating func postponed(now: Instant) { openDue = now + Self.postponement }
 
+    /// Lets the snapshot wait for a second, because the spool still has the last one.
+    mutating func snapshotPostponed(now: Instant) { snapshotDue = now + Self.logInterval }
+
+    /// Shortens the pause after `failed`, so that a write is in the bucket soon after it answers again.
+    mutating func bucketFailed(now: Instant) { openDue = min(openDue, now + .seconds(3)) }
+
     /// Ends all pauses, because the cause of the failures is gone.
     mutating func repaired() { self = BackupPlanner(snapshotInterval: snapshotInterval) }
 

@@ -5,6 +5,7 @@ package import EtcdBackup
 import EtcdBase
 package import EtcdFileIO
 import EtcdGoCompatibility
+package import EtcdS3
 package import EtcdServerConfiguration
 package import EtcdServerLog
 import EtcdThreads
@@ -14,10 +15,16 @@ import Synchronization
 /// Where the backups are written.
 package struct BackupDisk: Sendable {
     let fileSystem: any FileSystem
+    /// With a bucket, the spool.
+    let directory: String
+    let bucket: S3Store?
     /// Throws unless so many more bytes leave enough space for the member.
     let checkSpace: @Sendable (UInt64) throws -> Void
 
-    package init(_ fileSystem: any FileSystem, checkSpace: @escaping @Sendable (UInt64) throws -> Void) {
+    package init(
+        _ fileSystem: any FileSystem, directory: String, bucket: S3Store?, checkSpace: @escaping @Sendable (UInt64) throws -> Void
+    ) {
+        (self.directory, self.bucket) = (directory, bucket)
         self.fileSystem = fileSystem
         self.checkSpace = checkSpace
     }
@@ -26,7 +33,7 @@ package struct BackupDisk: Sendable {
 package final class BackupThread: Sendable {
     /// The longest time that a stopping member waits for the last part of its backup.
     private static let stopTimeout = Duration.seconds(5)
-    /// The part of `stopTimeout` that `--backup-command` leaves, so that the files which it has not copied can be logged.
+    /// The part of `stopTimeout` that `--backup-command` and uploads leave, so that the files which are left can be logged.
     private static let commandMargin = Duration.milliseconds(250)
     /// The threads sleep at most this long before they look at each other's state. A semaphore would wait for a time of the wall clock,
     /// and so for as long as the clock is set back.
@@ -38,6 +45,7 @@ package final class BackupThread: Sendable {
     private let hasEnded = Atomic(false)
     private let command = BackupCommandProcess()
     private let requests: MemberRequests
+    private let bucket: BucketThreads?
 
     /// - Parameter requests: what `member` uses to reach the member's event loop.
     package init(
@@ -45,12 +53,19 @@ package final class BackupThread: Sendable {
         _ disk: BackupDisk, _ logger: ServerLogger
     ) {
         self.requests = requests
+        bucket = disk.bucket.map { [meter] store in
+            let uploader: BucketUploader = BucketUploader(
+                store, spool: disk.directory, in: disk.fileSystem, key: key, of: member.source,
+                snapshotsKept: Int(clamping: configuration.snapshotsKept))
+            return BucketThreads(uploader, store, logger, meter)
+        }
         startThread(named: "etcd-backup", stackBytes: 1 << 20) { [self] in
             lowerThreadPriority()
-            let work = BackupWork(member, configuration, key, disk, command, logger, meter)
+            let work = BackupWork(member, configuration, key, disk, bucket?.uploader, command, logger, meter)
             while true {
                 if let deadline = commandDeadline.withLock({ $0 }) {
                     work.finish(by: deadline)
+                    bucket?.finish(by: deadline)
                     return hasEnded.store(true, ordering: .releasing)
                 }
                 let pause = work.step()
@@ -68,14 +83,20 @@ package final class BackupThread: Sendable {
         endCommand()
     }
 
-    /// Ends the running command. Otherwise it would go on after the end of this process.
-    package func endCommand() { command.end() }
+    /// Ends the running command, which would go on after the end of this process, and the uploads.
+    package func endCommand() {
+        command.end()
+        bucket?.end()
+    }
 }
 
 /// Carries out the steps that `BackupPlanner` chooses. Confined to the thread for backups.
 private final class BackupWork {
     private var planner: BackupPlanner
     private let directory: BackupDirectory
+    private let bucket: BucketUploader?
+    /// The directory or the bucket, for the log.
+    private let destination: LogField
     private let writer: BackupWriter
     private var commands: BackupCommandRunner?
     private let disk: BackupDisk
@@ -83,18 +104,21 @@ private final class BackupWork {
     private let meter: BackupMeter
     /// The kinds of work that failed and have not succeeded since. Only the first failure is logged.
     private var failing: Set<BackupMeter.Work> = [] {
-        didSet { meter.record { $0.failing = $0.failing.intersection([.command]).union(failing) } }
+        didSet { meter.record { $0.failing = $0.failing.intersection([.command, .upload]).union(failing) } }
     }
+    /// When the newest full snapshot was taken, in nanoseconds since 1970; 0 if there is none. A bucket may not have it yet.
+    private var snapshotTime: Int64 = 0
     private var snapshotBegun = Instant(nanoseconds: 0)
 
     init(
         _ member: BackedUpMember, _ configuration: BackupConfiguration, _ key: BackupKey?, _ disk: BackupDisk,
-        _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
+        _ bucket: BucketUploader?, _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
     ) {
         let fileSystem = disk.fileSystem
         planner = BackupPlanner(snapshotInterval: configuration.interval.duration)
-        directory = BackupDirectory(configuration.directory, fileSystem: fileSystem, key: key)
-        writer = BackupWriter(member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept))
+        directory = BackupDirectory(disk.directory, fileSystem: fileSystem, key: key)
+        (self.bucket, destination) = (bucket, .string("backup-dir", disk.bucket?.url ?? disk.directory))
+        writer = BackupWriter(member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept), bucket: bucket)
         commands = configuration.command.map {
             BackupCommandRunner(
                 $0, directory: configuration.directory, member: member.source.memberID, in: fileSystem, command, logger, meter)
@@ -132,26 +156,27 @@ private final class BackupWork {
             if !unrelated.isEmpty {
                 logger.warn(
                     "this cluster continues none of the earlier backups, which are kept; if it has lost its data, restore one of them",
-                    [.string("backup-dir", directory.path), .string("histories", unrelated.joined(separator: ","))])
+                    [destination, .string("histories", unrelated.joined(separator: ","))])
             }
             // The directory can have files that were finished before a restart, and for which the command has not run yet.
             let needed: [BackupFile] = writer.coverage.parts.map(\.file)
             if try commands?.resume(directory.files(), needed: needed, foreign: writer.foreignFiles) == false, snapshot != nil {
-                logger.info("the backup command is new, so a full backup follows", [.string("backup-dir", directory.path)])
+                logger.info("the backup command is new, so a full backup follows", [destination])
                 snapshot = nil
             }
             if snapshot == nil { writer.coverage.lost(keepsCopies: commands != nil) }
             let age = snapshot.map { Duration.nanoseconds(Self.unixTime - $0.time) }
-            meter.record { $0.snapshotAt = Double(snapshot?.time ?? 0) / 1e9 }
+            snapshotTime = snapshot?.time ?? 0
             planner.opened(now: HostClock.now(), snapshotAge: age)
         case .copyLog:
             try disk.checkSpace(0)
             let time = try writer.copyLog()
-            if let time { meter.record { $0.completeAt = Double(time) / 1e9 } }
+            if let time, bucket == nil { meter.record { $0.completeAt = Double(time) / 1e9 } }
             planner.logCopied(now: HostClock.now(), isComplete: time != nil)
-            if failing.remove(.log) != nil { logger.info("backups continue", [.string("backup-dir", directory.path)]) }
+            if failing.remove(.log) != nil { logger.info("backups continue", [destination]) }
             if planner.isCheckDue(now: begun) { try checkFiles() }
         case .beginSnapshot:
+            if bucket?.hasSnapshot == true { return planner.snapshotPostponed(now: begun) }
             snapshotBegun = begun
             try writer.beginSnapshot(checkSpace: disk.checkSpace)
             planner.snapshotBegun(now: HostClock.now())
@@ -161,11 +186,11 @@ private final class BackupWork {
             }
             planner.snapshotFinished(now: HostClock.now())
             failing.remove(.snapshot)
-            meter.record { $0.snapshotAt = Double(mark.time) / 1e9 }
+            snapshotTime = mark.time
             logger.info(
                 "saved full backup",
                 [
-                    .string("backup-dir", directory.path), .uint("index", mark.index), .int("revision", mark.revision),
+                    destination, .uint("index", mark.index), .int("revision", mark.revision),
                     .uint("size-bytes", sizeBytes), .duration("took", HostClock.now() - snapshotBegun),
                 ])
         }
@@ -176,15 +201,21 @@ private final class BackupWork {
         planner.filesChecked(now: HostClock.now(), hasLoss: lost != nil)
         guard let lost else { return }
         writer.coverage.lost(keepsCopies: commands != nil)
-        meter.record { $0.snapshotAt = 0 }
+        snapshotTime = 0
         logger.warn(
             "a file of the backup was removed or changed; a full backup follows",
-            [.string("backup-dir", directory.path), .string("file", lost.name.description)])
+            [destination, .string("file", lost.name.description)])
     }
 
     private func measureAge() {
-        let time: Int64? = writer.coverage.newest(isCopied: commands?.record.has)
-        meter.record { $0.restorableAt = time.map { Double($0) / 1e9 } }
+        let time: Int64? = writer.coverage.newest(isCopied: bucket?.isUploaded ?? commands?.record.has)
+        // No figure counts what is only in the spool.
+        let isSnapshotWaiting: Bool = snapshotTime > 0 && bucket?.hasSnapshot == true
+        meter.record { measurements in
+            measurements.restorableAt = time.map { Double($0) / 1e9 }
+            if bucket != nil, let seconds = measurements.restorableAt { measurements.completeAt = seconds }
+            if !isSnapshotWaiting { measurements.snapshotAt = Double(snapshotTime) / 1e9 }
+        }
     }
 
     private static var unixTime: Int64 { Int64(Date().timeIntervalSince1970 * 1e9) }
@@ -192,16 +223,18 @@ private final class BackupWork {
     private func failed(_ step: BackupPlanner.Step, _ error: any Error) {
         if error is BackupPostponed { return planner.postponed(now: HostClock.now()) }
         planner.failed(step, now: HostClock.now())
+        let isOfBucket: Bool = if case .bucket? = error as? BackupError { true } else { false }
+        if isOfBucket { planner.bucketFailed(now: HostClock.now()) }
         writer.abandonSnapshot()
         if let gap = error as? BackupGap {
             if gap.followsRepair { planner.repaired() }
             return logger.warn(
-                "the log cannot continue the backup; a full backup follows", [.string("backup-dir", directory.path), .error(error)])
+                "the log cannot continue the backup; a full backup follows", [destination, .error(error)])
         }
         let work: BackupMeter.Work = step == .open || step == .copyLog ? .log : .snapshot
-        meter.record { $0.failures[work, default: 0] += 1 }
+        meter.record { $0.failures[isOfBucket ? .upload : work, default: 0] += 1 }
         guard failing.insert(work).inserted else { return }
-        logger.warn("the backup failed and will be tried again", [.string("backup-dir", directory.path), .error(error)])
+        logger.warn("the backup failed and will be tried again", [destination, .error(error)])
     }
 
     private func reportFiles() {
@@ -210,7 +243,7 @@ private final class BackupWork {
             logger.warn("an unfinished file of the backup cannot be read, and stays as it is", [.error(error)])
         }
         for name in removed {
-            logger.info("removed an old file of the backup", [.string("backup-dir", directory.path), .string("file", name)])
+            logger.info("removed an old file of the backup", [destination, .string("file", name)])
         }
         for file in finished {
             let work: BackupMeter.Work = file.name.isSnapshot ? .snapshot : .log

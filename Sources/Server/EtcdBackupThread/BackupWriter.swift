@@ -56,13 +56,19 @@ package struct BackupInterruption: Error, CustomStringConvertible {
     static let tooSlow = BackupInterruption(description: "copying the database took so long that its file kept growing")
 }
 
-/// The member cannot tell yet to which history it belongs, because it has no contact with a majority.
+/// The member cannot tell yet to which history it belongs, because it has no contact with a majority, or the bucket lacks its last logs.
 struct BackupPostponed: Error {}
 
 /// Confined to the thread for backups. After an error, call `open` again.
 final class BackupWriter {
+    /// A write waits a second for its copy, this long in the spool, and then for its upload. Each file costs a request. While the bucket
+    /// is behind, the files are as long as in a directory.
+    private static let uploadDelays: (usual: Duration, behind: Duration) = (.milliseconds(4500), BackupLogWriter.ageMax)
+
     private let member: BackedUpMember
+    /// With a bucket, the spool.
     private let directory: BackupDirectory
+    private let bucket: BucketUploader?
     private let fileSystem: any FileSystem
     /// The number of full snapshots to keep; 0 keeps all.
     private let snapshotsKept: Int
@@ -76,14 +82,21 @@ final class BackupWriter {
     private var hasGap = false
     /// The history of the log that this process has written. A new chain after a gap belongs to it, too.
     private var lineage: BackupLineage?
-    var coverage: BackupCoverage = BackupCoverage()
+    /// Whether a new chain waits for a majority. The catalog is not read again before that.
+    private var awaitsMajority: Bool = false
+    var coverage: BackupCoverage
     private var finished: [BackupFile] = []
     private var removed: [String] = []
     private var unreadable: [BackupError] = []
     /// The histories beside which this member has begun one that continues none, as after the loss of its volume.
     var unrelatedHistories: [String] = []
 
-    init(_ member: BackedUpMember, _ directory: BackupDirectory, in fileSystem: any FileSystem, snapshotsKept: Int) {
+    init(
+        _ member: BackedUpMember, _ directory: BackupDirectory, in fileSystem: any FileSystem, snapshotsKept: Int,
+        bucket: BucketUploader? = nil
+    ) {
+        self.bucket = bucket
+        coverage = BackupCoverage(logsOvertakeSnapshots: bucket != nil)
         self.member = member
         self.directory = directory
         self.fileSystem = fileSystem
@@ -96,16 +109,26 @@ final class BackupWriter {
     func open() throws -> BackupMark? {
         log = nil
         snapshot = nil
+        if bucket?.hasLogs == true || awaitsMajority && (member.history() == nil || member.position()?.isCurrent != true) {
+            throw BackupPostponed()
+        }
         try directory.create()
         // A clean-up may have removed the file of the lock.
         if let path = lock?.path, try directory.sizeBytes(at: path) == nil { lock.take()?.close() }
-        if lock == nil { lock = try directory.lock(member.source) }
-        let interrupted = try directory.completeInterruptedFiles(of: member.source)
-        finished += interrupted.finished
-        unreadable += interrupted.unreadable
-        let continued: BackupPosition? = try continuation()
-        let position = try continued ?? newChain()
-        coverage.begin(with: try continued.map(newestParts) ?? [])
+        if lock == nil { lock = try bucket == nil ? directory.lock(member.source) : lockSpool() }
+        try completeInterruptedFiles()
+        let backup: BackupDirectory = bucket?.view() ?? directory
+        let (position, parts, catalog): (BackupPosition, [BackupCoverage.Part], BackupCatalog?) = try backup.answering {
+            let catalog: BackupCatalog? = hasGap && lineage != nil ? nil : try backup.catalog()
+            guard let catalog, let position = continuation(in: backup, catalog) else {
+                return (try newChain(in: backup, catalog), [], catalog)
+            }
+            let chain: BackupChain? = catalog.chains.first { $0.end.chain == position.chain }
+            let files: [(file: BackupFile, time: Int64)] = chain.map { backup.newestFiles(of: $0, catalog) } ?? []
+            return (position, files.map { BackupCoverage.Part(file: $0.file, time: $0.time) }, catalog)
+        }
+        bucket?.continues(chain: position.chain, unindexed: catalog?.unindexed)
+        coverage.begin(with: parts)
         lineage = position.lineage
         log = try BackupLogCopier(directory, after: position, wal: member.walDirectory, in: fileSystem)
         hasGap = false
@@ -113,10 +136,34 @@ final class BackupWriter {
         return coverage.hasSnapshot ? position.snapshot?.mark : nil
     }
 
-    private func newestParts(_ position: BackupPosition) throws -> [BackupCoverage.Part] {
-        let catalog: BackupCatalog = try directory.catalog()
-        guard let chain = catalog.chains.first(where: { $0.end.chain == position.chain }) else { return [] }
-        return directory.newestFiles(of: chain, catalog).map { BackupCoverage.Part(file: $0.file, time: $0.time) }
+    /// All members ask for the same lock, because each would upload the other's files to its own bucket.
+    private func lockSpool() throws -> any File {
+        do throws(BackupError) {
+            return try directory.lock(BackupSource(clusterID: 0, memberID: 0))
+        } catch {
+            guard case .inUse = error else { throw error }
+            throw BackupInterruption(description: "another member uses \(directory.path); give each its own --backup-spool-dir")
+        }
+    }
+
+    /// - Throws: `BackupPostponed` if the bucket lacks a log, so that it does not show yet where the chain ends.
+    private func completeInterruptedFiles() throws {
+        var sources: Set<BackupSource> = [member.source]
+        // Nobody else writes to a spool, but this member may have had another ID.
+        for file in try bucket == nil ? [] : directory.files() {
+            switch file.name {
+            case .partialLog(_, let id, _, _), .partialSnapshot(_, let id, _):
+                sources.insert(BackupSource(clusterID: member.source.clusterID, memberID: id))
+            case .log, .snapshot: break
+            }
+        }
+        for source in sources {
+            let interrupted: (finished: [BackupFile], unreadable: [BackupError]) = try directory.completeInterruptedFiles(of: source)
+            if bucket == nil { finished += interrupted.finished }
+            unreadable += interrupted.unreadable
+        }
+        try bucket?.add(directory.files().filter(\.name.isFinished))
+        if bucket?.hasLogs == true { throw BackupPostponed() }
     }
 
     /// The files of the histories that this member does not write.
@@ -139,26 +186,31 @@ final class BackupWriter {
         if let path = log?.log.path, try directory.sizeBytes(at: path) == nil {
             throw BackupInterruption(description: "\(path) was removed while the member wrote it")
         }
+        if let bucket { return bucket.lostFile(among: coverage.hasSnapshot ? coverage.parts.map(\.file) : []) }
         guard coverage.hasSnapshot else { return nil }
         return try coverage.parts.map(\.file).first { try !mayBeGone($0.name) && directory.sizeBytes(at: $0.path) != $0.sizeBytes }
     }
 
     private var entries: AppliedEntries { AppliedEntries(fileSystem, walDirectory: member.walDirectory) }
 
-    private func continuation() throws -> BackupPosition? {
-        guard !hasGap, var position = try directory.continuation(of: member.source, entry: entries.entry) else { return nil }
+    private func continuation(in backup: BackupDirectory, _ catalog: BackupCatalog) -> BackupPosition? {
+        guard !hasGap, var position = backup.continuation(of: member.source, in: catalog, entry: entries.entry) else { return nil }
         if let origin = member.history()?.id { position.lineage?.origin = origin }
         return position
     }
 
-    private func newChain() throws -> BackupPosition {
+    private func newChain(in backup: BackupDirectory, _ catalog: BackupCatalog?) throws -> BackupPosition {
         // The histories are read first. If one has entries that the member lacks afterwards, it is not the member's.
-        let histories = lineage == nil ? directory.histories(in: try directory.catalog()) : []
+        let histories = lineage == nil ? catalog.map(backup.histories) ?? [] : []
+        try backup.requireAnswers()
+        awaitsMajority = lineage == nil
         guard let note = member.history(), let current = member.position(), current.isCurrent || lineage != nil else {
             throw BackupPostponed()
         }
+        awaitsMajority = false
         var position = BackupPosition.newChain(member.source, term: current.term, mark: current.mark)
-        let chosen = lineage ?? directory.lineage(at: position, note: note, among: histories, entry: entries.entry)
+        let chosen = lineage ?? backup.lineage(at: position, note: note, among: histories, entry: entries.entry)
+        try backup.requireAnswers()
         if chosen.isUnrelated(to: histories) { unrelatedHistories = histories.filter { !$0.snapshots.isEmpty }.map(\.name) }
         position.lineage = chosen.anchored(after: entries.recent(upTo: position.index))
         return position
@@ -169,11 +221,12 @@ final class BackupWriter {
     /// - Returns: the time up to which the backup is complete; nil if it may lack changes, which a later call will find.
     /// - Throws: `BackupGap` if the WAL lacks the next entry, or the member was repaired. `open` then begins a new log.
     func copyLog(isLast: Bool = false) throws -> Int64? {
-        guard var copier = log.take() else { return nil }
+        guard bucket?.isFull != true, var copier = log.take() else { return nil }
         guard let position = member.position() else { throw BackupInterruption.memberStopped }
         do {
             let known: Int = finished.count
-            let isComplete = try copier.copy(upTo: position, isLast: isLast, finished: &finished)
+            let delay: Duration? = bucket.map { $0.hasLogs ? Self.uploadDelays.behind : Self.uploadDelays.usual }
+            let isComplete = try copier.copy(upTo: position, isLast: isLast, uploadDelay: delay, finished: &finished)
             coverage.add(logs: finished.dropFirst(known))
             if isComplete { coverage.completed(at: position.mark.time, isInFinishedFiles: !copier.log.hasEntries) }
             lastTime = max(lastTime, position.mark.time)
@@ -240,7 +293,7 @@ final class BackupWriter {
         finished += files
         coverage.published(files, at: result.0)
         log = copied
-        if snapshotsKept > 0 {
+        if snapshotsKept > 0, bucket == nil {
             _ = try directory.prune(keeping: snapshotsKept, of: member.source, chain: copied.log.position.chain) {
                 removed.append($0.name.description)
             }
@@ -249,9 +302,10 @@ final class BackupWriter {
     }
 
     /// The files that were finished since the last call, the names of those that were removed, and the reasons why unfinished ones could
-    /// not be read.
+    /// not be read. A bucket's uploads begin here.
     func takeChanges() -> (finished: [BackupFile], removed: [String], unreadable: [BackupError]) {
         defer { (finished, removed, unreadable) = ([], [], []) }
+        bucket?.add(finished)
         return (finished, removed, unreadable)
     }
 }

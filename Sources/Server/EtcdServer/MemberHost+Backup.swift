@@ -9,7 +9,9 @@ import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
 import EtcdReplica
+import EtcdS3
 import EtcdServerConfiguration
+import EtcdThreads
 import FoundationEssentials
 import NIOCore
 
@@ -38,8 +40,14 @@ extension MemberHost {
             readDatabase: { requests.response { bound.value.databaseReader() } },
             history: { requests.response { bound.value.settledHistory() } })
         let reserve = DiskReserve(
-            directory: settings.directory, memberDirectories: [configuration.dataDirectory, configuration.effectiveWALDirectory])
-        let disk = BackupDisk(ReservingFileSystem(POSIXFileSystem(), reserve: reserve)) { try reserve.check($0) }
+            directory: configuration.localBackupDirectory,
+            memberDirectories: [configuration.dataDirectory, configuration.effectiveWALDirectory])
+        let bucket: S3Store? = settings.bucket.map {
+            S3Store($0, environment: ProcessEnvironment.variables, usesInstanceRole: settings.usesInstanceRole)
+        }
+        let disk = BackupDisk(ReservingFileSystem(POSIXFileSystem(), reserve: reserve), directory: reserve.directory, bucket: bucket) {
+            try reserve.check($0)
+        }
         backup = BackupThread(member, requests, settings, key, disk, logger)
     }
 

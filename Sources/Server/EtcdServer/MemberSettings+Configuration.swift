@@ -1,6 +1,7 @@
 // The member's settings, as the flags say.
 
 import EtcdAdmission
+import EtcdBackup
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
@@ -65,7 +66,9 @@ extension Circumstances {
         }
         (paths.data, paths.wal) = (absolute(configuration.dataDirectory), absolute(configuration.walDirectory))
         paths.database = absolute(configuration.layout.database)
-        (paths.backup, paths.backupKey) = (absolute(configuration.backup.directory), absolute(configuration.backup.keyFile))
+        let backup: BackupConfiguration = configuration.backup
+        (paths.backup, paths.backupKey) = (backup.bucket?.description ?? absolute(backup.directory), absolute(backup.keyFile))
+        paths.usesInstanceRole = backup.usesInstanceRole
         paths.process = "/proc/\(ProcessInfo.processInfo.processIdentifier)"
         isReadReplica = configuration.cluster.isReadReplica
     }

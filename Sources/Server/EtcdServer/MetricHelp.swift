@@ -11,7 +11,7 @@ enum MetricHelp {
             "The age of the newest state that can be restored: from the copies of --backup-command, if it is set. +Inf if there is none.",
         "etcd_backup_command_waiting_files": "The number of finished backup files for which --backup-command has not succeeded yet.",
         "etcd_backup_failing": "1 while the last attempt to write the backup, or to run --backup-command, has failed.",
-        "etcd_backup_failures_total": "Total number of failed attempts to write a backup, or to run --backup-command.",
+        "etcd_backup_failures_total": "Total number of failed attempts to write or upload a backup, or to run --backup-command.",
         "etcd_backup_has_full_snapshot": "1 if the backup has a full snapshot that its log continues. Without one, no restore is possible.",
         "etcd_backup_lag_seconds": "The time since the backup last had everything that this member had applied.",
         "etcd_backup_last_snapshot_timestamp_seconds": "The unix time of the newest full snapshot in the backup. 0 if there is none.",

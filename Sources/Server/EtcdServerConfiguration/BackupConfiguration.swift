@@ -1,9 +1,14 @@
 // The settings of backups that the member writes by itself.
 
+package import EtcdBackup
+import EtcdFileIO
 package import EtcdGoCompatibility
 
 package struct BackupConfiguration: Sendable, Equatable {
-    /// The directory for the backups. If empty, the member writes none.
+    /// In the data directory. The dot keeps it from counting as the member's data.
+    package static let spoolName: String = ".backup-spool"
+
+    /// The directory for the backups, or the URL of a bucket. If empty, the member writes none.
     package var directory = ""
     /// The time between two full snapshots. A restore replays the log since the last snapshot, which takes minutes for a day's log.
     /// More snapshots would make restores faster, but a snapshot of a large database writes more than the log of a day.
@@ -15,8 +20,14 @@ package struct BackupConfiguration: Sendable, Equatable {
     package var commandText = ""
     /// The file with the key that encrypts the backups. If empty, they are not encrypted.
     package var keyFile = ""
+    /// Where the files wait for their upload to a bucket. If empty, see `ServerConfiguration.localBackupDirectory`.
+    package var spoolDirectory: String = ""
+    /// Whether the machine's metadata service may be asked for credentials.
+    package var usesInstanceRole: Bool = false
 
     package var isEnabled: Bool { !directory.isEmpty }
+    /// Nil for a directory.
+    package var bucket: BucketURL? { try? BucketURL(directory) }
 
     /// The program to run for each finished file; nil if there is none.
     package var command: BackupCommand? { try? BackupCommand(parsing: commandText) }
@@ -24,10 +35,13 @@ package struct BackupConfiguration: Sendable, Equatable {
     /// Why `directory` may not be what its user means; nil if it looks like a path. It is not refused, because it may have backups.
     /// The text leaves the value out, which can have a password.
     package var doubtAboutDirectory: String? {
+        if BucketURL.isURL(directory) { return nil }
         let first: Substring = directory.prefix { $0 != "/" }
         let cause: String
         if first.hasPrefix("~") || first.hasPrefix("$") {
             cause = "begins with \(first.prefix(1)), which only a shell expands"
+        } else if first.lowercased() == "s3:" {
+            cause = "lacks a slash of s3://"
         } else if first.contains(":") {
             cause = "looks like the name of a remote, which only --backup-command can reach"
         } else {
@@ -45,17 +59,27 @@ package struct BackupConfiguration: Sendable, Equatable {
                     + "write a unit, as in 24h")
         }
         if !commandText.isEmpty { _ = try BackupCommand(parsing: commandText) }
-        // A URL would become a local directory with a name such as `s3:`. The error leaves out the rest, which can have a password.
-        let scheme = directory.prefix { $0 != ":" && $0 != "/" }
-        if !scheme.isEmpty, directory.dropFirst(scheme.count).hasPrefix("://") {
-            throw ConfigurationError(
-                "--backup-to must be a directory, not a URL (\(scheme)://). To reach a bucket, name a local directory and add "
-                    + "--backup-command='rclone copyto %p remote:etcd/%f'")
+        do throws(BucketURL.Problem) { _ = try BucketURL(directory) } catch { throw ConfigurationError("--backup-to \(error.text)") }
+        if bucket != nil, !commandText.isEmpty {
+            throw ConfigurationError("--backup-command needs a directory in --backup-to: the member uploads to a bucket by itself")
+        }
+        for (flag, isSet) in [("--backup-spool-dir", !spoolDirectory.isEmpty), ("--backup-instance-role", usesInstanceRole)] {
+            if isSet, bucket == nil { throw ConfigurationError("\(flag) requires --backup-to=s3://BUCKET/PREFIX") }
         }
         if isEnabled { return }
         for (flag, text) in [("--backup-command", commandText), ("--backup-key-file", keyFile)] where !text.isEmpty {
             throw ConfigurationError("\(flag) requires --backup-to")
         }
+    }
+}
+
+extension ServerConfiguration {
+    /// Where the member writes the files of its backup.
+    package var localBackupDirectory: String {
+        guard backup.bucket != nil else { return backup.directory }
+        // The member empties its spool, so that must never be a directory with backups.
+        return backup.spoolDirectory.isEmpty
+            ? join(dataDirectory, BackupConfiguration.spoolName) : join(backup.spoolDirectory, "backup-spool")
     }
 }
 
@@ -123,7 +147,8 @@ extension FlagTable {
             "backup-to",
             .string(\.backup.directory),
             .backup,
-            "Directory for continuous backups: full snapshots, and every change in between. Go's etcd has no --backup-… flags."
+            "Directory, or s3://BUCKET/PREFIX, for continuous backups: full snapshots, and every change in between. "
+                + "Go's etcd has no --backup-… flags."
         ),
         .init("backup-every", .duration(\.backup.interval), .backup, "Time between two full snapshots."),
         .init(
@@ -143,6 +168,18 @@ extension FlagTable {
             .string(\.backup.keyFile),
             .backup,
             "File with the key that encrypts the backups."
+        ),
+        .init(
+            "backup-spool-dir",
+            .string(\.backup.spoolDirectory),
+            .backup,
+            "Directory of this member in which files wait for their upload to a bucket (default: the data directory)."
+        ),
+        .init(
+            "backup-instance-role",
+            .bool(\.backup.usesInstanceRole),
+            .backup,
+            "Ask the machine's metadata service for the bucket's credentials, if AWS's variables and files have none."
         ),
     ]
 }

@@ -1,6 +1,7 @@
 // Reads all settings in etcd's order: flags; then either a configuration file alone or the environment; then the checks; then
 // the addresses derived from the name and the host. Collects the lines that etcd logs meanwhile.
 import EtcdAdmission
+import EtcdBackup
 import EtcdBase
 import EtcdGoCompatibility
 import EtcdServerLog
@@ -384,7 +385,12 @@ struct ConfigurationReader {
     // MARK: Log lines
 
     private mutating func logRunning() {
-        log(.info, "Running: ", [.strings("args", arguments)])
+        // A URL that is refused may have the keys of a bucket.
+        let url: String = configuration.backup.directory
+        let isRefused: Bool = BucketURL.isURL(url) && configuration.backup.bucket == nil
+        log(
+            .info, "Running: ", [.strings("args", arguments.map { isRefused && $0.hasSuffix(url) ? $0.dropLast(url.count) + "xxxxx" : $0 })]
+        )
     }
 
     private mutating func logIgnored(_ name: String) {

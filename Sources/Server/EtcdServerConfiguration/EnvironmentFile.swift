@@ -1,9 +1,11 @@
-// Reads the `ETCD_` variables of a file that systemd's `EnvironmentFile=` or a shell gives to a member.
+// Reads the `ETCD_` and `AWS_` variables of a file that systemd's `EnvironmentFile=` or a shell gives to a member.
 
 package struct EnvironmentFile: Sendable, Equatable {
     private static let prefix: String = "ETCD_"
 
     package private(set) var variables: [String: String] = [:]
+    /// For a bucket. Those that only a shell can work out are left to the environment of the command.
+    package private(set) var bucketVariables: [String: String] = [:]
 
     /// Nil if the file is none of this kind: it neither begins with an assignment, nor has only comments that name variables.
     package init?(_ content: [UInt8]) throws(ConfigurationError) {
@@ -22,6 +24,8 @@ package struct EnvironmentFile: Sendable, Equatable {
                     throw ConfigurationError("line \(line): only a shell knows the value of \(name); write it out in a copy of this file")
                 }
                 variables[name] = value
+            } else if name.hasPrefix("AWS_"), !isExpanded {
+                bucketVariables[name] = value
             }
             Self.skipComments(&rest)
         }

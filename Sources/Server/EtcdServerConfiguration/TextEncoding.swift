@@ -1,8 +1,11 @@
 // Converts a text file, as editors and shells save it, to UTF-8 without byte order marks.
 
-enum TextEncoding {
+package enum TextEncoding {
     private static let mark: [UInt8] = [0xef, 0xbb, 0xbf]
     private static let newline = UInt8(ascii: "\n")
+
+    /// - Returns: nil if the content is no text.
+    package static func text(_ content: [UInt8]) -> String? { (try? utf8(content)).map { String(decoding: $0, as: UTF8.self) } }
 
     /// - Parameter content: UTF-8, or UTF-16 with a byte order mark, which Windows PowerShell writes.
     static func utf8(_ content: [UInt8]) throws(YAMLProblem) -> [UInt8] {

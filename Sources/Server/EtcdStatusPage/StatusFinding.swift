@@ -167,7 +167,8 @@ extension StatusPageData {
             guard let problem = report.backupAge.flatMap(BackupAge.problem) else { return nil }
             return StatusFinding(
                 severity: .warning, title: "The backup of \(member.name) is late",
-                text: "\(problem.prefix(1).uppercased())\(problem.dropFirst()). A slow or hanging --backup-command is the usual cause.",
+                text:
+                    "\(problem.prefix(1).uppercased())\(problem.dropFirst()). A slow bucket, or a slow or hanging --backup-command, is the usual cause.",
                 commands: [])
         }
         let loss = report.lacksFullBackup ? "Without a full snapshot, nothing can be restored from it." : "It may lack the newest changes."

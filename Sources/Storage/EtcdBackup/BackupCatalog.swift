@@ -2,12 +2,14 @@
 // file.
 
 import EtcdBase
+import EtcdFileIO
 
 /// A log file with the positions at its beginning and end.
 package struct BackupLogFile: Sendable {
     package var file: BackupFile
     package var start: BackupPosition
-    package var end: BackupPosition
+    /// What the end does not share with `start`. The catalog of a bucket has a hundred thousand files.
+    private var last: (digest: BackupDigest, index: LogIndex, term: Term, mark: BackupMark)
     /// The time of the file's first mark; nil if it has none.
     package var firstTime: Int64?
     /// Whether the file is complete. False if a member is writing the file, or was writing it when the member crashed.
@@ -15,8 +17,32 @@ package struct BackupLogFile: Sendable {
     /// Whether some entries in the file cannot be read. `start` and `end` are known anyway.
     package var isDamaged = false
 
+    init(file: BackupFile, start: BackupPosition, end: BackupPosition, firstTime: Int64? = nil, isFinished: Bool, isDamaged: Bool = false) {
+        (self.file, self.start, self.firstTime, self.isFinished, self.isDamaged) = (file, start, firstTime, isFinished, isDamaged)
+        last = (end.digest, end.index, end.term, end.mark)
+    }
+
+    package var end: BackupPosition {
+        var end: BackupPosition = start
+        (end.digest, end.index, end.term, end.mark) = last
+        return end
+    }
+
     /// The indexes of the entries.
-    var indexes: Range<LogIndex> { start.index + 1..<max(start.index, end.index) + 1 }
+    var indexes: Range<LogIndex> { start.index + 1..<max(start.index, last.index) + 1 }
+
+    /// Orders the files of a chain.
+    fileprivate var rank: (LogIndex, LogIndex, Int64, Int64) { (start.index, last.index, last.mark.time, start.mark.time) }
+
+    /// The same file, with the other one's memory for all digests that are equal.
+    fileprivate func sharing(with other: BackupLogFile?) -> BackupLogFile {
+        guard let other else { return self }
+        var log: BackupLogFile = self
+        if start.chain == other.start.chain { log.start.chain = other.start.chain }
+        if start.digest == other.last.digest { log.start.digest = other.last.digest }
+        if start.snapshot == other.start.snapshot { log.start.snapshot = other.start.snapshot }
+        return log
+    }
 }
 
 /// The consecutive log files of one member, and the full snapshots that they name. Files can be missing.
@@ -92,38 +118,65 @@ package struct BackupCatalog: Sendable {
     package private(set) var damaged: [(file: BackupFile, error: BackupError)] = []
     /// Whether all chains are known to be copies of one Raft log.
     private(set) var isOneHistory = false
+    /// The finished log files of a bucket that no index describes.
+    package private(set) var unindexed: [LogEnds] = []
+    /// The names of a bucket's indexes whose files are all gone.
+    private(set) var obsoleteIndexes: [String] = []
+
+    /// Linux's ENOENT.
+    private static let notFound: Int32 = 2
 
     init(_ directory: BackupDirectory) throws(BackupError) {
         var logs: [BackupDigest: [BackupLogFile]] = [:]
-        for file in try directory.files() {
+        func add(_ log: BackupLogFile) {
+            let shared: BackupLogFile = log.sharing(with: logs[log.start.chain]?.last)
+            logs[log.start.chain, default: []].append(shared)
+        }
+        let rest: [BackupFile]
+        (rest, obsoleteIndexes) = try directory.readIndexes(of: try directory.files(), found: add)
+        directory.bucket?.expect(rest.filter { !$0.name.isSnapshot }.map(\.object), endsOnly: true)
+        for file in rest {
             switch file.name {
             case .snapshot: snapshotFiles[file.name] = file
             case .partialSnapshot: continue
             case .log, .partialLog:
                 do throws(BackupError) {
-                    let log = try directory.summary(of: file)
-                    logs[log.start.chain, default: []].append(log)
+                    add(try summary(of: file, in: directory))
                 } catch {
-                    // Without the key, no encrypted file can be read, so there is no catalog.
-                    if case .missingKey = error { throw error }
                     switch (file.name, error) {
-                    case (.log, _), (.partialLog, .damaged), (.partialLog, .otherKey): damaged.append((file, error))
-                    // The writer has just begun, finished or removed the file, or has crashed before the header was written.
-                    default: break
+                    // Without the key or without an answer, there is no catalog.
+                    case (_, .missingKey), (_, .bucket): throw error
+                    // The writer has just begun or removed the file, or has crashed before the header was written.
+                    case (.partialLog, .incompleteBeginning): break
+                    case (.partialLog, .file(let cause)) where cause.number == Self.notFound: break
+                    default: damaged.append((file, error))
                     }
                 }
             }
         }
         for (file, _) in damaged {
-            if let log = Self.unreadable(file, after: logs.values.joined().map(\.end)) {
+            if let log = Self.unreadable(file, after: logs.values.joined().lazy.map(\.end)) {
                 logs[log.start.chain, default: []].append(log)
             }
         }
-        chains = logs.values.map { chain($0) }.sorted { ($0.lastTime, $0.end.index) < ($1.lastTime, $1.end.index) }
+        for id in Array(logs.keys) { chains.append(chain(logs.removeValue(forKey: id) ?? [])) }
+        chains.sort { ($0.lastTime, $0.end.index) < ($1.lastTime, $1.end.index) }
+    }
+
+    private mutating func summary(of file: BackupFile, in directory: BackupDirectory) throws(BackupError) -> BackupLogFile {
+        if case .partialLog = file.name {
+            let contents = try directory.contents(of: file)
+            return BackupLogFile(
+                file: file, start: contents.start, end: contents.end, firstTime: contents.marks.first?.time, isFinished: false)
+        }
+        let ends: LogEnds = try directory.ends(of: file)
+        let log: BackupLogFile = try BackupLogFile(file, ends)
+        if directory.isBucket { unindexed.append(ends) }
+        return log
     }
 
     /// Describes a file that cannot be read. Its name tells which entries it has, and which file it follows.
-    private static func unreadable(_ file: BackupFile, after ends: [BackupPosition]) -> BackupLogFile? {
+    private static func unreadable(_ file: BackupFile, after ends: some Sequence<BackupPosition>) -> BackupLogFile? {
         guard case .log(let first, let last, let previous, _, _) = file.name, last >= first, last <= LogFormat.indexMax,
             let start = ends.first(where: { $0.index + 1 == first && $0.digest.description == previous })
         else { return nil }
@@ -144,13 +197,10 @@ package struct BackupCatalog: Sendable {
         }
     }
 
-    private func chain(_ files: [BackupLogFile]) -> BackupChain {
-        var chain = BackupChain(
-            files: files.sorted {
-                ($0.start.index, $0.end.index, $0.end.mark.time, $0.start.mark.time)
-                    < ($1.start.index, $1.end.index, $1.end.mark.time, $1.start.mark.time)
-            })
-        let named = Set(files.compactMap(\.start.snapshot)).filter { snapshotFiles[$0.name] != nil }
+    private func chain(_ files: consuming [BackupLogFile]) -> BackupChain {
+        var chain = BackupChain(files: files)
+        chain.files.sort { $0.rank < $1.rank }
+        let named = Set(chain.files.lazy.compactMap(\.start.snapshot)).filter { snapshotFiles[$0.name] != nil }
         chain.snapshots = named.sorted { ($0.mark.index, $0.mark.time) < ($1.mark.index, $1.mark.time) }
         return chain
     }
@@ -214,25 +264,29 @@ package struct BackupCatalog: Sendable {
 extension BackupDirectory {
     package func catalog() throws(BackupError) -> BackupCatalog { try BackupCatalog(self) }
 
-    func summary(of file: BackupFile) throws(BackupError) -> BackupLogFile {
-        if case .partialLog = file.name {
-            let contents = try contents(of: file)
-            return BackupLogFile(
-                file: file, start: contents.start, end: contents.end, firstTime: contents.marks.first?.time, isFinished: false)
-        }
-        var input = try input(file.path, isSealed: file.name.isSealed)
-        guard let start = try BackupLogContents.header(input.head()) else {
+    /// Reads both ends of a finished log file.
+    package func ends(of file: BackupFile) throws(BackupError) -> LogEnds {
+        var input: BackupInput = try input(file)
+        let head: Bytes = try input.head()
+        var reader: LogRecordReader? = LogRecordReader(head)
+        _ = reader?.next()
+        return LogEnds(
+            name: file.name, sizeBytes: file.sizeBytes, head: head.prefix(reader?.offset ?? 0).detached(),
+            tail: try input.tail(LogFormat.endRecordBytes))
+    }
+}
+
+extension BackupLogFile {
+    init(_ file: BackupFile, _ ends: LogEnds) throws(BackupError) {
+        guard let start = BackupLogContents.header(ends.head) else {
             throw .damaged(path: file.path, reason: "it does not begin like a backup's log of version 1 to \(LogFormat.version)")
         }
-        guard let summary = LogEnd(record: try input.tail(LogFormat.endRecordBytes)) else {
-            throw .damaged(path: file.path, reason: "its end is missing")
-        }
+        guard let summary = LogEnd(record: ends.tail) else { throw .damaged(path: file.path, reason: "its end is missing") }
         var end = start
         end.digest = summary.digest
         end.index = summary.index
         end.term = summary.term
         end.mark = summary.mark
-        return BackupLogFile(
-            file: file, start: start, end: end, firstTime: summary.firstTime == 0 ? nil : summary.firstTime, isFinished: true)
+        self.init(file: file, start: start, end: end, firstTime: summary.firstTime == 0 ? nil : summary.firstTime, isFinished: true)
     }
 }

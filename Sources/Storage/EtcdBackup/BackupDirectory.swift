@@ -1,4 +1,5 @@
 // The directory that a member writes backups into. Several members can use the same directory: each writes its own files.
+// A bucket is read and pruned like a directory. Its files are written into a local one, the spool, and uploaded when they are finished.
 //
 // After a start, a writer calls `completeInterruptedFiles` and then `continuation`. If `continuation` returns a position, the
 // writer begins a log file at this position. Otherwise it begins a new chain (`BackupPosition.newChain`, `lineage`) and a full snapshot. After
@@ -8,8 +9,17 @@ import EtcdBase
 package import EtcdFileIO
 
 package struct BackupDirectory: Sendable {
+    /// A writer uploads a file to its bucket each minute, so one that has been silent for this long has stopped, or is cut off.
+    package static let silenceOfStoppedWriter: Duration = .seconds(120)
+
+    private enum Place {
+        case directory(any FileSystem)
+        case bucket(BucketView)
+    }
+
+    /// Or the URL of a bucket.
     package let path: String
-    private let fileSystem: any FileSystem
+    private let place: Place
     let key: BackupKey?
     /// Gets the number of bytes whenever a log file, or a part of a snapshot, has been checked.
     private(set) var didCheck: @Sendable (Int) -> Void = { _ in }
@@ -17,8 +27,27 @@ package struct BackupDirectory: Sendable {
     /// - Parameter key: encrypts new files, and decrypts those whose names end in `.sealed`.
     package init(_ path: String, fileSystem: any FileSystem, key: BackupKey? = nil) {
         self.path = path
-        self.fileSystem = fileSystem
+        place = .directory(fileSystem)
         self.key = key
+    }
+
+    /// A view of a bucket for one operation: after a failed request, all others fail, too. See `requireAnswers`.
+    /// - Parameter awaited: snapshots that count as present, because they are about to be uploaded.
+    package init(_ store: any ObjectStore, key: BackupKey?, awaited: [BackupFile] = []) {
+        (path, place, self.key) = (store.url, .bucket(BucketView(store, awaited: awaited)), key)
+    }
+
+    var bucket: BucketView? { if case .bucket(let view) = place { view } else { nil } }
+    package var isBucket: Bool { bucket != nil }
+
+    /// Throws if a request to the bucket has failed. All that was concluded since then is void, also other errors.
+    package func requireAnswers() throws(BackupError) { try bucket?.requireAnswers() }
+
+    /// Runs `body`, and replaces its result or its error with that of a failed request.
+    package func answering<Value>(_ body: () throws -> Value) throws -> Value {
+        let result: Result<Value, any Error> = Result(catching: body)
+        try requireAnswers()
+        return try result.get()
     }
 
     /// The same directory, which tells `report` how many more bytes of log files were read, or of snapshots checked.
@@ -33,6 +62,7 @@ package struct BackupDirectory: Sendable {
     func path(_ name: BackupFileName) -> String { "\(path)/\(name)" }
 
     private func mapped<R: ~Copyable>(_ body: (any FileSystem) throws(FileError) -> R) throws(BackupError) -> R {
+        guard case .directory(let fileSystem) = place else { preconditionFailure("a bucket's files are written in the spool") }
         do throws(FileError) { return try body(fileSystem) } catch { throw .file(error) }
     }
 
@@ -50,7 +80,9 @@ package struct BackupDirectory: Sendable {
     private static let accessDenied: Int32 = 13
 
     private func sync(_ directory: String, despite numbers: [Int32] = unsupported) throws(BackupError) {
-        do throws(FileError) { try fileSystem.syncDirectory(directory) } catch { if !numbers.contains(error.number) { throw .file(error) } }
+        try mapped { (disk) throws(FileError) in
+            do throws(FileError) { try disk.syncDirectory(directory) } catch { if !numbers.contains(error.number) { throw error } }
+        }
     }
 
     /// Locks the files of a member, so that a member of another cluster with the same identifier neither finishes nor removes them. All
@@ -105,7 +137,7 @@ package struct BackupDirectory: Sendable {
             guard case .partialLog(_, source.memberID, _, _) = file.name else { continue }
             let contents: BackupLogContents
             do throws(BackupError) {
-                contents = try logContents(file.path, isSealed: file.name.isSealed)
+                contents = try logContents(file)
             } catch {
                 switch error {
                 // Without its header, the file cannot have entries.
@@ -153,11 +185,23 @@ package struct BackupDirectory: Sendable {
         else { return [] }
         let unneeded = catalog.unneeded(keeping: max(1, count), of: current, in: history)
         try remove(unneeded, removed: removed)
+        for name in catalog.obsoleteIndexes { try bucket?.remove([name]) }
         return unneeded.map { $0.name.description }
     }
 
     /// - Parameter removed: is called after each removal.
     package func remove(_ files: [BackupFile], removed: (BackupFile) -> Void) throws(BackupError) {
+        if let bucket {
+            var rest: ArraySlice<BackupFile> = files[...]
+            while !rest.isEmpty {
+                // A snapshot must be gone before the logs that name it, or nobody would know its history.
+                let count: Int = max(1, rest.prefix(BucketView.requestsAtOnce).prefix { !$0.name.isSnapshot }.count)
+                try bucket.remove(rest.prefix(count).map(\.name.description))
+                rest.prefix(count).forEach(removed)
+                rest = rest.dropFirst(count)
+            }
+            return
+        }
         for file in files {
             try remove(file)
             removed(file)
@@ -169,7 +213,8 @@ package struct BackupDirectory: Sendable {
 
     /// All files of backups in the directory, in the order of their names. Other files are ignored.
     package func files() throws(BackupError) -> [BackupFile] {
-        try mapped { (disk) throws(FileError) in
+        if let bucket { return try bucket.files() }
+        return try mapped { (disk) throws(FileError) in
             var files: [BackupFile] = []
             for text in try disk.list(path) {
                 guard let name = BackupFileName(text) else { continue }
@@ -193,12 +238,21 @@ package struct BackupDirectory: Sendable {
     func bytes(at path: String) throws(BackupError) -> Bytes { try mapped { (disk) throws(FileError) in try disk.contents(of: path) } }
 
     func input(_ path: String, isSealed: Bool) throws(BackupError) -> BackupInput {
-        try BackupInput(try mapped { (disk) throws(FileError) in try disk.open(path, .read) }, isSealed: isSealed, key: key)
+        let file: any File = try mapped { (disk) throws(FileError) in try disk.open(path, .read) }
+        return try BackupInput(BackupBytes(file), isSealed: isSealed, key: key)
     }
 
-    func logContents(_ path: String, isSealed: Bool) throws(BackupError) -> BackupLogContents {
-        var input = try input(path, isSealed: isSealed)
-        return try BackupLogContents(decoding: try input.rest(), path: path)
+    func input(_ file: BackupFile) throws(BackupError) -> BackupInput {
+        guard let bucket else { return try input(file.path, isSealed: file.name.isSealed) }
+        return try BackupInput(bucket.open(file.object), isSealed: file.name.isSealed, key: key)
+    }
+
+    /// Announces the files that will be read next, in this order. A bucket then gets several requests at once.
+    package func willRead(_ files: [BackupFile]) { bucket?.expect(files.map(\.object), endsOnly: false) }
+
+    private func logContents(_ file: BackupFile) throws(BackupError) -> BackupLogContents {
+        var input = try input(file)
+        return try BackupLogContents(decoding: try input.rest(), path: file.path)
     }
 
     /// Reads and checks a log file.
@@ -208,7 +262,7 @@ package struct BackupDirectory: Sendable {
     package func contents(of file: BackupFile) throws(BackupError) -> BackupLogContents {
         let contents: BackupLogContents
         do throws(BackupError) {
-            contents = try logContents(file.path, isSealed: file.name.isSealed)
+            contents = try logContents(file)
         } catch {
             guard let finished = try finishedFile(of: file) else { throw error }
             return try self.contents(of: finished)
@@ -222,7 +276,7 @@ package struct BackupDirectory: Sendable {
 
     /// - Returns: nil if the file still has its name, or if it was removed.
     private func finishedFile(of file: BackupFile) throws(BackupError) -> BackupFile? {
-        guard case .partialLog(let first, _, let previous, let isSealed) = file.name,
+        guard case .partialLog(let first, _, let previous, let isSealed) = file.name, !isBucket,
             try mapped({ (disk) throws(FileError) in try disk.status(file.path) }) == nil
         else { return nil }
         return try files().last { other in
@@ -233,6 +287,6 @@ package struct BackupDirectory: Sendable {
 
     /// Reads the database in a snapshot, and checks it at the end.
     package func snapshot(_ file: BackupFile) throws(BackupError) -> BackupSnapshotReader {
-        BackupSnapshotReader(try input(file.path, isSealed: file.name.isSealed), path: file.path)
+        BackupSnapshotReader(try input(file), path: file.path)
     }
 }

@@ -5,6 +5,7 @@ package import EtcdFileIO
 
 package enum BackupError: Error, Sendable, Hashable {
     case file(FileError)
+    case bucket(BucketError)
     /// The content of a file is not what was written.
     case damaged(path: String, reason: String)
     /// A file does not have its whole first record, as after a crash of its writer.
@@ -24,6 +25,7 @@ extension BackupError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .file(let error): error.description
+        case .bucket(let error): error.description
         case .damaged(let path, let reason): "\(path) is damaged: \(reason)"
         case .incompleteBeginning(let path): "\(path) is damaged: its beginning is incomplete"
         case .missingEntries(let expected, let found): "the log continues with entry \(found) instead of \(expected)"

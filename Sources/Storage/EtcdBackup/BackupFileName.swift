@@ -56,6 +56,8 @@ package enum BackupFileName: Sendable, Hashable {
         }
     }
 
+    package var isSnapshot: Bool { if case .snapshot = self { true } else { false } }
+
     /// The last entry that the file is known to have, or to follow.
     package var lastIndex: LogIndex {
         switch self {
@@ -87,4 +89,6 @@ package struct BackupFile: Sendable, Hashable {
     package var path: String
     package var name: BackupFileName
     package var sizeBytes: UInt64
+
+    var object: StoredObject { StoredObject(name: name.description, sizeBytes: sizeBytes) }
 }

@@ -54,20 +54,36 @@ struct BackupOutput: Sendable {
     }
 }
 
+/// A file or an object that is open for reading.
+struct BackupBytes {
+    let path: String
+    let sizeBytes: UInt64
+    /// Takes only ranges below `sizeBytes`.
+    let read: (Range<UInt64>) throws(BackupError) -> Bytes
+}
+
+extension BackupBytes {
+    init(_ file: any File) throws(BackupError) {
+        (path, sizeBytes) = (file.path, try mapFileError { () throws(FileError) in try file.size() })
+        read = { (range) throws(BackupError) in
+            Bytes(try mapFileError { () throws(FileError) in try file.read(count: range.count, at: range.lowerBound) })
+        }
+    }
+}
+
 /// Reads a file from its start to its end.
 struct BackupInput {
     private static let pieceBytes: UInt64 = 1 << 20
     /// The number of bytes that are read for the header of a log file. It is larger than any header.
     private static let headBytes: UInt64 = 4 << 10
 
-    private let file: any File
-    private let sizeBytes: UInt64
+    private let file: BackupBytes
+    private var sizeBytes: UInt64 { file.sizeBytes }
     private var cipher: ChunkCipher?
     private var offset: UInt64 = 0
 
-    init(_ file: any File, isSealed: Bool, key: BackupKey?) throws(BackupError) {
+    init(_ file: BackupBytes, isSealed: Bool, key: BackupKey?) throws(BackupError) {
         self.file = file
-        sizeBytes = try mapFileError { () throws(FileError) in try file.size() }
         guard isSealed else { return }
         guard let key else { throw .missingKey(path: file.path) }
         let header = try read(UInt64(SealedFormat.headerBytes), at: 0)
@@ -78,10 +94,7 @@ struct BackupInput {
     }
 
     private func read(_ count: UInt64, at offset: UInt64) throws(BackupError) -> Bytes {
-        Bytes(
-            try mapFileError { () throws(FileError) in
-                try file.read(count: Int(min(count, sizeBytes - min(offset, sizeBytes))), at: offset)
-            })
+        offset < sizeBytes ? try file.read(offset..<offset + min(count, sizeBytes - offset)) : Bytes()
     }
 
     /// Returns the next part of the content; nil at the end.

@@ -130,7 +130,11 @@ extension BackupDirectory {
     /// The files that only this history needs. Snapshots come first, so that an interrupted removal leaves a history that can be named.
     /// - Throws: `inUse` if a member is writing this history.
     package func removableFiles(of history: BackupHistory, _ catalog: BackupCatalog) throws(BackupError) -> [BackupFile] {
-        for chain in history.chains where chain.files.contains(where: { !$0.isFinished }) { try lock(chain.source).close() }
+        if let bucket {
+            if history.chains.flatMap(\.files).contains(where: { bucket.isRecent($0.file.name) }) { throw .inUse(path: path) }
+        } else {
+            for chain in history.chains where chain.files.contains(where: { !$0.isFinished }) { try lock(chain.source).close() }
+        }
         // Equal databases, such as empty ones, are one file.
         let shared = catalog.chains.filter { !history.has($0) }.flatMap(\.snapshots).map(\.name)
         let snapshots = Set(history.snapshots.map(\.name)).subtracting(shared).compactMap { catalog.snapshotFiles[$0] }
@@ -160,6 +164,8 @@ struct ChainComparison {
         guard one.source.clusterID == other.source.clusterID else { return .different }
         let indexes = other.indexes
         for file in one.files.reversed() where file.indexes.overlaps(indexes) {
+            // Otherwise every pair of files would be tried in vain.
+            guard (try? directory.requireAnswers()) != nil else { break }
             for match in other.files.reversed() where match.indexes.overlaps(file.indexes) {
                 let common = file.indexes.clamped(to: match.indexes)
                 guard let own = requests(common, in: file), let others = requests(common, in: match) else { continue }

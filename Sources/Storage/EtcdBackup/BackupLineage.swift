@@ -65,9 +65,13 @@ extension BackupDirectory {
     /// - Parameter entry: returns an entry of the member's log; nil if the log lacks it.
     /// - Returns: nil if the member has to begin a new chain, because its log does not have the last entry of the backup.
     package func continuation(of source: BackupSource, entry: (LogIndex) -> Entry?) throws(BackupError) -> BackupPosition? {
+        continuation(of: source, in: try catalog(), entry: entry)
+    }
+
+    package func continuation(of source: BackupSource, in catalog: BackupCatalog, entry: (LogIndex) -> Entry?) -> BackupPosition? {
         var seen: Set<UInt64> = []
         // Only the last chain of each history can be continued.
-        let chains = try catalog().chains.filter { $0.source == source }.reversed().sorted { $0.end.index > $1.end.index }
+        let chains = catalog.chains.filter { $0.source == source }.reversed().sorted { $0.end.index > $1.end.index }
         for chain in chains where seen.insert(chain.historyID).inserted {
             if let file = chain.lastWithEntries {
                 guard let last = try? contents(of: file.file).entries.last, entry(last.index) == last else { continue }

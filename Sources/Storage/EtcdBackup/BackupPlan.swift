@@ -187,10 +187,12 @@ extension BackupDirectory {
         while true {
             let found = try plan(for: target, catalog, insteadOf: damagedSnapshot)
             var damage: (file: BackupFile, error: BackupError)?
+            willRead(found.logs)
             for file in [found.snapshot] + found.logs where damage == nil {
                 do throws(BackupError) { try check(file) } catch { damage = (file, error) }
             }
             guard let damage else { return found }
+            if case .bucket = damage.error { throw RestoreObstacle(reason: .unreadable(damage.error)) }
             if damage.file == found.snapshot, damagedSnapshot == nil {
                 damagedSnapshot = DamagedSnapshot(error: damage.error, mark: found.mark)
             }

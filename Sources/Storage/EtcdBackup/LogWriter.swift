@@ -46,6 +46,7 @@ package struct BackupLogWriter: Sendable {
     /// The index of the entry that has to be appended next.
     package var nextIndex: LogIndex { position.index + 1 }
     package var hasEntries: Bool { position.index > start.index }
+    package var hasMarks: Bool { begun != 0 }
     package var sizeBytes: UInt64 { output.sizeBytes + UInt64(encoder.count) }
 
     /// Whether the file should be finished, because it is large or old enough.

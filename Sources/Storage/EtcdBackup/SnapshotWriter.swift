@@ -94,7 +94,7 @@ package struct BackupSnapshotReader {
 
     /// Reads an encrypted snapshot, whatever its name is.
     package init(sealed file: any File, key: BackupKey?) throws(BackupError) {
-        self.init(try BackupInput(file, isSealed: true, key: key), path: file.path)
+        self.init(try BackupInput(BackupBytes(file), isSealed: true, key: key), path: file.path)
     }
 
     /// Writes the whole database, and checks it.

@@ -88,5 +88,9 @@ func requireFile(_ path: String) throws(CommandExit) {
     } catch {
         throw failure("stat \(path): \(error.reason)")
     }
+    // The URL is not repeated, because it can have a password.
+    if status == nil, path.lowercased().hasPrefix("s3:") {
+        throw failure(path.dropFirst(3).hasPrefix("//") ? "this command takes no URL: download the file first" : "write s3://BUCKET/PREFIX")
+    }
     if status == nil { throw failure("stat \(path): no such file or directory") }
 }

@@ -31,7 +31,7 @@ import Testing
 
     @Test(arguments: [
         ("remote:etcd", true), ("backup@host:/etcd", true), ("~/backup", true), ("$HOME/backup", true), ("./remote:etcd", false),
-        ("/backup/12:00", false), ("backup", false),
+        ("/backup/12:00", false), ("backup", false), ("s3:/bucket", true), ("s3://bucket", false),
     ])
     func aDirectoryThatLooksLikeSomethingElseIsKeptAndDoubted(directory: String, isDoubted: Bool) throws {
         let backup = try run(["--backup-to=\(directory)"]).configuration.backup
@@ -50,10 +50,19 @@ import Testing
         (["--backup-to=b", "--backup-every=0s"], "--backup-every must be >0 (set to 0s)"),
         (["--backup-command=cp %p /c"], "--backup-command requires --backup-to"),
         (
-            ["--backup-to=s3://bucket/etcd"],
-            "--backup-to must be a directory, not a URL (s3://). To reach a bucket, name a local directory and add "
-                + "--backup-command='rclone copyto %p remote:etcd/%f'"
+            ["--backup-to=gs://bucket/etcd"],
+            "--backup-to must be a directory or s3://BUCKET/PREFIX, not a URL with gs://. For another server that speaks S3's protocol, "
+                + "set AWS_ENDPOINT_URL"
         ),
+        (["--backup-to=s3:///etcd"], "--backup-to names no bucket: write s3://BUCKET/PREFIX"),
+        (["--backup-to=s3://b/etcd?region=x"], "--backup-to takes no query: set AWS_REGION and AWS_ENDPOINT_URL"),
+        (["--backup-to=s3://b/../c"], "--backup-to has a control character in its prefix, or a part that is . or .."),
+        (
+            ["--backup-to=s3://b", "--backup-command=cp %p /c"],
+            "--backup-command needs a directory in --backup-to: the member uploads to a bucket by itself"
+        ),
+        (["--backup-to=b", "--backup-spool-dir=s"], "--backup-spool-dir requires --backup-to=s3://BUCKET/PREFIX"),
+        (["--backup-instance-role"], "--backup-instance-role requires --backup-to=s3://BUCKET/PREFIX"),
         (["--backup-key-file=k"], "--backup-key-file requires --backup-to"),
         (["--backup-to=b", "--backup-command=cp '%p"], "--backup-command lacks a closing quote"),
         (["--backup-to=b", "--backup-command= "], "--backup-command names no program"),

@@ -12,7 +12,8 @@ import Testing
             ours.subtracting(theirs)
                 == [
                     "access-log", "access-log-rotation-config-json", "access-log-verbs", "auto-repair", "auto-shrink-free-percent",
-                    "backup-command", "backup-every", "backup-keep", "backup-key-file", "backup-to", "client-limits", "leader-priorities",
+                    "backup-command", "backup-every", "backup-instance-role", "backup-keep", "backup-key-file", "backup-spool-dir",
+                    "backup-to", "client-limits", "leader-priorities",
                     "cluster-version-ceiling", "config-file", "enable-status-page", "lease-checkpoint-interval",
                     "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "version", "test.coverprofile",
                     "test.outputdir", "leader-priority", "read-replica",

@@ -15,7 +15,7 @@ import Testing
 @testable import EtcdServer
 
 /// What the writer asks its member for.
-private final class FakeMember: Sendable {
+final class FakeMember: Sendable {
     private struct State {
         var applied: LogIndex = 0
         var time: Int64 = 1_000_000_000

@@ -25,6 +25,7 @@ package struct BackupReplay {
         var committer = try Committer(path: path, fileSystem: fileSystem, options: options)
         var replay = try LogReplay(
             committer.beginRead(), clusterID: plan.source?.clusterID ?? 0, localID: plan.source?.memberID ?? 0)
+        directory.willRead(plan.logs)
         files: for file in plan.logs {
             let contents: BackupLogContents = try directory.contents(of: file)
             var marks: ArraySlice<BackupMark> = contents.marks[...]

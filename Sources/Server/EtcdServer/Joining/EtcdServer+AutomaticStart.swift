@@ -1,6 +1,5 @@
 // Carries out the steps of `AutomaticStart`. Blocks, so it must not be used on an event loop.
 
-import EtcdBackup
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
@@ -24,10 +23,12 @@ extension EtcdServer {
     ) throws -> Running {
         let start: AutomaticStart = AutomaticStart(
             settings, flags, MemberFiles(configuration.layout, POSIXFileSystem()), waiting.answers)
-        let host: ServerStartHost<Running> = ServerStartHost(configuration: configuration, logger: logger, run: bootstrap)
+        let host: ServerStartHost<Running> = ServerStartHost(
+            configuration: configuration, logger: logger, backup: EarlierBackup(configuration.backup), run: bootstrap)
         let client: NIOLoopBound<PeerHTTPClient> = try peerClient(tls)
         defer {
             settings = start.settings
+            host.backup.end()
             waiting.returnPeerPorts()
             _ = try? loop.submit { client.value.stop() }.wait()
         }
@@ -66,6 +67,7 @@ extension EtcdServer {
 private struct ServerStartHost<Running>: StartHost {
     let configuration: ServerConfiguration
     let logger: ServerLogger
+    let backup: EarlierBackup
     let run: (BootstrapSettings) throws -> Running
 
     var now: Instant { MemberHost.now() }
@@ -84,27 +86,7 @@ private struct ServerStartHost<Running>: StartHost {
         return try recorded.listedMembers().map(ListedMember.init)
     }
 
-    /// A backup with a client's write shows that this is no first start. So may one that cannot be read.
-    func backupObstacle() -> (text: String, revision: Int64?)? {
-        guard configuration.backup.isEnabled else { return nil }
-        let (directory, keyFile): (String, String) = (configuration.backup.directory, configuration.backup.keyFile)
-        let advice: String =
-            "restore a backup on one machine (Documentation/Operations/Auto.md#restore), or to start empty, move the files of \(directory) "
-            + "away and start the member again"
-        do {
-            let disk: POSIXFileSystem = POSIXFileSystem()
-            guard try disk.exists(directory) else { return nil }
-            let key: BackupKey? = try keyFile.isEmpty ? nil : BackupKey(contents: disk.read(keyFile), path: keyFile, salt: { [] })
-            let catalog: BackupCatalog = try BackupDirectory(directory, fileSystem: disk, key: key).catalog()
-            let revision: Int64? = catalog.chains.map(\.end.mark.revision).max()
-            guard revision ?? 0 > 1 || !catalog.damaged.isEmpty || catalog.chains.isEmpty && !catalog.snapshotFiles.isEmpty else {
-                return nil
-            }
-            return ("has a backup of an earlier cluster in \(directory); \(advice)", catalog.damaged.isEmpty ? revision : nil)
-        } catch {
-            return ("may have a backup of an earlier cluster, but cannot read it (\(error)); \(advice)", nil)
-        }
-    }
+    func earlierBackup() -> BackupKnowledge { backup.knowledge() }
 }
 
 extension JoinSettings {

@@ -40,7 +40,8 @@ extension EtcdServer {
                 message: "refusing to start on an unfinished restore")
         }
         try refuseOldLog()
-        for name in names where name != DataDirectory.memberName && name != "proxy" && !name.hasPrefix(DataDirectory.copyPrefix) {
+        let known: [String] = [DataDirectory.memberName, "proxy", BackupConfiguration.spoolName]
+        for name in names where !known.contains(name) && !name.hasPrefix(DataDirectory.copyPrefix) {
             logger.warn(
                 "found invalid file under data directory",
                 [.string("filename", name), .string("data-dir", configuration.dataDirectory)])

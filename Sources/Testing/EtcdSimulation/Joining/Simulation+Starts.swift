@@ -134,7 +134,7 @@ private struct SimulatedStart: StartHost {
     var now: Instant { simulation.clock(member) }
     var circumstances: Circumstances { Circumstances(name: member.name, others: .unknown) }
     func listedMembers() -> [ListedMember] { simulation.listedMembers }
-    func backupObstacle() -> (text: String, revision: Int64?)? { nil }
+    func earlierBackup() -> BackupKnowledge { .none }
     func room() -> DiskRoom? { nil }
     func randomNumber(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range, using: &simulation.rng) }
     func report(_ notice: StartNotice) { simulation.checking { () throws(Violation) in try simulation.handle(notice, of: member) } }

@@ -37,10 +37,11 @@ enum HistoryCommand {
         flags: [
             Flag("access-log", nil, .stringList, "", "access logs of the members, separated by commas"),
             Flag("prefix", nil, .bool, "", "show the revisions that have changed keys with this prefix", takesArgument: true),
-            Flag("from", nil, .string, "", "read the changes from the directory of a member's --backup-to"),
+            Flag("from", nil, .string, "", "read the changes from a member's --backup-to"),
             Flag("since", nil, .string, "", "with --from: the first revision to show, or a time such as '2h ago'"),
             Flag("history", nil, .string, "", "with --from: the history to read, if there are several"),
             Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),
+            Flag("backup-instance-role", nil, .bool, "", "with --from=s3://: ask the machine's metadata service for credentials"),
             Flag("values", nil, .bool, "", "print the values, and not only their sizes"),
         ],
         group: "kv"

@@ -10,6 +10,7 @@ import EtcdFileIO
 import EtcdMVCC
 import EtcdMessages
 import EtcdReplica
+import EtcdS3
 import FoundationEssentials
 import SwiftProtobuf
 
@@ -24,7 +25,8 @@ struct BackupStates: Sendable {
 
     static func read(_ call: Invocation) async throws -> BackupStates {
         let (path, keyPath): (String, String) = (call.string("from"), call.string("backup-key-file"))
-        return try await onThread { Result { try BackupStates(path: path, keyPath: keyPath) } }.get()
+        let usesInstanceRole: Bool = call.bool("backup-instance-role")
+        return try await onThread { Result { try BackupStates(path: path, keyPath: keyPath, usesInstanceRole: usesInstanceRole) } }.get()
     }
 
     /// Refuses the flags for backups that cannot be obeyed.
@@ -32,23 +34,27 @@ struct BackupStates: Sendable {
         for name in ["from", "history"] where call.changed.contains(name) && call.string(name).isEmpty {
             throw badArguments("empty string is passed to --\(name) option")
         }
-        for name in ["history", "backup-key-file"] where call.changed.contains(name) && !call.changed.contains("from") {
+        for name in ["history", "backup-key-file", "backup-instance-role"]
+        where call.changed.contains(name) && !call.changed.contains("from") {
             throw badArguments("--\(name) needs --from")
         }
     }
 
     /// - Parameter keyPath: empty if the backups are not encrypted.
-    private init(path: String, keyPath: String) throws(CommandExit) {
+    private init(path: String, keyPath: String, usesInstanceRole: Bool) throws(CommandExit) {
         do {
             // Reading needs no salt.
             let key =
                 keyPath.isEmpty ? nil : try BackupKey(contents: try POSIXFileSystem().contents(of: keyPath).array, path: keyPath) { [] }
-            directory = BackupDirectory(path, fileSystem: disk, key: key)
+            directory = try BackupDirectory(location: path, key: key, usesInstanceRole: usesInstanceRole)
             catalog = try directory.catalog()
+            histories = directory.histories(in: catalog)
+            try directory.requireAnswers()
+        } catch let problem as BucketURL.Problem {
+            throw badArguments("--from \(problem.text)")
         } catch {
             throw failed(error, ExitCode.io)
         }
-        histories = directory.histories(in: catalog)
         if histories.isEmpty, let error = catalog.keyError { throw CommandExit(ExitCode.error, error.description) }
         for (_, error) in catalog.damaged { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
         guard !histories.isEmpty else { throw CommandExit(ExitCode.error, "\(path) has no backups: --from takes a member's --backup-to") }
@@ -71,7 +77,7 @@ struct BackupStates: Sendable {
         let first: Int64 =
             switch since {
             case .revision(let revision): revision
-            case .time(let time, _): directory.revision(at: time, in: history).lowerBound + 1
+            case .time(let time, _): try await revision(at: time, in: history).lowerBound + 1
             case nil: 0
             }
         let plans: [RestorePlan] = directory.walk(through: history, catalog) { $0.revision < first }
@@ -90,6 +96,10 @@ struct BackupStates: Sendable {
         }
     }
 
+    func revision(at time: Int64, in history: BackupHistory) async throws -> RevisionAtTime {
+        try await onThread { Result { try directory.answering { directory.revision(at: time, in: history) } } }.get()
+    }
+
     /// Runs `body` on another thread, with the path for a database.
     private func withDatabasePath<Value: Sendable>(_ body: @escaping @Sendable (String) throws -> Value) async throws -> Value {
         // The files have all keys without encryption, so they must not outlast an interrupted command.
@@ -103,7 +113,7 @@ struct BackupStates: Sendable {
         do {
             // A database stays readable without its name.
             defer { try? disk.removeTree(folder) }
-            return try await onThread { Result { try body(folder + "/db") } }.get()
+            return try await onThread { Result { try directory.answering { try body(folder + "/db") } } }.get()
         } catch {
             throw failed(error, ExitCode.io)
         }

@@ -50,7 +50,7 @@ struct HistorySearch {
         let history: BackupHistory = try await find(.time(time), name: name).0
         func describe(_ mark: BackupMark) -> String { "\(timeText(mark.time)) (revision \(mark.revision))" }
         let reason: String
-        switch backups.directory.revision(at: time, in: history) {
+        switch try await backups.revision(at: time, in: history) {
         case .known(let revision): return revision
         case .afterLastMark(let last) where last.revision >= cluster.latest: return cluster.latest
         case .afterLastMark(let last): reason = "they end at \(describe(last))"

@@ -37,9 +37,10 @@ enum UndoCommand {
             Flag("dry-run", nil, .bool, "", "show what would be done, and write nothing"),
             Flag("since", nil, .bool, "", "also undo all later revisions", takesArgument: true),
             Flag("until", nil, .string, "", "with --since: the last revision to undo, or a time (default: the latest)"),
-            Flag("from", nil, .string, "", "the directory of a member's --backup-to, for times, and for revisions that are compacted"),
+            Flag("from", nil, .string, "", "a member's --backup-to, for times, and for revisions that are compacted"),
             Flag("history", nil, .string, "", "with --from: the history of this cluster, if the backups do not show it"),
             Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),
+            Flag("backup-instance-role", nil, .bool, "", "with --from=s3://: ask the machine's metadata service for credentials"),
         ],
         group: "kv"
     ) { call in

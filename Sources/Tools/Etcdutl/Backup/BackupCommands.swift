@@ -1,10 +1,11 @@
-// backup list, backup prune, backup verify: show, tidy and check the directory that members write with --backup-to.
+// backup list, backup prune, backup verify: show, tidy and check the directory or bucket that members write with --backup-to.
 
 import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdS3
 import EtcdServerLog
 
 enum BackupCommands {
@@ -16,16 +17,15 @@ enum BackupCommands {
 
     static let keyFlag = Flag(
         "backup-key-file", nil, .string, "", "The key of encrypted backups, as given to the member that wrote them")
+    static let roleFlag: Flag = Flag(
+        "backup-instance-role", nil, .bool, "", "For s3://: ask the machine's metadata service for credentials, if there are no others")
 
     private static let list = Command(
-        "list", "<directory>", "Lists the full snapshots, and the times to which a restore can go", flags: [keyFlag]
+        "list", "<directory>", "Lists the full snapshots, and the times to which a restore can go", flags: [keyFlag, roleFlag]
     ) { call in
         try exactly(1, call)
         let format = try OutputFormat(call)
-        let overview = try exitOnError {
-            let directory = try directory(call.arguments[0], call)
-            return try BackupOverview(directory, try directory.catalog())
-        }
+        let overview = try withBackup(call.arguments[0], call) { try BackupOverview($0, try $0.catalogOfBackups()) }
         switch format {
         case .simple: Terminal.out(overview.text)
         case .json: Terminal.out(String(decoding: overview.json.encoded, as: UTF8.self) + "\n")
@@ -36,7 +36,7 @@ enum BackupCommands {
     private static let verify = Command(
         "verify", "<directory>", "Reads all files of a backup, and checks that none is damaged or missing",
         flags: [
-            keyFlag, Flag("history", nil, .string, "", "The history whose newest state must be restorable"),
+            keyFlag, roleFlag, Flag("history", nil, .string, "", "The history whose newest state must be restorable"),
             Flag("max-age", nil, .duration, "0s", "Fail if the newest state that can be restored is older (0: no limit)"),
         ]
     ) { call in
@@ -44,9 +44,9 @@ enum BackupCommands {
         _ = try OutputFormat(call)
         let ageMax = call.duration("max-age")
         guard ageMax >= .zero else { throw badArguments("--max-age must not be negative") }
-        let findings = try exitOnError {
+        let findings = try withBackup(call.arguments[0], call) { directory in
             try BackupVerification(
-                directory(call.arguments[0], call), history: call.changed.contains("history") ? call.string("history") : nil,
+                directory, history: call.changed.contains("history") ? call.string("history") : nil,
                 ageLimit: ageMax > .zero ? (ageMax, LogClock.system.now()) : nil, scratch: temporaryDirectory
             ).findings
         }
@@ -57,14 +57,13 @@ enum BackupCommands {
     private static let prune = Command(
         "prune", "<directory> --history <history>", "Removes the files of a history, which members never do by themselves",
         flags: [
-            keyFlag, Flag("history", nil, .string, "", "The history to remove, as 'backup list' names it"),
+            keyFlag, roleFlag, Flag("history", nil, .string, "", "The history to remove, as 'backup list' names it"),
             Flag("dry-run", nil, .bool, "", "Name the files, but remove nothing"),
         ]
     ) { call in
         try exactly(1, call)
-        try exitOnError {
-            let directory = try directory(call.arguments[0], call)
-            let catalog = try directory.catalog()
+        try withBackup(call.arguments[0], call) { directory in
+            let catalog = try directory.catalogOfBackups()
             let histories = directory.histories(in: catalog)
             let history = try HistoryChoice.named(call.string("history"), among: histories)
             try requireSuccessor(of: history, among: histories, directory, catalog)
@@ -73,8 +72,11 @@ enum BackupCommands {
                 files = try directory.removableFiles(of: history, catalog)
             } catch {
                 guard case .inUse = error else { throw error }
-                throw failure("a member is writing history \(history.name)")
+                let silence: Int64 = BackupDirectory.silenceOfStoppedWriter.components.seconds
+                let reason: String = directory.isBucket ? ", or was less than \(silence) seconds ago" : ""
+                throw failure("a member is writing history \(history.name)\(reason)")
             }
+            try directory.requireAnswers()
             Terminal.out(HistoryChoice.line(history, among: histories) + "\n")
             if call.bool("dry-run") { return Terminal.out(files.map { "would remove \($0.name)\n" }.joined()) }
             try directory.remove(files) { Terminal.out("removed \($0.name)\n") }
@@ -96,15 +98,35 @@ enum BackupCommands {
         throw failure("history \(history.name) is the only one that can be restored" + (hasEmptyOne ? " and has a client's write" : ""))
     }
 
-    static func directory(_ path: String, _ call: Invocation) throws -> BackupDirectory {
-        try requireFile(path)
-        return BackupDirectory(path, fileSystem: disk, key: try key(call))
+    /// Opens a directory or a bucket. If a request to the bucket fails, that is the error, whatever `body` makes of it.
+    /// - Parameter variables: for a bucket, in place of those of this process.
+    static func withBackup<Value>(
+        _ location: String, _ call: Invocation, variables: [String: String] = [:], _ body: (BackupDirectory) throws -> Value
+    ) throws(CommandExit) -> Value {
+        if !BucketURL.isURL(location) { try requireFile(location) }
+        let key: BackupKey? = try exitOnError { try Self.key(call) }
+        let directory: BackupDirectory
+        do throws(BucketURL.Problem) {
+            directory = try BackupDirectory(location: location, key: key, usesInstanceRole: call.bool(roleFlag.name), variables: variables)
+        } catch {
+            throw badArguments("the backup \(error.text)")
+        }
+        return try exitOnError { try directory.answering { try body(directory) } }
     }
 
     static func key(_ call: Invocation) throws -> BackupKey? {
         let path: String = call.string(keyFlag.name)
         // Reading needs no salt.
         return path.isEmpty ? nil : try BackupKey(contents: try disk.contents(of: path).array, path: path) { [] }
+    }
+}
+
+extension BackupDirectory {
+    /// A prefix without objects is like a directory that does not exist: most likely mistyped.
+    func catalogOfBackups() throws -> BackupCatalog {
+        let catalog: BackupCatalog = try catalog()
+        guard isBucket, catalog.chains.isEmpty, catalog.snapshotFiles.isEmpty, catalog.damaged.isEmpty else { return catalog }
+        throw failure("\(path.quoted) has no backups: check that this is a member's --backup-to, and that member's log")
     }
 }
 

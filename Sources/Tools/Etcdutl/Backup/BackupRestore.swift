@@ -15,14 +15,14 @@ enum BackupRestore {
     static let flags = [
         Flag(
             "from", nil, .string, "",
-            "The directory of a member's --backup-to, or a snapshot file. Unlike <filename>, it raises the revision"),
+            "The directory or s3:// URL of a member's --backup-to, or a snapshot file. Unlike <filename>, it raises the revision"),
         Flag(
             "at", nil, .string, "",
             "With --from: restore the state at this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: everything in the backup)"),
         Flag("revision", nil, .int, "0", "With --from: restore the state at this revision"),
         Flag("history", nil, .string, "", "With --from: the history to restore, as 'backup list' names it"),
         Flag("dry-run", nil, .bool, "", "With --from: check the files and say what would be restored, but write nothing"),
-        BackupCommands.keyFlag,
+        BackupCommands.keyFlag, BackupCommands.roleFlag,
     ]
 
     /// Refuses the flags that a restore of a snapshot file cannot obey.
@@ -34,11 +34,11 @@ enum BackupRestore {
     static func run(_ site: RestoreSite) throws(CommandExit) {
         let call: Invocation = site.call
         try exactly(0, call)
-        if (try? disk.status(call.string("from")))?.isDirectory == false { return try restoreFile(site) }
+        let location: String = call.string("from")
+        if SnapshotRestore.object(location) != nil || (try? disk.status(location))?.isDirectory == false { return try restoreFile(site) }
         let target = try target(call)
-        try exitOnError {
-            let directory = try BackupCommands.directory(call.string("from"), call)
-            var catalog = try directory.catalog()
+        try BackupCommands.withBackup(location, call, variables: site.bucketVariables) { directory in
+            var catalog = try directory.catalogOfBackups()
             let histories = directory.histories(in: catalog)
             let history = try HistoryChoice.one(of: histories, for: target, call)
             let plan: RestorePlan
@@ -51,6 +51,7 @@ enum BackupRestore {
             if target == .newest, !call.changed.contains("history"), let doubt = HistoryChoice.doubt(about: plan, catalog) {
                 throw failure("\(doubt). Restore this file in place of --from, or choose with --history:\n" + HistoryChoice.list(histories))
             }
+            try directory.requireAnswers()
             for (_, error) in catalog.damaged {
                 ConsoleLog.warn("ignoring a damaged file of the backup", ["error": .text("\(error)")])
             }

@@ -17,7 +17,7 @@ struct BackupVerification {
     ///   - name: the history whose newest state is checked; nil for all that no other history continues.
     ///   - scratch: the directory for the trial restore.
     init(_ directory: BackupDirectory, history name: String? = nil, ageLimit: AgeLimit? = nil, scratch: String = "/tmp") throws {
-        let catalog = try directory.catalog()
+        let catalog = try directory.catalogOfBackups()
         let histories = directory.histories(in: catalog)
         let tips = try name.map { [try HistoryChoice.named($0, among: histories)] } ?? histories.candidates(for: .newest)
         let gaps: CheckFinding = try Self.gaps(directory, catalog)
@@ -74,6 +74,7 @@ struct BackupVerification {
     private static func problems(_ files: [BackupFile], kind: String, _ directory: BackupDirectory) -> [Problem] {
         Progress.show("checking \(kind)", total: files.reduce(0) { $0 + $1.sizeBytes }) { progress in
             let directory = directory.reporting(to: progress.advance)
+            directory.willRead(files)
             return files.compactMap { file in
                 do throws(BackupError) {
                     try directory.check(file)

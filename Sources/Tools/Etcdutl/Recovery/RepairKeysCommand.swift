@@ -23,10 +23,10 @@ enum RepairKeysCommand {
             Flag("wal-dir", nil, .string, "", "The log's directory (default: member/wal in the data directory)"),
             Flag(
                 "from", nil, .string, "",
-                "A snapshot file, the database of another stopped member, or the directory of a member's --backup-to"),
+                "A snapshot file, the database of another stopped member, or the directory or s3:// URL of a member's --backup-to"),
             Flag("drop", nil, .bool, "", "Drop the keys that cannot be restored, and compact the history that has them"),
             Flag("dry-run", nil, .bool, "", "Say what would be restored and dropped, but leave the database as it is"),
-            BackupCommands.keyFlag,
+            BackupCommands.keyFlag, BackupCommands.roleFlag,
         ]
     ) { call in
         try exactly(0, call)

@@ -26,16 +26,19 @@ struct RowSearch {
         missing.removeAll { [found] in found[$0.rowKey] != nil }
     }
 
-    /// - Parameter path: a database file, or a directory of continuous backups.
+    /// - Parameter path: a database file, or a directory or bucket of continuous backups.
     mutating func read(_ path: String, _ call: Invocation) throws {
-        try requireFile(path)
-        guard (try? disk.list(path)) != nil else {
+        guard BucketURL.isURL(path) || (try? disk.list(path)) != nil else {
+            try requireFile(path)
             do { return try read(file: path, call) } catch BBoltError.locked { throw failure("a member uses \(path). Stop it first") }
         }
-        let directory = try BackupCommands.directory(path, call)
+        try BackupCommands.withBackup(path, call) { try read($0, call) }
+    }
+
+    private mutating func read(_ directory: BackupDirectory, _ call: Invocation) throws {
         var catalog = try directory.catalog()
         let histories = directory.histories(in: catalog)
-        if histories.isEmpty { throw failure(catalog.keyError?.description ?? "\(path) has no backups") }
+        if histories.isEmpty { throw failure(catalog.keyError?.description ?? "\(directory.path) has no backups") }
         if let error = catalog.keyError { ConsoleLog.warn("the key does not open all backups", ["error": .text(error.description)]) }
         for history in histories {
             // A restored state has most older rows, too. Only those that were compacted by then need an earlier one.
@@ -54,6 +57,7 @@ struct RowSearch {
                     }
                     try read(plan, from: directory, call)
                 } catch let obstacle as RestoreObstacle {
+                    try directory.requireAnswers()
                     ConsoleLog.warn("cannot read a state of the backups", ["revision": .number(revision), "error": .text(obstacle.text)])
                 }
             }

@@ -30,12 +30,15 @@ struct RestoreSite {
     /// With the values from the file.
     private(set) var call: Invocation
     private(set) var settings: ServerConfiguration?
+    /// The `AWS_` variables of an environment file.
+    private(set) var bucketVariables: [String: String] = [:]
     private var kind: Kind = .explicit
 
     init(_ given: Invocation) throws(CommandExit) {
         call = given
         guard given.changed.contains(Self.flag.name) else { return }
-        let settings: ServerConfiguration = try Self.read(given.string(Self.flag.name), hasDirectory: given.changed.contains("data-dir"))
+        let settings: ServerConfiguration
+        (settings, bucketVariables) = try Self.read(given.string(Self.flag.name), hasDirectory: given.changed.contains("data-dir"))
         self.settings = settings
         complete("name", settings.name)
         complete("data-dir", settings.dataDirectory)
@@ -45,6 +48,7 @@ struct RestoreSite {
         }
         complete("initial-advertise-peer-urls", settings.listen.advertisePeerURLs.map(\.description).joined(separator: ","))
         complete("backup-key-file", settings.backup.keyFile)
+        if settings.backup.usesInstanceRole { complete(BackupCommands.roleFlag.name, "true") }
         if given.arguments.isEmpty { complete("from", settings.backup.directory) }
         if !given.changed.contains("initial-cluster") { try chooseCluster(settings) }
         complete("initial-cluster-token", settings.cluster.initialClusterToken)
@@ -73,10 +77,11 @@ struct RestoreSite {
         call = call.setting(flag, to: value) ?? call
     }
 
-    private static func read(_ path: String, hasDirectory: Bool) throws(CommandExit) -> ServerConfiguration {
+    private static func read(_ path: String, hasDirectory: Bool) throws(CommandExit) -> (ServerConfiguration, [String: String]) {
         let content: [UInt8] = try exitOnError { try disk.read(path) }
-        var variables: [String: String]?
-        do throws(ConfigurationError) { variables = try EnvironmentFile(content)?.variables } catch { throw failure("\(path): \(error)") }
+        let file: EnvironmentFile?
+        do throws(ConfigurationError) { file = try EnvironmentFile(content) } catch { throw failure("\(path): \(error)") }
+        var variables: [String: String]? = file?.variables
         if let given = variables, ["ETCD_DATA_DIR", "ETCD_CONFIG_FILE"].allSatisfy({ given[$0, default: ""].isEmpty }), !hasDirectory {
             guard isSameFile(path, packageFile) else {
                 throw failure("\(path) has no ETCD_DATA_DIR: give --data-dir, which is \(packageDirectory) with the package and the image")
@@ -89,7 +94,7 @@ struct RestoreSite {
         switch outcome {
         case .run(let settings, let lines):
             for line in lines where line.level == .warn { warn(line, path) }
-            return settings
+            return (settings, file?.bucketVariables ?? [:])
         case .failure(let problem): throw failure("a member cannot start with \(path): \(problem.message)")
         case .printHelp, .printVersion: throw failure("a member does not start with \(path)")
         }

@@ -41,6 +41,10 @@ struct SnapshotRestore {
     ///   - state: names the restored state. Members that are restored to different states get different identifiers, and so refuse
     ///     each other.
     init(_ site: RestoreSite, source: String, skipsHashCheck: Bool, bump: UInt64, state: String = "") throws(CommandExit) {
+        // The URL is not repeated, because it can have a password.
+        if BucketURL.isURL(source), Self.object(source) == nil {
+            throw badArguments("a URL needs --from, and must be a member's --backup-to. Download any other snapshot first")
+        }
         let call: Invocation = site.call
         self.site = site
         self.bump = bump
@@ -120,7 +124,24 @@ struct SnapshotRestore {
 
     // MARK: The database
 
+    /// - Returns: nil unless `source` is the URL of a full snapshot in a bucket.
+    static func object(_ source: String) -> (backup: String, name: BackupFileName)? {
+        guard (try? BucketURL(parentDirectory(of: source))) != nil, let last = source.split(separator: "/").last,
+            let name = BackupFileName(String(last)),
+            name.isSnapshot
+        else { return nil }
+        return (parentDirectory(of: source), name)
+    }
+
     private func copyDatabase(_ snapshot: BackupSnapshotReader?, to path: String) throws {
+        if snapshot == nil, let (location, name) = Self.object(source) {
+            return try BackupCommands.withBackup(location, site.call, variables: site.bucketVariables) { backup in
+                guard let file = try backup.files().first(where: { $0.name == name }) else {
+                    throw failure("\(backup.path) has no \(name)")
+                }
+                try copyDatabase(backup.snapshot(file), to: path)
+            }
+        }
         let output = try disk.open(path, .createNew)
         defer { output.close() }
         try Progress.show("copying the database", total: (try? disk.status(source))?.sizeBytes ?? 0) { progress in

@@ -1,0 +1,101 @@
+// All that the client of S3 needs from outside: requests, files and time. Tests put their own in place.
+
+import EtcdBackup
+import EtcdBase
+import EtcdCertificates
+import EtcdFileIO
+import EtcdGoCompatibility
+import EtcdPeerTransport
+import EtcdThreads
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+
+/// A URL of `http` or `https`.
+struct WebAddress: Sendable, Equatable {
+    /// The scheme, host and port.
+    let server: PeerURL
+    /// As it was written; empty, or with a slash at its beginning.
+    let path: String
+
+    init?(_ text: String) {
+        guard let scheme = ["http://", "https://"].first(where: text.lowercased().hasPrefix),
+            text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f })
+        else { return nil }
+        let authority: Substring = text.dropFirst(scheme.count).prefix { $0 != "/" }
+        let withPort: PeerURL? = PeerURL(scheme + authority) ?? PeerURL(scheme + authority + (scheme == "http://" ? ":80" : ":443"))
+        guard let withPort else { return nil }
+        (server, path) = (withPort, String(text.dropFirst(scheme.count + authority.count)))
+    }
+
+    /// The `Host` header. Proxies drop a default port, which would break a signature that covers it.
+    var host: String {
+        let port: String = server.isSecure ? ":443" : ":80"
+        return server.authority.hasSuffix(port) ? String(server.authority.dropLast(port.count)) : server.authority
+    }
+}
+
+struct HTTPRequest: Sendable {
+    let method: String
+    let server: PeerURL
+    let path: String
+    var query: String = ""
+    var headers: HTTPHeaders
+    var body: Bytes = Bytes()
+    /// For the whole request.
+    var timeout: Duration = .seconds(5)
+
+    init(_ method: String, _ address: WebAddress, path: String? = nil) {
+        (self.method, server, headers) = (method, address.server, ["Host": address.host])
+        self.path = path ?? (address.path.isEmpty ? "/" : address.path)
+    }
+}
+
+protocol AWSHost: Sendable {
+    var now: WallTime { get }
+    /// Sends the requests side by side, and waits for all.
+    /// - Parameter authorities: a file with the trusted certificates; nil for those of the system.
+    func send(_ requests: [HTTPRequest], authorities: String?) throws(BucketError) -> [Result<PeerResponse, PeerRequestError>]
+    /// - Returns: nil if there is no such file.
+    func file(_ path: String) throws(BucketError) -> Bytes?
+    /// Sleeps for a random time between the half of `duration` and all of it, so that clients do not return together.
+    func pause(upTo duration: Duration)
+}
+
+struct SystemHost: AWSHost {
+    /// Not the member's, whose clients would wait for the encryption of a snapshot.
+    private static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+
+    var now: WallTime { WallTime(unixNanoseconds: HostClock.unixOffset + Int64(clamping: HostClock.now().nanoseconds)) }
+
+    func pause(upTo duration: Duration) { sleepThread(duration * Double.random(in: 0.5...1)) }
+
+    func file(_ path: String) throws(BucketError) -> Bytes? {
+        do throws(FileError) {
+            let disk: POSIXFileSystem = POSIXFileSystem()
+            return try disk.exists(path) ? Bytes(disk.read(path)) : nil
+        } catch {
+            throw BucketError(error.description)
+        }
+    }
+
+    func send(_ requests: [HTTPRequest], authorities: String?) throws(BucketError) -> [Result<PeerResponse, PeerRequestError>] {
+        let tls: ClientTLSContext? = try requests.contains(where: \.server.isSecure) ? TrustedServers.context(authorities) : nil
+        let responses: [EventLoopFuture<PeerResponse>] = requests.map { request in
+            Self.loop.flatSubmit {
+                let security: PeerTLS = PeerTLS(client: { name in try tls.map { [try $0.handler(host: name)] } ?? [] }, server: { _ in })
+                let client: PeerHTTPClient = PeerHTTPClient(eventLoop: Self.loop, dialOptions: DialOptions(tls: security))
+                var headers: HTTPHeaders = request.headers
+                headers.add(contentsOf: [("Connection", "close"), ("User-Agent", "swift-etcd")])
+                let response: EventLoopFuture<PeerResponse> = client.request(
+                    request.method, request.server, path: request.path + (request.query.isEmpty ? "" : "?" + request.query),
+                    headers: headers, body: request.body, timeout: TimeAmount(request.timeout))
+                response.assumeIsolated().whenComplete { _ in client.stop() }
+                return response
+            }
+        }
+        return responses.map { response in
+            Result { try response.wait() }.mapError { $0 as? PeerRequestError ?? PeerRequestError("\($0)") }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+// What an error response of S3 means, and what may mend it.
+
+import EtcdBase
+import EtcdGoCompatibility
+import EtcdPeerTransport
+import NIOHTTP1
+
+struct ServerComplaint: Sendable {
+    enum Cure: Sendable, Equatable {
+        case wait
+        case region(String)
+        /// The server's clock is ahead by so many nanoseconds.
+        case clock(Int64)
+        case newCredentials
+    }
+
+    /// S3 accepts a quarter of an hour, and other servers five minutes.
+    private static let skewMax: Int64 = 4 * 60 * 1_000_000_000
+    private static let passingCodes: Set<String> = ["InternalError", "SlowDown", "RequestTimeout", "OperationAborted", "IncompleteBody"]
+    private static let textMax: Int = 300
+
+    let status: Int
+    let code: String
+    private let message: String
+    private let region: String?
+    private let date: WallTime?
+    let retryAfter: Duration?
+
+    init(_ response: PeerResponse) {
+        let root: XMLElement? = XMLElement(parsing: response.body)
+        let error: XMLElement? = root?.name == "Error" ? root : root?["Error"]
+        (status, code, message) = (response.status, error?["Code"]?.text ?? "", error?["Message"]?.text ?? "")
+        region = (response.headers.first(name: "x-amz-bucket-region") ?? error?["Region"]?.text).flatMap {
+            AWSSettings.isRegion($0) ? $0 : nil
+        }
+        date = response.date
+        retryAfter = response.headers.first(name: "Retry-After").flatMap { UInt16($0) }.map { .seconds($0) }
+    }
+
+    /// Whether the request itself is forbidden, and not only its credentials are wrong.
+    var isRefusal: Bool {
+        [405, 409, 412].contains(status) && !Self.passingCodes.contains(code) || status == 403 && ["AccessDenied", ""].contains(code)
+    }
+
+    /// - Parameters:
+    ///   - signedRegion: that of the request.
+    ///   - now: by the clock of the signature, after the response. A slow upload must not look like a wrong clock.
+    /// - Returns: nil if another attempt would get the same answer.
+    func cure(signedRegion: String, now: WallTime) -> Cure? {
+        if let region, region != signedRegion, [301, 307, 400, 403].contains(status) { return .region(region) }
+        if [408, 429, 500, 502, 503, 504].contains(status) || Self.passingCodes.contains(code) || status == 200 { return .wait }
+        guard [400, 401, 403].contains(status) else { return nil }
+        if let skew = date.map({ $0.unixNanoseconds &- now.unixNanoseconds }), skew.magnitude > Self.skewMax { return .clock(skew) }
+        return .newCredentials
+    }
+
+    /// Only the code and the message: the rest of the body can repeat the request with its token.
+    func text(without secrets: [String]) -> String {
+        var text: [UInt8] = Array((["status \(status)", code, message].filter { !$0.isEmpty }.joined(separator: ": ")).utf8)
+        for secret in secrets.map({ Array($0.utf8) }) where !secret.isEmpty {
+            var position: Int = 0
+            while position < min(text.count, Self.textMax) {
+                if text[position...].starts(with: secret) { text.replaceSubrange(position..<position + secret.count, with: "…".utf8) }
+                position += 1
+            }
+        }
+        return String(decoding: text.prefix(Self.textMax).map { $0 < 0x20 || $0 == 0x7f ? 0x20 : $0 }, as: UTF8.self)
+    }
+}
+
+extension PeerResponse {
+    var date: WallTime? { headers.first(name: "Date").flatMap { WallTime(httpDate: $0) } }
+}

@@ -1,0 +1,183 @@
+// Moves the finished files of the spool to a bucket, and keeps the bucket in order. It has no clock and no thread: `BucketThreads` calls
+// `uploadLog` on one thread and the slow steps on another, so that logs never wait for a snapshot.
+//
+// A file leaves the spool only when the bucket has it, so the spool is the queue after a restart.
+
+import EtcdBackup
+import EtcdBase
+import EtcdFileIO
+import Synchronization
+
+final class BucketUploader: Sendable {
+    /// With so many bytes of the log in the spool, further entries wait in the WAL. If that drops them first, a new chain follows.
+    static let logBytesMax: UInt64 = 256 << 20
+    /// The pages of a listing in one `check`. With more files, the next one goes on from there.
+    private static let checkedPagesMax: Int = 7
+
+    private struct State {
+        /// In the order in which they were finished.
+        var logs: [BackupFile] = []
+        /// Each with the logs that it waits for: a snapshot belongs to no history until the bucket has the log that names it.
+        var snapshots: [(file: BackupFile, after: Set<BackupFileName>)] = []
+        /// The names of both, and of the files that have vanished from the spool.
+        var missing: Set<BackupFileName> = []
+        /// A file that has vanished from the spool, until the writer knows.
+        var vanished: BackupFile?
+        var unindexed: [LogEnds] = []
+        var chain: BackupDigest?
+        var isPruningDue: Bool = false
+        /// The files of the newest state.
+        var needed: [BackupFile] = []
+        var checkedUpTo: String = ""
+        var lost: BackupFile?
+    }
+
+    private let store: any ObjectStore
+    private let spool: BackupDirectory
+    private let disk: any FileSystem
+    private let key: BackupKey?
+    private let source: BackupSource
+    /// 0 keeps all.
+    private let snapshotsKept: Int
+    private let state: Mutex<State> = Mutex(State())
+
+    init(_ store: any ObjectStore, spool: String, in disk: any FileSystem, key: BackupKey?, of source: BackupSource, snapshotsKept: Int) {
+        (self.store, self.disk, self.key, self.source, self.snapshotsKept) = (store, disk, key, source, snapshotsKept)
+        self.spool = BackupDirectory(spool, fileSystem: disk, key: key)
+    }
+
+    // MARK: For the writer
+
+    func add(_ files: [BackupFile]) {
+        state.withLock { state in
+            for file in files where !state.logs.contains(file) && !state.snapshots.contains(where: { $0.file == file }) {
+                state.missing.insert(file.name)
+                if file.name.isSnapshot { state.snapshots.append((file, Set(state.logs.map(\.name)))) } else { state.logs.append(file) }
+            }
+        }
+    }
+
+    var hasLogs: Bool { state.withLock { !$0.logs.isEmpty } }
+    var hasSnapshot: Bool { state.withLock { !$0.snapshots.isEmpty } }
+    var isFull: Bool { state.withLock { $0.logs.reduce(0) { $0 + $1.sizeBytes } >= Self.logBytesMax } }
+    var waitingCount: Int { state.withLock { $0.logs.count + $0.snapshots.count } }
+
+    /// - Parameter name: of a file that was added, or that the bucket has listed.
+    func isUploaded(_ name: BackupFileName) -> Bool { state.withLock { !$0.missing.contains(name) } }
+
+    /// The bucket as it will be after the upload of the waiting snapshot.
+    func view() -> BackupDirectory { BackupDirectory(store, key: key, awaited: state.withLock { $0.snapshots.map(\.file) }) }
+
+    /// - Parameter unindexed: of a catalog that was read while no log was waiting.
+    func continues(chain: BackupDigest, unindexed: [LogEnds]?) {
+        state.withLock { state in
+            (state.chain, state.needed) = (chain, [])
+            if let unindexed { state.unindexed = unindexed }
+        }
+    }
+
+    /// Names the files that `check` looks for from now on.
+    /// - Returns: one of them that the bucket has lost, or any file that has vanished before its upload.
+    func lostFile(among needed: [BackupFile]) -> BackupFile? {
+        state.withLock { state in
+            let missed: BackupFile? = state.lost.take().flatMap { lost in needed.first { $0.name == lost.name } }
+            let lost: BackupFile? = state.vanished.take() ?? missed
+            state.needed = lost == nil ? needed : []
+            return lost
+        }
+    }
+
+    // MARK: Steps
+
+    /// - Returns: false if no log was waiting.
+    func uploadLog() throws -> Bool {
+        guard let file = state.withLock({ $0.logs.first }) else { return false }
+        let ends: LogEnds? = try? spool.ends(of: file)
+        let isUploaded: Bool = try move(file)
+        state.withLock { state in
+            state.logs.removeFirst()
+            for position in state.snapshots.indices { state.snapshots[position].after.remove(file.name) }
+            if isUploaded { state.missing.remove(file.name) } else { state.vanished = file }
+            if isUploaded, let ends { state.unindexed.append(ends) }
+        }
+        return true
+    }
+
+    /// - Returns: the snapshot; nil if none was ready.
+    func uploadSnapshot() throws -> BackupFile? {
+        guard let (file, after) = state.withLock({ $0.snapshots.first }), after.isEmpty else { return nil }
+        let isUploaded: Bool = try move(file)
+        state.withLock { state in
+            state.snapshots.removeFirst()
+            if isUploaded { state.missing.remove(file.name) } else { state.vanished = file }
+            if isUploaded, snapshotsKept > 0 { state.isPruningDue = true }
+        }
+        return isUploaded ? file : nil
+    }
+
+    /// - Returns: false if neither the spool nor the bucket has the file.
+    private func move(_ file: BackupFile) throws -> Bool {
+        let name: String = file.name.description
+        guard try spool.sizeBytes(at: file.path) == file.sizeBytes else {
+            try disk.removeTree(file.path)
+            return try store.has(name, sizeBytes: file.sizeBytes)
+        }
+        let input: any File = try disk.open(file.path, .read)
+        defer { input.close() }
+        do {
+            try store.write(name, sizeBytes: file.sizeBytes) { Bytes(try input.read(count: $0.count, at: $0.lowerBound)) }
+        } catch let error as BucketError where error.isRefusal {
+            // A bucket may forbid overwriting what an earlier attempt has left. No name has two contents.
+            guard (try? store.has(name, sizeBytes: file.sizeBytes)) == true else { throw error }
+        }
+        if file.name.isSnapshot, try !store.has(name, sizeBytes: file.sizeBytes) {
+            throw BucketError("\(store.url) has accepted \(name), but does not list it with its size")
+        }
+        try disk.remove(file.path)
+        return true
+    }
+
+    /// Removes what `--backup-keep` gives up, once after each snapshot. It sees only what the bucket lists, and nothing of the spool.
+    /// - Parameter removed: is called for each file.
+    func prune(removed: (BackupFile) -> Void) throws(BackupError) {
+        guard let chain = state.withLock({ $0.isPruningDue ? $0.chain : nil }) else { return }
+        do throws(BackupError) {
+            _ = try BackupDirectory(store, key: key).prune(keeping: snapshotsKept, of: source, chain: chain, removed: removed)
+            state.withLock { $0.isPruningDue = false }
+        } catch {
+            // Another attempt would get the same answer.
+            if case .bucket(let cause) = error, cause.isRefusal { state.withLock { $0.isPruningDue = false } }
+            throw error
+        }
+    }
+
+    /// Uploads an index if enough files lack one.
+    /// - Returns: whether it did.
+    func uploadIndex() throws -> Bool {
+        let files: [LogEnds] = state.withLock { Array($0.unindexed.prefix(BucketIndex.filesMax)) }
+        guard files.count == BucketIndex.filesMax else { return false }
+        // If the upload fails, the next start of a member finds these files without an index.
+        state.withLock { $0.unindexed = Array($0.unindexed.dropFirst(files.count)) }
+        let (name, bytes): (String, Bytes) = try BucketIndex.object(of: files, key: key)
+        try store.write(name, sizeBytes: UInt64(bytes.count)) { bytes[Int($0.lowerBound)..<Int($0.upperBound)] }
+        return true
+    }
+
+    /// Looks for the uploaded files of the newest state. `lostFile` tells the result.
+    func check() throws(BucketError) {
+        let (uploaded, cursor): ([BackupFile], String) = state.withLock { state in
+            (state.needed.filter { !state.missing.contains($0.name) }, state.checkedUpTo)
+        }
+        for file in uploaded where file.name.isSnapshot {
+            if try !store.has(file.name.description, sizeBytes: file.sizeBytes) { return state.withLock { $0.lost = file } }
+        }
+        let logs: [(name: String, file: BackupFile)] = uploaded.filter { !$0.name.isSnapshot }.map { ($0.name.description, $0) }
+            .filter { $0.name > cursor }.sorted { $0.name < $1.name }
+        guard let first = logs.first else { return state.withLock { $0.checkedUpTo = "" } }
+        let listing: ObjectListing = try store.list(prefix: "log-", after: String(first.name.dropLast()), pagesMax: Self.checkedPagesMax)
+        let sizes: [String: UInt64] = Dictionary(listing.objects.map { ($0.name, $0.sizeBytes) }) { first, _ in first }
+        let end: String? = listing.isComplete ? nil : listing.objects.last?.name ?? ""
+        let lost: BackupFile? = logs.first { $0.name <= end ?? $0.name && sizes[$0.name] != $0.file.sizeBytes }?.file
+        state.withLock { ($0.checkedUpTo, $0.lost) = (end ?? "", lost ?? $0.lost) }
+    }
+}

@@ -1,0 +1,160 @@
+// One operation's view of a bucket, such as a restore's or a pruning's.
+//
+// Readers of backups pass over files that they cannot read, and draw conclusions from the rest. But a failed request is neither damage
+// nor absence. So the first one ends the view: each later read or deletion fails with the same error, and so does `requireAnswers`.
+
+import EtcdBase
+import EtcdFileIO
+import Synchronization
+
+final class BucketView: Sendable {
+    /// A day has 17,000 small files, which would take a round trip each.
+    static let requestsAtOnce: Int = 16
+    /// Of a larger log file, a catalog reads only both ends.
+    private static let endBytes: (head: UInt64, tail: UInt64) = (32 << 10, 1 << 10)
+
+    private struct State {
+        var failure: BucketError?
+        /// The objects that are about to be opened, in this order, and what will be read of them first.
+        var expected: [[ObjectRange]] = []
+        var positions: [String: Int] = [:]
+        var loaded: [String: [Piece]] = [:]
+        var indexes: [StoredObject] = []
+        var recent: Set<BackupFileName> = []
+    }
+
+    fileprivate struct Piece {
+        let range: Range<UInt64>
+        /// Nil if the object is gone.
+        let bytes: Bytes?
+    }
+
+    private let store: any ObjectStore
+    /// Snapshots that are listed although they are not uploaded yet.
+    private let awaited: [BackupFile]
+    private let state: Mutex<State> = Mutex(State())
+
+    init(_ store: any ObjectStore, awaited: [BackupFile]) { (self.store, self.awaited) = (store, awaited) }
+
+    func requireAnswers() throws(BackupError) {
+        if let failure = state.withLock({ $0.failure }) { throw .bucket(failure) }
+    }
+
+    private func request<Value>(_ body: () throws(BucketError) -> Value) throws(BackupError) -> Value {
+        try requireAnswers()
+        do throws(BucketError) {
+            return try body()
+        } catch {
+            state.withLock { $0.failure = error }
+            throw .bucket(error)
+        }
+    }
+
+    // MARK: Listing and deleting
+
+    /// In the order of their names.
+    func files() throws(BackupError) -> [BackupFile] {
+        let objects: [StoredObject] = try request { () throws(BucketError) in try store.list(prefix: "", after: "", pagesMax: .max) }
+            .objects
+        var (files, recent): ([BackupFile], Set<BackupFileName>) = ([], [])
+        let url: String = store.url
+        for object in objects {
+            guard let name = BackupFileName(object.name) else { continue }
+            files.append(BackupFile(path: "\(url)/\(object.name)", name: name, sizeBytes: object.sizeBytes))
+            if object.age ?? .zero < BackupDirectory.silenceOfStoppedWriter { recent.insert(name) }
+        }
+        for file in awaited where !files.contains(where: { $0.name == file.name }) { files.append(file) }
+        state.withLock { ($0.indexes, $0.recent) = (objects.filter { BucketIndex.isName($0.name) }, recent) }
+        return files
+    }
+
+    /// Those of the last listing.
+    var indexes: [StoredObject] { state.withLock { $0.indexes } }
+
+    /// Whether the last listing shows that a writer has just uploaded the file.
+    func isRecent(_ name: BackupFileName) -> Bool { state.withLock { $0.recent.contains(name) } }
+
+    func remove(_ names: [String]) throws(BackupError) { try request { () throws(BucketError) in try store.remove(names) } }
+
+    // MARK: Reading
+
+    /// Announces the objects that will be opened next, so that several are requested at once.
+    func expect(_ objects: [StoredObject], endsOnly: Bool) {
+        let expected: [[ObjectRange]] = objects.filter { $0.sizeBytes > 0 }.map { object in
+            let (size, ends): (UInt64, (head: UInt64, tail: UInt64)) = (object.sizeBytes, Self.endBytes)
+            let ranges: [Range<UInt64>] =
+                endsOnly && size > ends.head + ends.tail ? [0..<ends.head, size - ends.tail..<size] : [0..<min(size, ObjectRange.bytesMax)]
+            return ranges.map { ObjectRange(name: object.name, bytes: $0) }
+        }
+        let positions: [String: Int] = Dictionary(expected.enumerated().map { ($1[0].name, $0) }) { first, _ in first }
+        state.withLock { ($0.expected, $0.positions, $0.loaded) = (expected, positions, [:]) }
+    }
+
+    func open(_ object: StoredObject) throws(BackupError) -> BackupBytes {
+        try requireAnswers()
+        let ranges: [ObjectRange] = state.withLock { $0.loaded[object.name] == nil ? Self.takeBatch(from: object.name, &$0) : [] }
+        if !ranges.isEmpty {
+            var loaded: [String: [Piece]] = [:]
+            for (range, bytes) in zip(ranges, try read(ranges)) {
+                loaded[range.name, default: []].append(Piece(range: range.bytes, bytes: bytes))
+            }
+            state.withLock { $0.loaded = loaded }
+        }
+        let pieces: [Piece] = state.withLock { $0.loaded.removeValue(forKey: object.name) } ?? []
+        let reader: ObjectReader = ObjectReader(view: self, object: object, path: "\(store.url)/\(object.name)", pieces: pieces)
+        return BackupBytes(path: reader.path, sizeBytes: object.sizeBytes, read: reader.read)
+    }
+
+    private static func takeBatch(from name: String, _ state: inout State) -> [ObjectRange] {
+        guard let first = state.positions[name] else { return [] }
+        var (batch, sizeBytes): ([ObjectRange], Int) = ([], 0)
+        for ranges in state.expected[first...] {
+            if batch.count >= requestsAtOnce || sizeBytes >= ObjectRange.bytesMax { break }
+            batch += ranges
+            sizeBytes += ranges.reduce(0) { $0 + $1.bytes.count }
+            state.positions[ranges[0].name] = nil
+        }
+        return batch
+    }
+
+    fileprivate func read(_ ranges: [ObjectRange]) throws(BackupError) -> [Bytes?] {
+        try request { () throws(BucketError) in try store.read(ranges) }
+    }
+}
+
+/// Serves small reads of one object from large requests.
+private final class ObjectReader {
+    /// Linux's ENOENT, as for a file that was removed after the listing of a directory.
+    private static let notFound: Int32 = 2
+
+    private let view: BucketView
+    private let object: StoredObject
+    let path: String
+    private var pieces: [BucketView.Piece]
+
+    init(view: BucketView, object: StoredObject, path: String, pieces: [BucketView.Piece]) {
+        (self.view, self.object, self.path, self.pieces) = (view, object, path, pieces)
+    }
+
+    func read(_ range: Range<UInt64>) throws(BackupError) -> Bytes {
+        var (result, offset): ([UInt8], UInt64) = ([], range.lowerBound)
+        while offset < range.upperBound {
+            let piece: BucketView.Piece = try piece(at: offset)
+            guard let bytes = piece.bytes else {
+                throw .file(FileError(operation: "read", path: path, number: Self.notFound, reason: "no such object"))
+            }
+            let end: UInt64 = min(range.upperBound, piece.range.upperBound)
+            result += bytes[Int(offset - piece.range.lowerBound)..<Int(end - piece.range.lowerBound)].array
+            offset = end
+        }
+        return Bytes(result)
+    }
+
+    private func piece(at offset: UInt64) throws(BackupError) -> BucketView.Piece {
+        if let piece = pieces.first(where: { $0.range.contains(offset) }) { return piece }
+        let range: Range<UInt64> = offset..<min(object.sizeBytes, offset + ObjectRange.bytesMax)
+        pieces = []
+        pieces = [BucketView.Piece(range: range, bytes: try view.read([ObjectRange(name: object.name, bytes: range)])[0])]
+        return pieces[0]
+    }
+}

@@ -1,0 +1,372 @@
+// Writes backups to a bucket in memory, whose requests fail.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBackup
+import EtcdBase
+import EtcdFileIO
+import EtcdRaftMessages
+import EtcdSimulatedDisk
+import EtcdWAL
+import Synchronization
+import Testing
+
+@testable import EtcdBackupThread
+
+private final class MemoryBucket: ObjectStore {
+    struct State {
+        var objects: [String: Bytes] = [:]
+        var requests = 0
+        /// Takes the number of a request. A write or a deletion that fails takes effect if its number is even.
+        var fails: @Sendable (Int) -> Bool = { _ in false }
+        var pageSize = 1000
+    }
+
+    let url = "s3://memory"
+    let state = Mutex(State())
+
+    init(_ objects: [String: Bytes] = [:]) { state.withLock { $0.objects = objects } }
+
+    var objects: [String: Bytes] { state.withLock { $0.objects } }
+    var requests: Int { state.withLock { $0.requests } }
+
+    private func request<Value: Sendable>(_ body: (inout [String: Bytes]) -> Value) throws(BucketError) -> Value {
+        let value: Value? = state.withLock { state in
+            state.requests += 1
+            if !state.fails(state.requests) { return .some(body(&state.objects)) }
+            if state.requests % 2 == 0 { _ = body(&state.objects) }
+            return .none
+        }
+        guard let value else { throw BucketError("no answer") }
+        return value
+    }
+
+    func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
+        let all = objects.filter { $0.key.hasPrefix(prefix) && $0.key > name }.sorted { $0.key < $1.key }
+        let size = state.withLock { $0.pageSize }
+        let pages = min(pagesMax, all.count / size + 1)
+        for _ in 0..<pages { try request { _ in } }
+        return ObjectListing(
+            objects: all.prefix(pages * size).map { StoredObject(name: $0.key, sizeBytes: UInt64($0.value.count)) },
+            isComplete: pages * size >= all.count)
+    }
+
+    func read(_ ranges: [ObjectRange]) throws(BucketError) -> [Bytes?] {
+        try ranges.map { (range) throws(BucketError) in
+            try request { $0[range.name]?[Int(range.bytes.lowerBound)..<Int(range.bytes.upperBound)] }
+        }
+    }
+
+    func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) throws {
+        let bytes = try content(0..<sizeBytes)
+        #expect(objects[name] ?? bytes == bytes, "\(name) has two contents")
+        try request { $0[name] = bytes }
+    }
+
+    func remove(_ names: [String]) throws(BucketError) {
+        for name in names { try request { $0[name] = nil } }
+    }
+}
+
+/// A member with a spool and a bucket. Each copy of its log takes a second.
+private final class Site {
+    let disk = SimulatedDisk(seed: 1)
+    let member = FakeMember()
+    let bucket: MemoryBucket
+    let key: BackupKey?
+    private let kept: Int
+    private var log: WriteAheadLog
+    private let database: Database
+    private(set) var index: LogIndex = 0
+    private(set) var uploader: BucketUploader
+    private(set) var writer: BackupWriter?
+
+    init(_ bucket: MemoryBucket = MemoryBucket(), isSealed: Bool = false, kept: Int = 0) throws {
+        let salts = Mutex(SeededRandom(seed: 1))
+        let key = try BackupKey(contents: Array(repeating: 1, count: 32), path: "key") {
+            salts.withLock { random in (0..<32).map { _ in .random(in: 0...255, using: &random) } }
+        }
+        (self.bucket, self.key, self.kept) = (bucket, isSealed ? key : nil, kept)
+        log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
+        database = try Database.open("db", fileSystem: disk)
+        uploader = BucketUploader(bucket, spool: "", in: disk, key: nil, of: BackupSource(clusterID: 0, memberID: 0), snapshotsKept: 0)
+        restart()
+        try write()
+    }
+
+    /// As after a crash.
+    func restart() {
+        let backedUp = member.backedUp(wal: "wal")
+        writer = nil
+        uploader = BucketUploader(bucket, spool: "spool", in: disk, key: key, of: backedUp.source, snapshotsKept: kept)
+        writer = BackupWriter(
+            backedUp, BackupDirectory("spool", fileSystem: disk, key: key), in: disk, snapshotsKept: kept, bucket: uploader)
+    }
+
+    func write() throws {
+        index += 1
+        try log.save([Entry(term: 1, index: index, data: "some text")], HardState(term: 1, vote: 1, commit: index - 1))
+        member.applied(index)
+    }
+
+    func copyLog() throws -> Int64? {
+        defer { _ = writer?.takeChanges() }
+        return try writer?.copyLog()
+    }
+
+    func snapshot() throws -> Int64? {
+        let transaction = try database.beginWrite()
+        try transaction.createBucketIfMissing(Bucket.meta.name).put(MetaKey.consistentIndex, storedNumber(index))
+        try transaction.createBucketIfMissing(Bucket.key.name).put(RevisionKey(Revision(main: Int64(index))).bytes, "row")
+        try transaction.commit()
+        member.provides(database.beginRead())
+        defer { _ = writer?.takeChanges() }
+        try writer?.beginSnapshot { _ in }
+        while true { if let done = try writer?.copySnapshot() { return done.mark.time } }
+    }
+
+    /// Opens the writer, and uploads a snapshot and so many further files with one entry each.
+    func backUp(files: Int) throws {
+        _ = try writer?.open()
+        _ = (try copyLog(), try snapshot())
+        for _ in 0..<files {
+            while try uploader.uploadLog() {}
+            try write()
+            while !uploader.hasLogs { _ = try copyLog() }
+        }
+        while try uploader.uploadLog() {}
+        _ = try uploader.uploadSnapshot()
+    }
+
+    /// Uploads a write, and a snapshot after it.
+    func backUpAgain() throws {
+        try write()
+        _ = (try copyLog(), try snapshot())
+        while try uploader.uploadLog() {}
+        _ = try uploader.uploadSnapshot()
+    }
+
+    var claim: Int64? { writer?.coverage.newest(isCopied: uploader.isUploaded) }
+}
+
+private func newestPlan(in bucket: MemoryBucket, key: BackupKey?) throws -> RestorePlan? {
+    let backup = BackupDirectory(bucket, key: key)
+    return try backup.answering {
+        var catalog = try backup.catalog()
+        let histories = backup.histories(in: catalog)
+        guard histories.count == 1, catalog.damaged.isEmpty else { return nil }
+        return try backup.checkedPlan(for: .newest, in: histories[0], &catalog).plan
+    }
+}
+
+@Suite("Backups in a bucket")
+struct BucketTests {
+    /// Every step is followed by the loss of the machine: a copy of the bucket is then held against the figure.
+    @Test(
+        "the bucket restores what the member says it does, while requests fail and the member crashes",
+        arguments: 1...16 as ClosedRange<UInt64>)
+    func claims(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        let site = try Site(isSealed: seed % 2 == 0, kept: 1)
+        let failing = Set((0..<300).map { _ in Int.random(in: 0..<6000, using: &random) })
+        site.bucket.state.withLock { $0.fails = { failing.contains($0) } }
+        var (isOpen, vouched, removed): (Bool, LogIndex?, Int) = (false, nil, 0)
+        var states: [(time: Int64, index: LogIndex)] = []
+        for _ in 1...300 {
+            do {
+                switch Int.random(in: 0..<40, using: &random) {
+                case 0..<8: try site.write()
+                case 8..<11 where isOpen && !site.uploader.hasSnapshot: states.append((try #require(try site.snapshot()), site.index))
+                case 11:
+                    site.restart()
+                    isOpen = false
+                case 12..<30: while try site.uploader.uploadLog(), Bool.random(using: &random) {}
+                case 30..<35: _ = try site.uploader.uploadSnapshot()
+                default: try site.uploader.prune { _ in removed += 1 }
+                }
+                if !isOpen { _ = try site.writer?.open() }
+                isOpen = true
+                if let time = try site.copyLog() { states.append((time, site.index)) }
+            } catch is BucketError {} catch is BackupPostponed {} catch BackupError.bucket {}
+            if let time = site.claim { vouched = max(vouched ?? 0, states.last { $0.time <= time }?.index ?? 0) }
+            guard let vouched else { continue }
+            let plan = try #require(try newestPlan(in: MemoryBucket(site.bucket.objects), key: site.key))
+            try #require(plan.source != nil && plan.lastIndex >= vouched)
+        }
+        #expect(vouched ?? 0 > 10 && removed > 0)
+    }
+
+    @Test("whichever request fails, a plan, a start and a pruning fail with it, and nothing is concluded")
+    func failedRequests() throws {
+        let site = try Site(isSealed: true)
+        try site.backUp(files: 2)
+        // A second chain, which has to be compared with the first.
+        let other = BackedUpMember(
+            source: BackupSource(clusterID: 7, memberID: 9), walDirectory: "wal", position: site.member.backedUp(wal: "wal").position,
+            readDatabase: { nil }, history: { HistoryNote() })
+        func start(_ member: BackedUpMember, _ bucket: MemoryBucket) throws -> (BackupWriter, BucketUploader) {
+            let spool = "spool-\(UInt(bitPattern: ObjectIdentifier(bucket)))"
+            try site.disk.removeTree(spool)
+            let uploader = BucketUploader(bucket, spool: spool, in: site.disk, key: site.key, of: member.source, snapshotsKept: 0)
+            let directory = BackupDirectory(spool, fileSystem: site.disk, key: site.key)
+            let writer = BackupWriter(member, directory, in: site.disk, snapshotsKept: 0, bucket: uploader)
+            _ = try writer.open()
+            return (writer, uploader)
+        }
+        let (writer, uploader) = try start(other, site.bucket)
+        try site.write()
+        _ = (try writer.copyLog(), try writer.close(), writer.takeChanges(), try uploader.uploadLog())
+        try site.backUpAgain()
+        let operations: [(MemoryBucket) throws -> Void] = [
+            { bucket in
+                let plan = try newestPlan(in: bucket, key: site.key)
+                #expect(plan?.lastIndex == site.index)
+            },
+            { _ = try start(site.member.backedUp(wal: "wal"), $0) },
+            { bucket in
+                let removed = try BackupDirectory(bucket, key: site.key).prune(keeping: 1, of: BackupSource(clusterID: 7, memberID: 8))
+                #expect(!removed.isEmpty)
+            },
+        ]
+        for operation in operations {
+            let sound = MemoryBucket(site.bucket.objects)
+            try operation(sound)
+            for number in 1...sound.requests {
+                let bucket = MemoryBucket(site.bucket.objects)
+                bucket.state.withLock { $0.fails = { $0 == number } }
+                #expect(throws: BackupError.bucket(BucketError("no answer"))) { try operation(bucket) }
+                #expect(bucket.requests == number)
+            }
+        }
+    }
+
+    @Test("a write, an entry without a majority and a minute of silence each finish a file")
+    func delays() throws {
+        let site = try Site()
+        try site.backUp(files: 1)
+        func secondsUntilUpload() throws -> Int {
+            var seconds = 0
+            while seconds < 200, try !site.uploader.uploadLog() { (_, seconds) = (try site.copyLog(), seconds + 1) }
+            return seconds
+        }
+        try site.write()
+        #expect(try secondsUntilUpload() == 6)
+        #expect(try secondsUntilUpload() == 60)
+        site.member.isCurrent(false)
+        try site.write()
+        #expect(try secondsUntilUpload() == 6)
+    }
+
+    @Test("a spool has one member, which also uploads what it has written under an earlier ID")
+    func spoolOwner() throws {
+        let site = try Site()
+        try site.backUp(files: 0)
+        try site.write()
+        _ = try site.copyLog()
+        let spool = BackupDirectory("spool", fileSystem: site.disk)
+        let successor = BackedUpMember(
+            source: BackupSource(clusterID: 7, memberID: 9), walDirectory: "wal", position: { nil }, readDatabase: { nil }, history: { nil }
+        )
+        let writer = BackupWriter(successor, spool, in: site.disk, snapshotsKept: 0, bucket: site.uploader)
+        #expect(throws: BackupInterruption.self) { try writer.open() }
+        let uploader = site.uploader
+        site.restart()
+        #expect(throws: BackupPostponed.self) { try writer.open() }
+        while try uploader.uploadLog() {}
+        #expect(try newestPlan(in: site.bucket, key: nil)?.lastIndex == site.index && spool.files().isEmpty)
+    }
+
+    @Test("a full spool takes no more of the log, which goes on when the bucket has caught up")
+    func fullSpool() throws {
+        let site = try Site()
+        try site.backUp(files: 1)
+        var large = try #require(try BackupDirectory(site.bucket, key: nil).files().first)
+        (large.path, large.sizeBytes) = ("spool/large", BucketUploader.logBytesMax)
+        site.uploader.add([large])
+        try site.write()
+        #expect(try site.copyLog() == nil)
+        _ = try site.uploader.uploadLog()
+        #expect(try site.copyLog() != nil)
+    }
+
+    @Test("the figure follows the log while a later snapshot waits")
+    func overtaking() throws {
+        let site = try Site()
+        try site.backUp(files: 1)
+        #expect(site.claim != nil)
+        _ = try site.snapshot()
+        #expect(try site.uploader.uploadSnapshot() == nil)
+        while try site.uploader.uploadLog() {}
+        #expect(try site.copyLog() == site.claim && site.uploader.hasSnapshot)
+    }
+
+    @Test("a file that vanishes from the spool or from the bucket is found, with few requests at a time")
+    func losses() throws {
+        let site = try Site()
+        try site.backUp(files: 30)
+        site.bucket.state.withLock { $0.pageSize = 2 }
+        func lost() throws -> String? {
+            for _ in 1...4 {
+                if let file = try site.writer?.lostFile(mayBeGone: { _ in false }) { return file.name.description }
+                let before = site.bucket.requests
+                try site.uploader.check()
+                #expect(site.bucket.requests - before < 10)
+            }
+            return nil
+        }
+        #expect(try lost() == nil)
+        for name in site.bucket.objects.keys.sorted().suffix(2) {
+            let bytes = site.bucket.state.withLock { $0.objects.removeValue(forKey: name) }
+            #expect(try lost() == name)
+            site.bucket.state.withLock { $0.objects[name] = bytes }
+        }
+        try site.write()
+        let before = site.claim
+        while !site.uploader.hasLogs { _ = try site.copyLog() }
+        let name = try #require(try site.disk.list("spool").first { $0.hasSuffix(".entries") })
+        try site.disk.remove("spool/" + name)
+        _ = (try site.uploader.uploadLog(), try site.copyLog())
+        #expect(try site.claim == before && lost() == name)
+    }
+
+    @Test("an index saves a request for each file, costs only time if it is damaged, and goes with its files", arguments: [false, true])
+    func indexes(isSealed: Bool) throws {
+        let site = try Site(isSealed: isSealed, kept: 1)
+        try site.backUp(files: BucketIndex.filesMax)
+        // The next process finds the files that lack an index.
+        site.restart()
+        while (try? site.writer?.open()) == nil { _ = try site.uploader.uploadLog() }
+        #expect(try site.uploader.uploadIndex() && !site.uploader.uploadIndex())
+        func read(_ objects: [String: Bytes]) throws -> (ends: [BackupPosition], requests: Int) {
+            let bucket = MemoryBucket(objects)
+            return (
+                try BackupDirectory(bucket, key: site.key).catalog().chains.flatMap(\.files).flatMap { [$0.start, $0.end] }, bucket.requests
+            )
+        }
+        var objects = site.bucket.objects
+        let (indexed, name) = (try read(objects), try #require(objects.keys.first { $0.hasPrefix("index-") }))
+        objects[name] = objects[name].map { Bytes($0.array.enumerated().map { $0 == 5000 ? $1 ^ 1 : $1 }) }
+        let direct = try read(objects)
+        #expect(indexed.ends == direct.ends && indexed.requests < 10 && direct.requests > BucketIndex.filesMax)
+        for _ in 1...3 {
+            try site.backUpAgain()
+            try site.uploader.prune { _ in }
+        }
+        #expect(site.bucket.objects[name] == nil)
+    }
+
+    @Test("a recorded index of version 1 is read in place of its file")
+    func recordedIndex() throws {
+        let name = "log-0000000000000002-0000000000000002-1b4469840b4c089d.entries"
+        let index = try #require(Base64.decode(recordedIndexText))
+        let bucket = MemoryBucket(["index-0000000000000001.ends": index, name: Bytes(Array(repeating: 0, count: 334))])
+        let chain = try #require(try BackupDirectory(bucket, key: nil).catalog().chains.first)
+        #expect(chain.source == BackupSource(clusterID: 7, memberID: 8) && chain.end.index == 2 && bucket.requests == 2)
+    }
+}
+
+private let recordedIndexText =
+    "ZXRjZC1pZHgK1gIKPmxvZy0wMDAwMDAwMDAwMDAwMDAyLTAwMDAwMDAwMDAwMDAwMDItMWI0NDY5ODQwYjRjMDg5ZC5lbnRyaWVzEM4CGrEBZXRjZC1sb2egAAAA"
+    + "AQgCEAcYCCIgG0RphAtMCJ1E8iKOQhpUqS5sJbrmino5Bv6AQSYcXggqIBtEaYQLTAidRPIijkIaVKkubCW65op6OQb+gEEmHF4IMAE4AUIKCICo1rkHEAEYAUou"
+    + "CgoIgNCs8w4QARgBEiCK0Gbo75xKAUNYiHe2z/EH0gWv9PBkh6PVR/fET3eTzVIUCJ2RsNrAsJqiGxIICAEQ58H06xLdRaFXIl1UAAAABCc6Z41/Z6qIfWpeC5V7"
+    + "hRCMDmQCeFqCIQnFxImoYtUBAgAAAAAAAAABAAAAAAAAAAC8oGUBAAAAAgAAAAAAAAACAAAAAAAAAABe0LIAAAAA09Z7/eV3WM2GhrN+"
