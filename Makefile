@@ -78,6 +78,7 @@ interop-tools:
 	@dev/install-tools.sh test
 	@# Up to Debian 12, promtool is a part of prometheus.
 	@dev/unpack-program.sh promtool promtool prometheus
+	@dev/install-bucket-servers.sh
 	dev/test-environment.sh
 
 interop: programs debug-build interop-tools ## Run all tests with Go's etcd, etcdctl and etcdutl, and with other client libraries, on optimised programs

@@ -137,6 +137,7 @@ def main() -> None:
         Part("check-perf", 1, some_tests("Tests/Interop/test_etcdctl.py::test_check_perf")),
         Part("chart-cluster", 3, some_tests("Tests/Chart/test_releases.py")),
         Part("auto-members", 2, some_tests("Tests/Interop/test_auto.py -m long")),
+        Part("lost-machines", 2, some_tests("Tests/Interop/buckets/test_lost_machines.py -k again_and_again")),
         Part("leader-kills", 1, some_tests("Tests/Interop/test_leader_loss.py -m long")),
         Part("damage-sequences", 2, damage_sequences),
     ]

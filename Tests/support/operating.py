@@ -9,9 +9,10 @@ from cluster import retry
 from support.members import RIGHT, automatic, wait_served
 
 
-def tool(name, *words):
+def tool(name, *words, variables=None):
     command = [Path(harness.OURS).with_name(name), *map(str, words)]
-    return subprocess.run(command, capture_output=True, text=True, timeout=90, env=harness.clean_environment(), check=False)
+    environment = {**harness.clean_environment(), **(variables or {})}
+    return subprocess.run(command, capture_output=True, text=True, timeout=90, env=environment, check=False)
 
 
 def save(member, path):
