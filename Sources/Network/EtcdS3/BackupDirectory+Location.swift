@@ -16,7 +16,12 @@ extension BackupDirectory {
             self.init(location, fileSystem: POSIXFileSystem(), key: key)
             return
         }
-        let environment: [String: String] = ProcessEnvironment.variables.merging(variables) { $1 }
+        var environment: [String: String] = ProcessEnvironment.variables.merging(variables) { $1 }
+        // A token belongs to its key, and the variable for S3 would come before the given server.
+        for (given, dependent) in [("AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN"), ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")]
+        where variables[given] != nil {
+            environment[dependent] = variables[dependent]
+        }
         self.init(S3Store(url, environment: environment, usesInstanceRole: usesInstanceRole), key: key)
     }
 }

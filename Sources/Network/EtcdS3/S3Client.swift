@@ -72,8 +72,8 @@ final class S3Client: Sendable {
 
     /// - Parameter refused: credentials that the server has not accepted.
     private func currentSession(replacing refused: AWSCredentials?) throws(BucketError) -> Session {
-        let time: Int64 = now.unixNanoseconds
-        return try session.withLock { (session) throws(BucketError) in
+        try session.withLock { (session) throws(BucketError) in
+            let time: Int64 = now.unixNanoseconds
             if let session, (session.foundAt..<session.renewAt).contains(time),
                 session.credentials != refused || time - session.foundAt < Self.searchPause
             {

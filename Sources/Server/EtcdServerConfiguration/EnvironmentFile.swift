@@ -4,8 +4,9 @@ package struct EnvironmentFile: Sendable, Equatable {
     private static let prefix: String = "ETCD_"
 
     package private(set) var variables: [String: String] = [:]
-    /// For a bucket. Those that only a shell can work out are left to the environment of the command.
     package private(set) var bucketVariables: [String: String] = [:]
+    /// The names of further ones, whose values only a shell knows. They are no error, because most commands need no bucket.
+    package private(set) var unknownBucketVariables: [String] = []
 
     /// Nil if the file is none of this kind: it neither begins with an assignment, nor has only comments that name variables.
     package init?(_ content: [UInt8]) throws(ConfigurationError) {
@@ -24,8 +25,8 @@ package struct EnvironmentFile: Sendable, Equatable {
                     throw ConfigurationError("line \(line): only a shell knows the value of \(name); write it out in a copy of this file")
                 }
                 variables[name] = value
-            } else if name.hasPrefix("AWS_"), !isExpanded {
-                bucketVariables[name] = value
+            } else if name.hasPrefix("AWS_") {
+                if isExpanded { unknownBucketVariables.append(name) } else { bucketVariables[name] = value }
             }
             Self.skipComments(&rest)
         }

@@ -108,11 +108,12 @@ def test_a_restore_takes_the_bucket_and_its_keys_from_the_environment_file_of_th
         member.put("k", "v")
         wait_for(lambda: age(member) < math.inf)
         member.stop()
-    settings = {**proxy.variables, "ETCD_BACKUP_TO": URL, "ETCD_DATA_DIR": tmp_path / "new"}
+    settings = {**proxy.variables, "ETCD_BACKUP_TO": URL, "ETCD_DATA_DIR": tmp_path / "new", "AWS_REGION": "$REGION"}
     (tmp_path / "settings").write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
-    use({})
+    use({"AWS_SESSION_TOKEN": "of-another-key", "AWS_ENDPOINT_URL_S3": "http://127.0.0.1:1"})
     done = tool("etcdutl", "snapshot", "restore", f"--config-file={tmp_path / 'settings'}")
     assert "restored: revision 2" in done.stdout, done.stderr
+    assert "AWS_REGION" in done.stderr and not any("x-amz-security-token" in request.headers for request in proxy.requests)
 
 
 def test_a_password_in_a_url_is_refused_and_not_repeated(tmp_path, use):

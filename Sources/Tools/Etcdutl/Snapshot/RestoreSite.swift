@@ -94,6 +94,9 @@ struct RestoreSite {
         switch outcome {
         case .run(let settings, let lines):
             for line in lines where line.level == .warn { warn(line, path) }
+            for name in file?.unknownBucketVariables ?? [] where settings.backup.bucket != nil {
+                ConsoleLog.warn("only a shell knows this value, so it has to be exported", ["path": .text(path), "setting": .text(name)])
+            }
             return (settings, file?.bucketVariables ?? [:])
         case .failure(let problem): throw failure("a member cannot start with \(path): \(problem.message)")
         case .printHelp, .printVersion: throw failure("a member does not start with \(path)")
