@@ -139,7 +139,7 @@ def error(status, code, more="", **headers):
 class StandIn:
     """A server of HTTP on loopback. `respond` takes a request, and returns a response, or None to close the connection."""
 
-    def __init__(self, respond):
+    def __init__(self, respond, port=None):
         self.respond, self.requests = respond, []
         stand_in = self
 
@@ -164,7 +164,7 @@ class StandIn:
         class Listener(http.server.ThreadingHTTPServer):
             request_queue_size = 128
 
-        self.listener = Listener(("127.0.0.1", harness.free_port()), Handler)
+        self.listener = Listener(("127.0.0.1", port or harness.free_port()), Handler)
         self.url = f"http://127.0.0.1:{self.listener.server_port}"
 
     def __enter__(self):

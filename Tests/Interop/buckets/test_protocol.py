@@ -12,7 +12,7 @@ import pytest
 
 from harness import wait_for
 from support.backups import age, restored_keys, snapshots_saved
-from support.buckets import BUCKET, URL, Response, error, fill, writer
+from support.buckets import BUCKET, KEY_ID, SECRET, URL, Response, StandIn, error, fill, writer
 from support.operating import tool
 
 pytest_plugins = ["support.bucket_fixtures"]
@@ -46,6 +46,15 @@ def test_generated_requests_have_the_signature_of_botocore(proxy, use):
         request = proxy.requests[-1]
         assert (request.query["prefix"], request.scope[2]) == (prefix + "/" * bool(prefix), region)
     assert len(proxy.requests) == 40
+
+
+@pytest.mark.parametrize("endpoint", ["http://127.0.0.1", "http://127.0.0.1:80"])
+def test_a_server_on_the_default_port_gets_the_host_that_was_signed(use, endpoint):
+    use({"AWS_ENDPOINT_URL": endpoint, "AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET})
+    with StandIn(lambda _: EMPTY, port=80) as server:
+        tool("etcdutl", "backup", "list", URL)
+    [request] = server.requests
+    assert request.is_signed_with(SECRET) and request.headers["host"] == "127.0.0.1"
 
 
 def test_an_odd_prefix_and_a_listing_of_many_pages_work_and_only_needed_objects_are_read(tmp_path, proxy):

@@ -196,7 +196,8 @@ final class StreamingRequest: ChannelInboundHandler {
 
     func writeHead(_ method: String, path: String, _ headers: HTTPHeaders) {
         var headers = headers
-        headers.replaceOrAdd(name: "Host", value: url.authority)
+        // A caller may have signed its own.
+        if !headers.contains(name: "Host") { headers.add(name: "Host", value: url.authority) }
         let head = HTTPRequestHead(version: .http1_1, method: HTTPMethod(rawValue: method), uri: path, headers: headers)
         channel?.write(HTTPClientRequestPart.head(head), promise: nil)
     }
