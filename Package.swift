@@ -89,6 +89,9 @@ let modules: [Target] = [
     module("EtcdMVCC", in: "Storage", ["EtcdBase", "EtcdWireFormat", "EtcdMessages", "EtcdBBolt", "EtcdBackend"]),
     module("EtcdRaft", in: "Consensus", ["EtcdBase", "EtcdGoCompatibility", "EtcdRaftMessages"]),
     module("EtcdWAL", in: "Consensus", ["EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdFileIO"]),
+    module(
+        "EtcdBackupWriter", in: "Member",
+        ["EtcdBase", "EtcdRaftMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL"]),
     module("EtcdLease", in: "Member", ["EtcdBase", "EtcdWireFormat"]),
     module("EtcdAuth", in: "Member", ["EtcdBase", "EtcdWireFormat"]),
     module("EtcdCondition", in: "Member", ["EtcdBase"]),
@@ -173,8 +176,8 @@ let modules: [Target] = [
     module(
         "EtcdBackupThread", in: "Server",
         [
-            "EtcdBBolt", "EtcdBackend", "EtcdBackup", "EtcdBase", "EtcdFileIO", "EtcdGoCompatibility", "EtcdMetrics", "EtcdRaftMessages",
-            "EtcdServerConfiguration", "EtcdServerLog", "EtcdThreads", "EtcdWAL", "EtcdMVCC", nioCore, crypto, "EtcdS3",
+            "EtcdBackup", "EtcdBackupWriter", "EtcdBase", "EtcdFileIO", "EtcdGoCompatibility", "EtcdMetrics", "EtcdServerConfiguration",
+            "EtcdServerLog", "EtcdThreads", nioCore, crypto, "EtcdS3",
         ]),
     module(
         "EtcdStatusPage", in: "Server",
@@ -197,6 +200,7 @@ let modules: [Target] = [
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
             "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition", "EtcdMemberTasks", "EtcdS3",
+            "EtcdBackupWriter",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
@@ -343,7 +347,7 @@ let modules: [Target] = [
             "EtcdClientListener", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdServer", "EtcdSimulatedDisk", "EtcdMembership", "EtcdWireFormat", nioCore, nioPosix,
             .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage",
-            "EtcdAccessLog", "EtcdCondition",
+            "EtcdAccessLog", "EtcdCondition", "EtcdBackupWriter",
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",

@@ -72,7 +72,7 @@ struct LayeringTests {
         "Synchronization": """
         EtcdCertificates EtcdBBolt EtcdClient EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdMVCC
         EtcdProfiling EtcdProgram EtcdReplica EtcdServer EtcdServerLog EtcdTCPGateway EtcdTraceExport EtcdTracing Etcdctl EtcdListener
-        EtcdCommandLineKit EtcdBackupThread EtcdAccessLog Etcdutl EtcdMemberTasks EtcdBackup EtcdS3
+        EtcdCommandLineKit EtcdBackupThread EtcdAccessLog Etcdutl EtcdMemberTasks EtcdBackup EtcdS3 EtcdBackupWriter
         """,
     ].mapValues { Set($0.split { $0.isWhitespace }.map(String.init)) }
 

@@ -1,5 +1,6 @@
 // The process of `--backup-command`.
 
+import EtcdBackupWriter
 import EtcdThreads
 import Synchronization
 

@@ -162,13 +162,3 @@ struct BackupCommandRunner {
         logger.warn("the backup command has not copied all files before the stop", [.strings("files", queue.names)] + errors)
     }
 }
-
-extension BackupFileName {
-    /// Whether the file is complete and never changes any more.
-    var isFinished: Bool {
-        switch self {
-        case .snapshot, .log: true
-        case .partialSnapshot, .partialLog: false
-        }
-    }
-}

@@ -2,6 +2,7 @@
 // database have no additional work. A slow or full disk delays only this thread.
 
 package import EtcdBackup
+package import EtcdBackupWriter
 import EtcdBase
 package import EtcdFileIO
 import EtcdGoCompatibility

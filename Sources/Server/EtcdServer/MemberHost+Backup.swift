@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBackup
 import EtcdBackupThread
+import EtcdBackupWriter
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO

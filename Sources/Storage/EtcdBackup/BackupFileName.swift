@@ -56,6 +56,14 @@ package enum BackupFileName: Sendable, Hashable {
         }
     }
 
+    /// Whether the file is complete and never changes any more.
+    package var isFinished: Bool {
+        switch self {
+        case .snapshot, .log: true
+        case .partialSnapshot, .partialLog: false
+        }
+    }
+
     package var isSnapshot: Bool { if case .snapshot = self { true } else { false } }
 
     /// The last entry that the file is known to have, or to follow.

@@ -4,6 +4,7 @@ import EtcdBase
 import Testing
 
 @testable import EtcdBackupThread
+@testable import EtcdBackupWriter
 @testable import EtcdServer
 
 @Suite("Planning of backups")

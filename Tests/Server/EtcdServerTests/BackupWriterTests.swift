@@ -12,6 +12,7 @@ import Synchronization
 import Testing
 
 @testable import EtcdBackupThread
+@testable import EtcdBackupWriter
 @testable import EtcdServer
 
 /// What the writer asks its member for.

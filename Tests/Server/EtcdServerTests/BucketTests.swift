@@ -11,7 +11,7 @@ import EtcdWAL
 import Synchronization
 import Testing
 
-@testable import EtcdBackupThread
+@testable import EtcdBackupWriter
 
 private final class MemoryBucket: ObjectStore {
     struct State {

@@ -3,6 +3,7 @@ import NIOPosix
 import Testing
 
 @testable import EtcdBackupThread
+@testable import EtcdBackupWriter
 @testable import EtcdServer
 
 @Suite("Requests of the thread for backups")

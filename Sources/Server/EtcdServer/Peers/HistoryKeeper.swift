@@ -2,7 +2,7 @@
 // lacks its beginning, with the notes of the other members.
 
 import EtcdBackup
-import EtcdBackupThread
+import EtcdBackupWriter
 import EtcdBase
 import EtcdFileIO
 import EtcdMember

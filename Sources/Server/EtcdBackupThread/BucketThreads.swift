@@ -1,6 +1,7 @@
 // The two threads that talk to a bucket: one uploads the log, and one does all that may take long.
 
 import EtcdBackup
+import EtcdBackupWriter
 import EtcdBase
 import EtcdS3
 import EtcdServerLog

@@ -7,9 +7,9 @@ import EtcdRaftMessages
 import EtcdWAL
 
 /// The member's WAL lacks entries that the backup needs next, or the chain has to end for another reason.
-struct BackupGap: Error, CustomStringConvertible {
-    let description: String
-    var followsRepair = false
+package struct BackupGap: Error, CustomStringConvertible {
+    package let description: String
+    package var followsRepair = false
 }
 
 struct BackupLogCopier {

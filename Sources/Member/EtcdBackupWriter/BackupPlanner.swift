@@ -1,11 +1,10 @@
-// Decides what the thread for backups does next. It has no clock: `BackupThread` passes the time, carries the steps out and reports
+// Decides what the thread for backups does next. It has no clock: its host passes the time, carries the steps out and reports
 // their results.
 
-import EtcdBase
-import EtcdThreads
+package import EtcdBase
 
-struct BackupPlanner {
-    enum Step: Equatable {
+package struct BackupPlanner {
+    package enum Step: Equatable {
         /// Continue the newest log in the directory, or begin a new one.
         case open
         /// Copy what the member has applied since the last time.
@@ -46,9 +45,9 @@ struct BackupPlanner {
     /// When the last such snapshot was due, and when the next one may be.
     private var lastLoss: (due: Instant, next: Instant)?
 
-    init(snapshotInterval: Duration) { self.snapshotInterval = snapshotInterval }
+    package init(snapshotInterval: Duration) { self.snapshotInterval = snapshotInterval }
 
-    func next(now: Instant) -> Step {
+    package func next(now: Instant) -> Step {
         guard isOpen else { return now < openDue ? .wait(openDue - now) : .open }
         // The log comes first, because a restore to the latest moment needs it. A snapshot only makes restores faster.
         if now >= logDue { return .copyLog }
@@ -58,7 +57,7 @@ struct BackupPlanner {
 
     /// - Parameter snapshotAge: the age of the newest full snapshot that the log continues; nil if there is none. It is negative if
     ///   the clock was set back.
-    mutating func opened(now: Instant, snapshotAge: Duration?) {
+    package mutating func opened(now: Instant, snapshotAge: Duration?) {
         (isOpen, partDue, logDue, checkDue) = (true, nil, now, now + Self.checkInterval)
         snapshotDue = snapshotEarliest
         guard let snapshotAge else { return }
@@ -68,17 +67,17 @@ struct BackupPlanner {
 
     /// - Parameter isComplete: whether the backup has everything. If not, a full snapshot has to wait, because it would lack the same
     ///   changes.
-    mutating func logCopied(now: Instant, isComplete: Bool = true) {
+    package mutating func logCopied(now: Instant, isComplete: Bool = true) {
         logDue = now + Self.logInterval
         if !isComplete { snapshotDue = max(snapshotDue, logDue) }
         openPause.succeeded()
     }
 
     /// Whether to look, after a copy of the log, if the files of the newest state are still there.
-    func isCheckDue(now: Instant) -> Bool { now >= checkDue }
+    package func isCheckDue(now: Instant) -> Bool { now >= checkDue }
 
     /// - Parameter hasLoss: whether the newest state can no longer be restored, so that it needs a full snapshot.
-    mutating func filesChecked(now: Instant, hasLoss: Bool) {
+    package mutating func filesChecked(now: Instant, hasLoss: Bool) {
         checkDue = now + Self.checkInterval
         guard hasLoss else { return }
         if let lastLoss, now >= lastLoss.due + .seconds(2 * 3600) { lossPause.succeeded() }
@@ -86,33 +85,33 @@ struct BackupPlanner {
         (snapshotDue, lastLoss) = (min(snapshotDue, due), (due, due + lossPause.failed()))
     }
 
-    mutating func snapshotBegun(now: Instant) { partDue = now }
+    package mutating func snapshotBegun(now: Instant) { partDue = now }
 
     /// - Parameter begun: when copying the part began. The pause before the next part is as long as the copying, so that a slow
     ///   disk can also serve other requests.
-    mutating func snapshotPartCopied(begun: Instant, now: Instant) { partDue = now + max(now - begun, Self.snapshotPause) }
+    package mutating func snapshotPartCopied(begun: Instant, now: Instant) { partDue = now + max(now - begun, Self.snapshotPause) }
 
-    mutating func snapshotFinished(now: Instant) {
+    package mutating func snapshotFinished(now: Instant) {
         partDue = nil
         snapshotDue = now + snapshotInterval
         snapshotRetry.succeeded()
     }
 
     /// Lets `open` be tried again soon, which was too early.
-    mutating func postponed(now: Instant) { openDue = now + Self.postponement }
+    package mutating func postponed(now: Instant) { openDue = now + Self.postponement }
 
     /// Lets the snapshot wait for a second, because the spool still has the last one.
-    mutating func snapshotPostponed(now: Instant) { snapshotDue = now + Self.logInterval }
+    package mutating func snapshotPostponed(now: Instant) { snapshotDue = now + Self.logInterval }
 
     /// Shortens the pause after `failed`, so that a write is in the bucket soon after it answers again.
-    mutating func bucketFailed(now: Instant) { openDue = min(openDue, now + .seconds(3)) }
+    package mutating func bucketFailed(now: Instant) { openDue = min(openDue, now + .seconds(3)) }
 
     /// Ends all pauses, because the cause of the failures is gone.
-    mutating func repaired() { self = BackupPlanner(snapshotInterval: snapshotInterval) }
+    package mutating func repaired() { self = BackupPlanner(snapshotInterval: snapshotInterval) }
 
     /// Records a failure. The next step is `open`, as after a restart of the member, and an unfinished snapshot is lost. After each
     /// further failure, the pause is longer.
-    mutating func failed(_ step: Step, now: Instant) {
+    package mutating func failed(_ step: Step, now: Instant) {
         if partDue != nil || step == .beginSnapshot { snapshotEarliest = now + snapshotRetry.failed() }
         (isOpen, partDue) = (false, nil)
         openDue = now + openPause.failed()

@@ -1,14 +1,14 @@
-// Moves the finished files of the spool to a bucket, and keeps the bucket in order. It has no clock and no thread: `BucketThreads` calls
+// Moves the finished files of the spool to a bucket, and keeps the bucket in order. It has no clock and no thread: its host calls
 // `uploadLog` on one thread and the slow steps on another, so that logs never wait for a snapshot.
 //
 // A file leaves the spool only when the bucket has it, so the spool is the queue after a restart.
 
-import EtcdBackup
+package import EtcdBackup
 import EtcdBase
-import EtcdFileIO
+package import EtcdFileIO
 import Synchronization
 
-final class BucketUploader: Sendable {
+package final class BucketUploader: Sendable {
     /// With so many bytes of the log in the spool, further entries wait in the WAL. If that drops them first, a new chain follows.
     static let logBytesMax: UInt64 = 256 << 20
     /// The pages of a listing in one `check`. With more files, the next one goes on from there.
@@ -41,7 +41,9 @@ final class BucketUploader: Sendable {
     private let snapshotsKept: Int
     private let state: Mutex<State> = Mutex(State())
 
-    init(_ store: any ObjectStore, spool: String, in disk: any FileSystem, key: BackupKey?, of source: BackupSource, snapshotsKept: Int) {
+    package init(
+        _ store: any ObjectStore, spool: String, in disk: any FileSystem, key: BackupKey?, of source: BackupSource, snapshotsKept: Int
+    ) {
         (self.store, self.disk, self.key, self.source, self.snapshotsKept) = (store, disk, key, source, snapshotsKept)
         self.spool = BackupDirectory(spool, fileSystem: disk, key: key)
     }
@@ -57,13 +59,13 @@ final class BucketUploader: Sendable {
         }
     }
 
-    var hasLogs: Bool { state.withLock { !$0.logs.isEmpty } }
-    var hasSnapshot: Bool { state.withLock { !$0.snapshots.isEmpty } }
+    package var hasLogs: Bool { state.withLock { !$0.logs.isEmpty } }
+    package var hasSnapshot: Bool { state.withLock { !$0.snapshots.isEmpty } }
     var isFull: Bool { state.withLock { $0.logs.reduce(0) { $0 + $1.sizeBytes } >= Self.logBytesMax } }
-    var waitingCount: Int { state.withLock { $0.logs.count + $0.snapshots.count } }
+    package var waitingCount: Int { state.withLock { $0.logs.count + $0.snapshots.count } }
 
     /// - Parameter name: of a file that was added, or that the bucket has listed.
-    func isUploaded(_ name: BackupFileName) -> Bool { state.withLock { !$0.missing.contains(name) } }
+    package func isUploaded(_ name: BackupFileName) -> Bool { state.withLock { !$0.missing.contains(name) } }
 
     /// The bucket as it will be after the upload of the waiting snapshot.
     func view() -> BackupDirectory { BackupDirectory(store, key: key, awaited: state.withLock { $0.snapshots.map(\.file) }) }
@@ -90,7 +92,7 @@ final class BucketUploader: Sendable {
     // MARK: Steps
 
     /// - Returns: false if no log was waiting.
-    func uploadLog() throws -> Bool {
+    package func uploadLog() throws -> Bool {
         guard let file = state.withLock({ $0.logs.first }) else { return false }
         let ends: LogEnds? = try? spool.ends(of: file)
         let isUploaded: Bool = try move(file)
@@ -104,7 +106,7 @@ final class BucketUploader: Sendable {
     }
 
     /// - Returns: the snapshot; nil if none was ready.
-    func uploadSnapshot() throws -> BackupFile? {
+    package func uploadSnapshot() throws -> BackupFile? {
         guard let (file, after) = state.withLock({ $0.snapshots.first }), after.isEmpty else { return nil }
         let isUploaded: Bool = try move(file)
         state.withLock { state in
@@ -139,7 +141,7 @@ final class BucketUploader: Sendable {
 
     /// Removes what `--backup-keep` gives up, once after each snapshot. It sees only what the bucket lists, and nothing of the spool.
     /// - Parameter removed: is called for each file.
-    func prune(removed: (BackupFile) -> Void) throws(BackupError) {
+    package func prune(removed: (BackupFile) -> Void) throws(BackupError) {
         guard let chain = state.withLock({ $0.isPruningDue ? $0.chain : nil }) else { return }
         do throws(BackupError) {
             _ = try BackupDirectory(store, key: key).prune(keeping: snapshotsKept, of: source, chain: chain, removed: removed)
@@ -153,7 +155,7 @@ final class BucketUploader: Sendable {
 
     /// Uploads an index if enough files lack one.
     /// - Returns: whether it did.
-    func uploadIndex() throws -> Bool {
+    package func uploadIndex() throws -> Bool {
         let files: [LogEnds] = state.withLock { Array($0.unindexed.prefix(BucketIndex.filesMax)) }
         guard files.count == BucketIndex.filesMax else { return false }
         // If the upload fails, the next start of a member finds these files without an index.
@@ -164,7 +166,7 @@ final class BucketUploader: Sendable {
     }
 
     /// Looks for the uploaded files of the newest state. `lostFile` tells the result.
-    func check() throws(BucketError) {
+    package func check() throws(BucketError) {
         let (uploaded, cursor): ([BackupFile], String) = state.withLock { state in
             (state.needed.filter { !state.missing.contains($0.name) }, state.checkedUpTo)
         }

@@ -2,11 +2,11 @@
 
 package import EtcdBackup
 package import EtcdBase
-import EtcdFileIO
+package import EtcdFileIO
 
 /// The member that is backed up. Its functions wait for the member's thread, which spends microseconds on them.
 package struct BackedUpMember: Sendable {
-    let source: BackupSource
+    package let source: BackupSource
     let walDirectory: String
     /// Nil if the member has ended.
     let position: @Sendable () -> MemberPosition?
@@ -49,7 +49,7 @@ package struct MemberPosition: Sendable {
 package struct BackupInterruption: Error, CustomStringConvertible {
     package let description: String
 
-    static let memberStopped = BackupInterruption(description: "the member has stopped")
+    package static let memberStopped = BackupInterruption(description: "the member has stopped")
     package static let databaseBusy = BackupInterruption(description: "the database is busy")
     package static let notCurrent = BackupInterruption(description: "the member does not have the newest changes")
     static let corrupt = BackupInterruption(description: "the data of this member are corrupt")
@@ -57,10 +57,10 @@ package struct BackupInterruption: Error, CustomStringConvertible {
 }
 
 /// The member cannot tell yet to which history it belongs, because it has no contact with a majority, or the bucket lacks its last logs.
-struct BackupPostponed: Error {}
+package struct BackupPostponed: Error {}
 
 /// Confined to the thread for backups. After an error, call `open` again.
-final class BackupWriter {
+package final class BackupWriter {
     /// A write waits a second for its copy, this long in the spool, and then for its upload. Each file costs a request. While the bucket
     /// is behind, the files are as long as in a directory.
     private static let uploadDelays: (usual: Duration, behind: Duration) = (.milliseconds(4500), BackupLogWriter.ageMax)
@@ -84,14 +84,14 @@ final class BackupWriter {
     private var lineage: BackupLineage?
     /// Whether a new chain waits for a majority. The catalog is not read again before that.
     private var awaitsMajority: Bool = false
-    var coverage: BackupCoverage
+    package var coverage: BackupCoverage
     private var finished: [BackupFile] = []
     private var removed: [String] = []
     private var unreadable: [BackupError] = []
     /// The histories beside which this member has begun one that continues none, as after the loss of its volume.
-    var unrelatedHistories: [String] = []
+    package var unrelatedHistories: [String] = []
 
-    init(
+    package init(
         _ member: BackedUpMember, _ directory: BackupDirectory, in fileSystem: any FileSystem, snapshotsKept: Int,
         bucket: BucketUploader? = nil
     ) {
@@ -106,7 +106,7 @@ final class BackupWriter {
     /// Continues the member's newest log in the directory. Begins a new one if there is none, or if the WAL cannot continue it.
     /// - Returns: the newest full snapshot that the log continues; nil if the log needs one.
     /// - Throws: `BackupPostponed` if a later call has to decide.
-    func open() throws -> BackupMark? {
+    package func open() throws -> BackupMark? {
         log = nil
         snapshot = nil
         if bucket?.hasLogs == true || awaitsMajority && (member.history() == nil || member.position()?.isCurrent != true) {
@@ -167,7 +167,7 @@ final class BackupWriter {
     }
 
     /// The files of the histories that this member does not write.
-    func foreignFiles() throws -> [BackupFileName] {
+    package func foreignFiles() throws -> [BackupFileName] {
         let histories: [BackupHistory] = directory.histories(in: try directory.catalog())
         let (own, others) = (
             histories.filter { $0.ids.contains(lineage?.id ?? 0) }, histories.filter { !$0.ids.contains(lineage?.id ?? 0) }
@@ -182,7 +182,7 @@ final class BackupWriter {
     /// - Parameter mayBeGone: whether `--backup-command` may have moved a file.
     /// - Returns: a finished file that is missing, or has another size.
     /// - Throws: if the unfinished file is missing, because its further entries would go nowhere.
-    func lostFile(mayBeGone: (BackupFileName) -> Bool) throws -> BackupFile? {
+    package func lostFile(mayBeGone: (BackupFileName) -> Bool) throws -> BackupFile? {
         if let path = log?.log.path, try directory.sizeBytes(at: path) == nil {
             throw BackupInterruption(description: "\(path) was removed while the member wrote it")
         }
@@ -220,7 +220,7 @@ final class BackupWriter {
     /// - Parameter isLast: whether the member stops.
     /// - Returns: the time up to which the backup is complete; nil if it may lack changes, which a later call will find.
     /// - Throws: `BackupGap` if the WAL lacks the next entry, or the member was repaired. `open` then begins a new log.
-    func copyLog(isLast: Bool = false) throws -> Int64? {
+    package func copyLog(isLast: Bool = false) throws -> Int64? {
         guard bucket?.isFull != true, var copier = log.take() else { return nil }
         guard let position = member.position() else { throw BackupInterruption.memberStopped }
         do {
@@ -244,7 +244,7 @@ final class BackupWriter {
     }
 
     /// Finishes the last file of the log.
-    func close() throws {
+    package func close() throws {
         defer {
             lock?.close()
             lock = nil
@@ -253,7 +253,7 @@ final class BackupWriter {
     }
 
     /// - Parameter checkSpace: throws if there is no space for that many bytes.
-    func beginSnapshot(checkSpace: (UInt64) throws -> Void) throws {
+    package func beginSnapshot(checkSpace: (UInt64) throws -> Void) throws {
         guard let reader = member.readDatabase() else { throw BackupInterruption.databaseBusy }
         try checkSpace(reader.sizeBytes)
         let position = try soundPosition()
@@ -264,7 +264,7 @@ final class BackupWriter {
     }
 
     /// Removes an unfinished snapshot at once, because the member may need its space before the next attempt.
-    func abandonSnapshot() {
+    package func abandonSnapshot() {
         snapshot = nil
         // Without the lock, the file would belong to another process.
         if lock != nil { try? directory.removePartialSnapshots(of: member.source) }
@@ -279,7 +279,7 @@ final class BackupWriter {
 
     /// Copies or checks the next part of the snapshot. When it is complete, removes the files that are not needed any more.
     /// - Returns: the complete snapshot; nil if there is more to do.
-    func copySnapshot() throws -> (mark: BackupMark, sizeBytes: UInt64)? {
+    package func copySnapshot() throws -> (mark: BackupMark, sizeBytes: UInt64)? {
         guard var copied = log.take(), var copier = snapshot.take() else { return nil }
         guard try copier.copyPart() else {
             snapshot = consume copier
@@ -303,7 +303,7 @@ final class BackupWriter {
 
     /// The files that were finished since the last call, the names of those that were removed, and the reasons why unfinished ones could
     /// not be read. A bucket's uploads begin here.
-    func takeChanges() -> (finished: [BackupFile], removed: [String], unreadable: [BackupError]) {
+    package func takeChanges() -> (finished: [BackupFile], removed: [String], unreadable: [BackupError]) {
         defer { (finished, removed, unreadable) = ([], [], []) }
         bucket?.add(finished)
         return (finished, removed, unreadable)

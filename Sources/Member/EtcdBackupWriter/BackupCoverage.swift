@@ -1,17 +1,17 @@
 // Decides how new the state is that a backup can restore. It has no clock and reads no file: `BackupWriter` tells it of the files that
 // it finishes, and of the times at which it had everything.
 
-import EtcdBackup
+package import EtcdBackup
 
-struct BackupCoverage {
-    struct Part {
-        let file: BackupFile
+package struct BackupCoverage {
+    package struct Part {
+        package let file: BackupFile
         /// The backup has everything up to this time in this file and the earlier ones.
         var time: Int64
     }
 
     /// The files that the newest state needs, in the order in which they are copied. Before the first snapshot, those that it may need.
-    private(set) var parts: [Part] = []
+    package private(set) var parts: [Part] = []
     /// False before the first snapshot of a chain, and after a loss.
     private(set) var hasSnapshot: Bool = false
     /// When the chain last had everything, in nanoseconds since 1970.
@@ -65,7 +65,7 @@ struct BackupCoverage {
 
     /// Records that the newest state needs a new snapshot, for instance because a file is gone before it was copied.
     /// - Parameter keepsCopies: whether the earlier states are restored from copies, which the loss does not touch.
-    mutating func lost(keepsCopies: Bool) {
+    package mutating func lost(keepsCopies: Bool) {
         hasSnapshot = false
         log?.hasCopiedSnapshot = false
         if !keepsCopies { reached = nil }
@@ -73,7 +73,7 @@ struct BackupCoverage {
 
     /// The time of the newest state that can be restored; nil if none is known.
     /// - Parameter isCopied: nil if the directory itself is the backup. Then the unfinished file counts, too.
-    mutating func newest(isCopied: ((BackupFileName) -> Bool)?) -> Int64? {
+    package mutating func newest(isCopied: ((BackupFileName) -> Bool)?) -> Int64? {
         guard hasSnapshot else { return reached }
         guard let isCopied else {
             reached = completeAt
