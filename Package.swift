@@ -113,14 +113,14 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdRaftMessages", "EtcdMessages", "EtcdBBolt", "EtcdBackend",
             "EtcdMVCC", "EtcdRaft", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdAdmission", deque,
-            "EtcdCondition",
+            "EtcdCondition", "EtcdBackup",
         ]),
     // A separate module, because these tasks wait in closures, and the member keeps its waiting requests as values.
     module(
         "EtcdMemberTasks", in: "Member",
         [
             "EtcdBase", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdMVCC", "EtcdRaft", "EtcdMembership", "EtcdReplica", "EtcdMember",
-            "EtcdCondition",
+            "EtcdCondition", "EtcdBackup",
         ]),
     // A separate module, because the client library and the member share it.
     module("EtcdHostLookup", in: "Network", [nioCore, nioPosix]),
@@ -244,7 +244,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC",
             "EtcdRaft", "EtcdWAL", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember",
-            "EtcdSimulatedDisk", "EtcdAdmission", heap, "EtcdCondition", "EtcdMemberTasks",
+            "EtcdSimulatedDisk", "EtcdAdmission", heap, "EtcdCondition", "EtcdMemberTasks", "EtcdBackup", "EtcdBackupWriter",
         ]),
     program("EtcdSimulateMain", in: "Testing", ["EtcdMember", "EtcdSimulation"]),
     module("EtcdDataDriven", in: "Testing", []),
@@ -291,7 +291,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdRaft", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdLease",
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdSimulatedDisk", protobuf, "EtcdAdmission",
-            "EtcdCondition",
+            "EtcdCondition", "EtcdBackup",
         ]),
     tests("EtcdHostLookupTests", in: "Network", ["EtcdHostLookup", nioCore, nioPosix]),
     tests("EtcdListenerTests", in: "Network", ["EtcdListener", nioCore, nioPosix]),

@@ -137,7 +137,8 @@ def main() -> None:
         Part("check-perf", 1, some_tests("Tests/Interop/test_etcdctl.py::test_check_perf")),
         Part("chart-cluster", 3, some_tests("Tests/Chart/test_releases.py")),
         Part("auto-members", 2, some_tests("Tests/Interop/test_auto.py -m long")),
-        Part("lost-machines", 2, some_tests("Tests/Interop/buckets/test_lost_machines.py -k again_and_again")),
+        Part("lost-machines", 2, some_tests("Tests/Interop/buckets/test_lost_machines.py -k themselves")),
+        Part("silent-bucket", 1, some_tests("Tests/Interop/buckets/test_auto_restore.py -m long")),
         Part("leader-kills", 1, some_tests("Tests/Interop/test_leader_loss.py -m long")),
         Part("damage-sequences", 2, damage_sequences),
     ]
@@ -147,6 +148,7 @@ def main() -> None:
         Part("fuzz", 2, fuzz),
         Part("simulate-joining", 1, simulations("--joining random ", options.simulations)),
         Part("simulate-mistakes", 1, simulations("--joining mistakes ", options.simulations)),
+        Part("simulate-restores", 1, simulations("--joining restores ", options.simulations)),
         Part("simulate-harm", 2, simulations("--joining harm ", options.simulations)),
         Part("simulate", 2, simulations("", options.simulations)),
     ]

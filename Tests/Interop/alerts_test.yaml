@@ -49,6 +49,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'etcd_server_finding{job="etcd", instance="a", code="two-clusters"}', values: 1x20 0x10}
+      - {series: 'etcd_server_finding{job="etcd", instance="a", code="history-continued"}', values: 1x20 0x10}
       - {series: 'etcd_server_finding{job="etcd", instance="b", code="peer-url-differs"}', values: 1x20 0x10}
     alert_rule_test:
       - eval_time: 3m
@@ -63,6 +64,12 @@ tests:
           - exp_labels: {severity: warning, job: etcd, instance: b, code: peer-url-differs}
             exp_annotations: {runbook: "Documentation/Operations/Runbook.md#peer-url-differs", summary: "The cluster does not know the peer URL of b. `etcdctl check cluster` names the command."}
       - {eval_time: 25m, alertname: EtcdSplitBrain}
+      - eval_time: 1m
+        alertname: EtcdHistoryContinued
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a, code: history-continued}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#history-continued", summary: "Another cluster was restored from the backup of a. Both may take writes."}
+      - {eval_time: 25m, alertname: EtcdHistoryContinued}
 
   - name: the reserve refuses writes for a while
     interval: 1m

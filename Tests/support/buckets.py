@@ -5,10 +5,12 @@ import http.client
 import http.server
 import json
 import random
+import re
 import subprocess
 import threading
 import urllib.parse
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import botocore.auth
@@ -210,6 +212,16 @@ class Proxy(StandIn):
             connection.request(request.method, request.target.split("?")[0] + "?" * bool(query) + query, request.body, dict(signed.headers))
             answer = connection.getresponse()
             return Response(answer.status, answer.read(), {k: answer.headers[k] for k in ("ETag", "Content-Range") if k in answer.headers})
+
+    def forward_aged(self, request):
+        """Like `forward`, but all objects are three minutes older, so that `--auto-restore` need not wait."""
+        def earlier(found):
+            return f"<LastModified>{datetime.fromisoformat(found[1].decode()) - timedelta(minutes=3):%Y-%m-%dT%H:%M:%S.%f}Z".encode()
+
+        response = self.forward(request)
+        if "list-type" in request.query:
+            response.body = re.sub(rb"<LastModified>([^<]+)", earlier, response.body)
+        return response
 
 
 def writer(folder, *flags, url=URL):

@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -19,6 +20,27 @@ def automatic(folder, *flags):
     for member in cluster.members:
         member.state = "auto"
     return cluster
+
+
+def start(cluster):
+    for member in cluster.members:
+        member.start(wait=False)
+
+
+def lose(cluster):
+    """All machines at once."""
+    for member in cluster.members:
+        member.kill()
+    for member in cluster.members:
+        shutil.rmtree(member.directory)
+
+
+def reason(member):
+    """Why the member serves no clients; empty if it does, or is down."""
+    try:
+        return member.get("/health")[1].get("reason", "")
+    except OSError:
+        return ""
 
 
 def call(member, path, **body):

@@ -73,6 +73,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found one of its members in another cluster. Both may take writes."
           runbook: Documentation/Operations/Runbook.md#two-clusters
+      - alert: EtcdHistoryContinued
+        expr: etcd_server_finding{job="etcd",code="history-continued"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Another cluster was restored from the backup of {{ $labels.instance }}. Both may take writes."
+          runbook: Documentation/Operations/Runbook.md#history-continued
       - alert: EtcdPeerURLDiffers
         expr: etcd_server_finding{job="etcd",code="peer-url-differs"} == 1
         for: 15m

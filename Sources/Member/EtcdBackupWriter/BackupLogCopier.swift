@@ -48,6 +48,7 @@ struct BackupLogCopier {
         -> Bool
     {
         let mark = position.mark
+        if !position.isBehindGate { log.leaveGate() }
         // A restore has to know at once, so that it prefers the files of other members.
         if position.isCorrupt, !log.position.isCorrupt { finished.append(try finishFile(isCorrupt: true)) }
         var hasNewEntries = false

@@ -37,6 +37,8 @@ package struct MemberPosition: Sendable {
     var isCurrent = true
     /// Whether the member knows that its keys or its database are corrupt.
     var isCorrupt = false
+    /// Whether the cluster serves no client until a backup has its first full snapshot.
+    package var isBehindGate: Bool = false
 
     package init(mark: BackupMark, term: Term, isCurrent: Bool = true, isCorrupt: Bool = false) {
         self.mark = mark
@@ -69,6 +71,7 @@ package final class BackupWriter {
     /// With a bucket, the spool.
     private let directory: BackupDirectory
     private let bucket: BucketUploader?
+    private let rivals: RivalWatch?
     private let fileSystem: any FileSystem
     /// The number of full snapshots to keep; 0 keeps all.
     private let snapshotsKept: Int
@@ -84,6 +87,8 @@ package final class BackupWriter {
     private var lineage: BackupLineage?
     /// Whether a new chain waits for a majority. The catalog is not read again before that.
     private var awaitsMajority: Bool = false
+    /// Where the files are that another cluster has left in the spool, until the host has reported it.
+    package var earlierSpool: String?
     package var coverage: BackupCoverage
     private var finished: [BackupFile] = []
     private var removed: [String] = []
@@ -93,9 +98,9 @@ package final class BackupWriter {
 
     package init(
         _ member: BackedUpMember, _ directory: BackupDirectory, in fileSystem: any FileSystem, snapshotsKept: Int,
-        bucket: BucketUploader? = nil
+        bucket: BucketUploader? = nil, rivals: RivalWatch? = nil
     ) {
-        self.bucket = bucket
+        (self.bucket, self.rivals) = (bucket, rivals)
         coverage = BackupCoverage(logsOvertakeSnapshots: bucket != nil)
         self.member = member
         self.directory = directory
@@ -116,6 +121,7 @@ package final class BackupWriter {
         // A clean-up may have removed the file of the lock.
         if let path = lock?.path, try directory.sizeBytes(at: path) == nil { lock.take()?.close() }
         if lock == nil { lock = try bucket == nil ? directory.lock(member.source) : lockSpool() }
+        if bucket != nil { try claimSpool() }
         try completeInterruptedFiles()
         let backup: BackupDirectory = bucket?.view() ?? directory
         let (position, parts, catalog): (BackupPosition, [BackupCoverage.Part], BackupCatalog?) = try backup.answering {
@@ -128,6 +134,7 @@ package final class BackupWriter {
             return (position, files.map { BackupCoverage.Part(file: $0.file, time: $0.time) }, catalog)
         }
         bucket?.continues(chain: position.chain, unindexed: catalog?.unindexed)
+        rivals?.opened(at: position, catalog)
         coverage.begin(with: parts)
         lineage = position.lineage
         log = try BackupLogCopier(directory, after: position, wal: member.walDirectory, in: fileSystem)
@@ -144,6 +151,23 @@ package final class BackupWriter {
             guard case .inUse = error else { throw error }
             throw BackupInterruption(description: "another member uses \(directory.path); give each its own --backup-spool-dir")
         }
+    }
+
+    /// A machine can lose its data and keep its spool. After a restore, an upload of those files would look as if the old cluster had gone
+    /// on, and nobody could tell which history is the newest.
+    private func claimSpool() throws {
+        let (note, own): (String, String) = (join(directory.path, ".cluster"), hexadecimal(member.source.clusterID))
+        let noted: String? = try fileSystem.exists(note) ? String(decoding: fileSystem.contents(of: note).array, as: UTF8.self) : nil
+        if noted == own { return }
+        let files: [BackupFile] = try directory.files()
+        if let earlier = noted.flatMap({ ClusterID($0, radix: 16) }), !files.isEmpty {
+            let folder: String = join(directory.path, "cluster-" + hexadecimal(earlier))
+            try fileSystem.createDirectory(folder, mode: 0o700)
+            for file in files { try fileSystem.rename(file.path, to: join(folder, file.name.description)) }
+            for path in [folder, directory.path] { try fileSystem.syncDirectory(path) }
+            earlierSpool = folder
+        }
+        try fileSystem.replaceContents(of: note, with: Bytes(own))
     }
 
     /// - Throws: `BackupPostponed` if the bucket lacks a log, so that it does not show yet where the chain ends.
@@ -212,7 +236,7 @@ package final class BackupWriter {
         let chosen = lineage ?? backup.lineage(at: position, note: note, among: histories, entry: entries.entry)
         try backup.requireAnswers()
         if chosen.isUnrelated(to: histories) { unrelatedHistories = histories.filter { !$0.snapshots.isEmpty }.map(\.name) }
-        position.lineage = chosen.anchored(after: entries.recent(upTo: position.index))
+        (position.lineage, position.isBehindGate) = (chosen.anchored(after: entries.recent(upTo: position.index)), current.isBehindGate)
         return position
     }
 
@@ -291,6 +315,7 @@ package final class BackupWriter {
         let result = (copier.mark, copier.sizeBytes)
         let files: [BackupFile] = try copier.publish(in: &copied.log)
         finished += files
+        if let name = files.last?.name { rivals?.wrote(snapshot: name) }
         coverage.published(files, at: result.0)
         log = copied
         if snapshotsKept > 0, bucket == nil {

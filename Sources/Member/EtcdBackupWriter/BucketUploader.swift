@@ -68,7 +68,7 @@ package final class BucketUploader: Sendable {
     package func isUploaded(_ name: BackupFileName) -> Bool { state.withLock { !$0.missing.contains(name) } }
 
     /// The bucket as it will be after the upload of the waiting snapshot.
-    func view() -> BackupDirectory { BackupDirectory(store, key: key, awaited: state.withLock { $0.snapshots.map(\.file) }) }
+    package func view() -> BackupDirectory { BackupDirectory(store, key: key, awaited: state.withLock { $0.snapshots.map(\.file) }) }
 
     /// - Parameter unindexed: of a catalog that was read while no log was waiting.
     func continues(chain: BackupDigest, unindexed: [LogEnds]?) {

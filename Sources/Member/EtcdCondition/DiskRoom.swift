@@ -33,12 +33,12 @@ package struct DiskRoom: Sendable, Equatable {
 
     /// What is missing, as a sentence; nil if everything fits.
     /// - Parameter databaseBytes: the size of the cluster's database; nil if the members run a release that does not tell it.
-    package func shortage(databaseBytes: UInt64?) -> String? {
+    package func shortage(databaseBytes: UInt64?, for purpose: String = "joining anew") -> String? {
         // The size comes from another process, and the sum must not overflow.
         let copyBytes: UInt64 = min(databaseBytes ?? oldDatabaseBytes, .max / 2) + reservedBytes
         let needs: [(Volume?, UInt64)] = [(database, copyBytes + (database?.device == log?.device ? logBytes : 0)), (log, logBytes)]
         for case (let volume?, let bytes) in needs where volume.freeBytes < bytes {
-            return "waiting for room: the disk of \(volume.path) has \(volume.freeBytes / 1_000_000) MB free, and joining anew needs "
+            return "waiting for room: the disk of \(volume.path) has \(volume.freeBytes / 1_000_000) MB free, and \(purpose) needs "
                 + "\((bytes + 999_999) / 1_000_000) MB; free space on it, or enlarge it"
         }
         return nil

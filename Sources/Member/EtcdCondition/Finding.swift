@@ -18,6 +18,10 @@ package struct Finding: Sendable, Equatable {
         case dataUndecided = "data-undecided"
         /// Members or endpoints that should be one cluster have different IDs or origins.
         case twoClusters = "two-clusters"
+        /// Another cluster was restored from the backup that this member still writes.
+        case historyContinued = "history-continued"
+        /// `--auto-restore` does not act, and the member waits.
+        case restoreBlocked = "restore-blocked"
         case peerURLDiffers = "peer-url-differs"
         case membersDiffer = "members-differ"
         case passwordsDiffer = "passwords-differ"
@@ -46,7 +50,8 @@ package struct Finding: Sendable, Equatable {
         /// Those that a member with a client port reports about itself.
         package static let ofRunningMember: [Code] = [
             .cannotHeal, .cannotRepair, .certificateExpired, .certificateExpires, .dataDiffer, .dataDisputed, .dataUnconfirmed,
-            .dataUndecided, .databaseDamaged, .databaseUnusable, .leasesDiffer, .membersDiffer, .passwordsDiffer, .peerURLDiffers,
+            .dataUndecided, .databaseDamaged, .databaseUnusable, .historyContinued, .leasesDiffer, .membersDiffer, .passwordsDiffer,
+            .peerURLDiffers,
             .repairOff, .settingMisread, .settingsDiffer, .twoClusters,
         ]
 
@@ -54,7 +59,8 @@ package struct Finding: Sendable, Equatable {
         package var isCritical: Bool {
             switch self {
             case .databaseDamaged, .databaseUnusable, .logDamaged, .logInDoubt, .dataDiffer, .dataDisputed, .dataUndecided, .corruptAlarm,
-                .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired, .twoClusters:
+                .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired, .twoClusters,
+                .historyContinued, .restoreBlocked:
                 true
             case .membersDiffer, .passwordsDiffer, .leasesDiffer, .backupFailing, .certificateExpires, .settingsDiffer, .cannotHeal,
                 .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers, .settingMisread:

@@ -2,6 +2,7 @@
 //
 // A founder that lost its disk while it was alone would found again, and the writes that it had acknowledged would be gone without a
 // trace. And a restore on each machine makes several clusters of one, of which at most one can get a majority of the listed voters.
+// A cluster that has restored itself also waits for its first backup, or the next restore would bring the old state back again.
 
 package import EtcdBase
 
@@ -22,16 +23,23 @@ package struct Gate: Sendable, Equatable {
     package let voters: Int
     /// Whether the cluster also needs root and authentication.
     package let needsRoot: Bool
+    /// Whether it also needs a backup from which its own history can be restored.
+    package let needsBackup: Bool
 
-    package init(_ cause: Cause, voters: Int, needsRoot: Bool = false) {
-        (self.cause, self.voters, self.needsRoot) = (cause, voters, needsRoot)
+    package init(_ cause: Cause, voters: Int, needsRoot: Bool = false, needsBackup: Bool = false) {
+        (self.cause, self.voters, self.needsRoot, self.needsBackup) = (cause, voters, needsRoot, needsBackup)
     }
 
     package init(foundingWith listedVoters: Int, needsRoot: Bool) {
         self.init(.founded, voters: min(Self.healingVoters, listedVoters), needsRoot: needsRoot)
     }
 
-    package init(restoredWith listedVoters: Int) { self.init(.restored, voters: listedVoters / 2 + 1) }
+    package init(restoredWith listedVoters: Int, needsBackup: Bool = false) {
+        self.init(.restored, voters: listedVoters / 2 + 1, needsBackup: needsBackup)
+    }
+
+    /// The gate of a member that joins the cluster which has this one.
+    package var ofJoiningMember: Gate { Gate(.joined, voters: voters, needsRoot: needsRoot, needsBackup: needsBackup) }
 
     /// False if the cluster has opened, and only this member is not ready.
     package var holdsCluster: Bool { voters > 0 }
@@ -40,17 +48,20 @@ package struct Gate: Sendable, Equatable {
     /// - Parameter listedVoters: nil without a list.
     package func following(listedVoters: Int?, isOnlyVoter: Bool) -> Gate {
         guard let listedVoters, cause != .joined || isOnlyVoter else { return self }
-        return cause == .restored ? Gate(restoredWith: listedVoters) : Gate(cause, voters: min(voters, listedVoters), needsRoot: needsRoot)
+        if cause == .restored { return Gate(restoredWith: listedVoters, needsBackup: needsBackup) }
+        return Gate(cause, voters: min(voters, listedVoters), needsRoot: needsRoot, needsBackup: needsBackup)
     }
 
     package var json: JSONValue {
-        .object(["cause": .string(cause.rawValue), "voters": .unsigned(UInt64(voters)), "root": .bool(needsRoot)])
+        .object([
+            "cause": .string(cause.rawValue), "voters": .unsigned(UInt64(voters)), "root": .bool(needsRoot), "backup": .bool(needsBackup),
+        ])
     }
 
     package init?(json: JSONValue?) {
         guard let cause = json?["cause"]?.string.flatMap(Cause.init), let voters = json?["voters"]?.unsigned,
             let needsRoot = json?["root"]?.bool
         else { return nil }
-        self.init(cause, voters: Int(clamping: voters), needsRoot: needsRoot)
+        self.init(cause, voters: Int(clamping: voters), needsRoot: needsRoot, needsBackup: json?["backup"]?.bool == true)
     }
 }

@@ -14,6 +14,9 @@ package struct Remedy: Sendable, Equatable {
         case judgeAlarm
         /// Only a person can tell which cluster is the right one, and both may have acknowledged writes.
         case chooseCluster
+        /// The same, for clusters that share only their backup.
+        case chooseHistory
+        case inspectBackup
         case updateMember
         /// Without a leader, nobody can tell the cluster of a new address.
         case moveOneAtATime
@@ -53,6 +56,8 @@ package struct Remedy: Sendable, Equatable {
                 case (.dataDisputed, _), (.dataUndecided, _): .compare
                 case (.corruptAlarm, _): .judgeAlarm
                 case (.twoClusters, _): .chooseCluster
+                case (.historyContinued, _): .chooseHistory
+                case (.restoreBlocked, _): .inspectBackup
                 case (.peerURLDiffers, _) where circumstances.isUnreachable: .readLog
                 case (.peerURLDiffers, .tooFew): .moveOneAtATime
                 case (.peerURLDiffers, _): .updateMember
@@ -167,6 +172,12 @@ extension Remedy.Action {
         case .chooseCluster:
             "If an address is wrong, correct it. Otherwise find out which cluster your clients need, and stop the members of the other. "
                 + "Keep their data, which may have writes of their own (\(Self.twoClusters))"
+        case .chooseHistory:
+            "Find out which cluster your clients need, and stop the members of the other. Keep their data, which may have writes of their "
+                + "own. Then give the cluster that stays a new --backup-to (\(Finding.manual)#history-continued)"
+        case .inspectBackup:
+            "Remove the cause, and this member restores the cluster by itself. Or choose a state of the backup, and restore it on one "
+                + "machine (\(Finding.manual)#restore-blocked)"
         case .updateMember:
             "If this member has not moved, correct its flag. Otherwise make sure that the others reach it there, change "
                 + "--initial-cluster on all machines, and tell the cluster"
@@ -217,7 +228,8 @@ extension Remedy.Action {
         case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
             .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
-            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime, .correctSetting:
+            .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime, .correctSetting,
+            .chooseHistory, .inspectBackup:
             nil
         }
     }
@@ -230,9 +242,10 @@ extension Circumstances {
             + flag("initial-cluster-token", token)
     }
 
-    private var backup: String {
-        flag("from", paths.backup.isEmpty ? "BACKUP" : paths.backup) + flag("backup-key-file", paths.backupKey)
-            + (paths.usesInstanceRole ? " --backup-instance-role" : "")
+    private var backupPath: String { paths.backup.isEmpty ? "BACKUP" : paths.backup }
+    private var backup: String { flag("from", backupPath) + backupAccess }
+    private var backupAccess: String {
+        flag("backup-key-file", paths.backupKey) + (paths.usesInstanceRole ? " --backup-instance-role" : "")
     }
 
     private var clusterOfOne: String {
@@ -257,6 +270,7 @@ extension Circumstances {
             ["etcdctl check cluster"]
         case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
         case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
+        case .chooseHistory, .inspectBackup: ["etcdutl backup list" + argument(backupPath, backupAccess)]
         case .updateMember: ["etcdctl member update \(id == 0 ? "ID" : hexadecimal(id))" + peers]
         case .compareMembers, .moveOneAtATime: ["etcdctl member list --consistency=s -w table"]
         case .startNewMember, .makePlace: ["etcdctl member list -w table"]

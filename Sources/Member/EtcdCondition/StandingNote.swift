@@ -8,7 +8,7 @@ package enum StandingNote: Sendable, Equatable {
     case founder(votersAwaited: Int)
     /// The member has joined as a learner, and never asked for its promotion.
     case learner
-    /// Such a learner has heard another cluster, and its files are being deleted.
+    /// The files are to be deleted: such a learner has heard another cluster, or `--auto-restore` has not finished them.
     case superseded
     case damaged(reason: String)
     /// The member was removed before it had become a voter, as happens to one that is silent for too long. Or a start without its data

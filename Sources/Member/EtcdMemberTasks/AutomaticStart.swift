@@ -1,8 +1,9 @@
 // The start of a member with `--initial-cluster-state=auto` or `join`. With sound data that `DataOwnership` allows, it starts as any other.
-// Otherwise it waits here until `LogDoubt` lets it start, or `ClusterSearch` lets it found or join a cluster.
+// Otherwise it waits here until `LogDoubt` lets it start, or `ClusterSearch` lets it found, restore or join a cluster.
 //
 // The host calls `next`, carries out the step, and calls `next` with its result, until the member runs. The calls block on files.
 
+package import EtcdBackup
 package import EtcdBase
 package import EtcdCondition
 import EtcdFileIO
@@ -13,10 +14,11 @@ package import EtcdReplica
 /// Whether a backup shows that this is no first start. The texts are those of `Standing.obstacle`.
 package enum BackupKnowledge: Sendable {
     case none
-    /// - Parameters:
-    ///   - revision: the newest one; nil if it cannot be read.
-    ///   - history: the only one with a client's write, if a restore would ask which to take.
-    case found(String, revision: Int64?, history: String? = nil)
+    case found(String, BackupSurvey)
+    /// No client has written a key. That forbids no founding, but `--auto-restore` first looks for users and leases.
+    case unused(BackupSurvey)
+    /// The files are there, but do not open, for instance without their key.
+    case unreadable(String)
     /// A bucket has not answered yet. That never counts as an empty one.
     case unknown(String)
 }
@@ -27,8 +29,11 @@ package protocol StartHost {
     var now: Instant { get }
     /// Of `--initial-cluster`, or of the SRV records as they are now.
     func listedMembers() throws -> [ListedMember]
-    /// Is asked again in each round while the answer is `unknown`.
+    /// Is asked again in each round while the answer is `unknown`. With `--auto-restore`, the host has to keep reading a backup that it
+    /// has found.
     func earlierBackup() -> BackupKnowledge
+    /// For one attempt to restore it.
+    func openBackup() throws -> BackupDirectory
     /// What the flags say about the member.
     var circumstances: Circumstances { get }
     /// Nil if it is unknown.
@@ -75,6 +80,8 @@ package final class AutomaticStart {
         case stayingOut(RemovalClaim?, assuredBy: ListedMember?)
         case seekingAssurance(RemovalClaim, of: ListedMember)
         case searching(since: Instant)
+        /// The last round before the restored database gets its log.
+        case confirming(PreparedRestore, since: Instant)
         /// - Parameter gate: that of the voter's cluster.
         case asking(ListedMember, ClusterIdentity, JoinRequest, gate: Gate?, since: Instant)
     }
@@ -89,12 +96,21 @@ package final class AutomaticStart {
     private var damage: String?
     /// See `MemberFiles.storedMemberCount`. It is read only beside `damage`.
     private var storedMemberCount: Int?
-    /// Whether the search does not know yet if there is a backup.
+    /// Whether the search does not know yet if there is a backup, or has to follow it.
     private var awaitsBackup: Bool = false
+    /// Whether the search has seen one. A volume that is gone for a moment must not lead to an empty cluster.
+    private var hasFoundBackup: Bool = false
+    /// Whether the files of the backup do not open.
+    private var isBackupUnreadable: Bool = false
+    /// That of the command which the member names.
+    private var restoreToken: String?
+    /// Nil without `--auto-restore`.
+    private var restore: AutomaticRestore?
     private var repeats: RepeatFilter = RepeatFilter()
 
     package init(_ settings: BootstrapSettings, _ flags: JoinSettings, _ files: MemberFiles, _ answers: WaitingAnswers) {
         (self.settings, self.flags, self.files, self.answers) = (settings, flags, files, answers)
+        restore = flags.restoresItself ? AutomaticRestore(flags, files) : nil
     }
 
     package func next<Host: StartHost>(after result: StartStepResult, _ host: Host) throws -> StartStep<Host.Running> {
@@ -114,6 +130,8 @@ package final class AutomaticStart {
         case (.seekingAssurance(let claim, let voter), .answer(.removed)): try stayOut(claim, assuredBy: voter, after: .nothing, host)
         case (.seekingAssurance(let claim, _), _): waitOutside(claim, host)
         case (.searching(let begun), .standings(let round)): try decide(round, begun, host)
+        case (.confirming(let prepared, let begun), .standings(let round)): try decide(round, begun, prepared: prepared, host)
+        case (.confirming, _): .ask(targets)
         case (.asking(let voter, let cluster, let request, let gate, let begun), .answer(let answer)):
             try answered(answer, request, by: voter, of: cluster, gate: gate ?? .ofOpenCluster, begun, host)
         case (.searching(let begun), _), (.asking(_, _, _, _, let begun), _): askAround(begun, host)
@@ -265,6 +283,7 @@ package final class AutomaticStart {
         search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:))
         awaitsBackup = search.obstacle == nil
         if awaitsBackup { noteBackup(in: &search, host) }
+        if restore != nil, damage == nil { try files.removeEmptyDirectories() }
         search.wantsRoot = flags.rootPassword != nil
         (search.hasDamagedLog, search.comparesNames) = (damage != nil, !flags.usesRecords)
         search.wasJoining = try !flags.isReadReplica && files.note() == .learner
@@ -274,15 +293,30 @@ package final class AutomaticStart {
     }
 
     private func noteBackup(in search: inout ClusterSearch.Settings, _ host: some StartHost) {
-        switch host.earlierBackup() {
-        case .none: (search.obstacle, awaitsBackup) = (nil, false)
+        let knowledge: BackupKnowledge = host.earlierBackup()
+        var survey: BackupSurvey?
+        switch knowledge {
+        case .none where hasFoundBackup, .unused where hasFoundBackup:
+            search.obstacle = "has seen a backup of an earlier cluster, which is gone now; to start empty, start the member again"
+        case .unused(let found) where restore != nil && search.wouldFound:
+            survey = found
+            search.obstacle = "has the backup of a cluster without keys, and has not looked for its users yet"
+        case .none, .unused: (search.obstacle, awaitsBackup) = (nil, false)
         case .unknown(let text): search.obstacle = text
-        case .found(let text, let revision, let history):
-            let command: String =
-                host.circumstances.restoreCommand(token: "restored-" + hexadecimal(randomNumber(host)))
-                + (history.map { " --history=" + $0 } ?? "")
-            (search.obstacle, search.backup, awaitsBackup) = (text, revision.map { ($0, command) }, false)
+        case .unreadable(let text): (search.obstacle, hasFoundBackup) = (text, true)
+        case .found(let text, let found): (search.obstacle, survey, hasFoundBackup) = (text, found, true)
         }
+        if hasFoundBackup { awaitsBackup = restore != nil }
+        isBackupUnreadable = if case .unreadable = knowledge { true } else { false }
+        restore?.note(survey, now: host.now)
+        if restore?.isEmpty == true { (search.obstacle, survey) = (nil, nil) }
+        // The command would fail where the member has.
+        search.backup = (restore?.obstacle == nil ? survey?.revision : nil).map { revision in
+            let token: String = restoreToken ?? "restored-" + hexadecimal(randomNumber(host))
+            restoreToken = token
+            return (revision, host.circumstances.restoreCommand(token: token) + (survey?.onlyUsedHistory.map { " --history=" + $0 } ?? ""))
+        }
+        (search.backupEnd, search.restore) = (try? survey?.newest.get(), restore?.offer(now: host.now))
     }
 
     private var targets: [ListedMember] { answers.withSearch { $0?.targets ?? [] } }
@@ -305,16 +339,25 @@ package final class AutomaticStart {
         return .ask(targets)
     }
 
-    private func decide<Host: StartHost>(_ round: StandingRound, _ begun: Instant, _ host: Host) throws -> StartStep<Host.Running> {
+    private func decide<Host: StartHost>(
+        _ round: StandingRound, _ begun: Instant, prepared: PreparedRestore? = nil, _ host: Host
+    ) throws -> StartStep<Host.Running> {
         let (asked, room, now): ([ListedMember], DiskRoom?, Instant) = (targets, host.room(), host.now)
         let decision: (step: ClusterSearch.Step, local: ListedMember)? = answers.withSearch { search in
             search?.settings.room = room
             guard let local = search?.settings.local, let step = search?.decide(round.answers, now: now) else { return nil }
             if case .found = step { search = nil }
+            if case .restore = step, prepared != nil { search = nil }
             return (step, local)
         }
         guard let decision else { preconditionFailure("the search has ended") }
+        if let prepared {
+            if case .restore(let gate) = decision.step { return try complete(prepared, gate: gate, host) }
+            try files.abandonRestore()
+            phase = .searching(since: begun)
+        }
         switch decision.step {
+        case .restore: return try prepareRestore(as: decision.local, begun, host)
         case .wait(let text): return wait(round.adding(failuresOf: asked, to: text), begun, host)
         case .ask(let voter, let cluster, let request):
             phase = .asking(voter, cluster, request, gate: round.answers[voter]?.gate, since: begun)
@@ -334,6 +377,25 @@ package final class AutomaticStart {
         }
     }
 
+    private func prepareRestore<Host: StartHost>(as local: ListedMember, _ begun: Instant, _ host: Host) throws -> StartStep<Host.Running> {
+        answers.explain("restoring the cluster from the backup")
+        host.report(.restores)
+        let cluster: RestoredCluster = RestoredCluster(
+            [(local.name, local.peerURLs)], token: hexadecimal(randomNumber(host)) + hexadecimal(randomNumber(host)))
+        guard let prepared = try restore?.prepare(as: cluster, settings, host) else { return askAround(begun, host) }
+        phase = .confirming(prepared, since: begun)
+        return .ask(targets)
+    }
+
+    private func complete<Host: StartHost>(_ prepared: PreparedRestore, gate: Gate, _ host: Host) throws -> StartStep<Host.Running> {
+        guard try restore?.complete(prepared, gate: gate, origin: randomNumber(host), settings, now: host.now) == true else {
+            return try beginSearch(host)
+        }
+        host.report(.restored(history: prepared.history, revision: prepared.revision, raisedTo: prepared.raisedRevision))
+        answers.explain("waiting for a leader")
+        return try begin(host)
+    }
+
     private func answered<Host: StartHost>(
         _ answer: JoinAnswer?, _ request: JoinRequest, by voter: ListedMember, of cluster: ClusterIdentity, gate: Gate, _ begun: Instant,
         _ host: Host
@@ -351,7 +413,7 @@ package final class AutomaticStart {
             }
             answers.withSearch { $0 = nil }
             answers.explain("catching up with the cluster \(hexadecimal(cluster.id)) as a learner")
-            try files.write(gate: Gate(.joined, voters: gate.voters, needsRoot: gate.needsRoot))
+            try files.write(gate: gate.ofJoiningMember)
             try files.write(.learner)
             host.report(.joined(cluster.id, as: request.number))
             (settings.isNewCluster, settings.existingCluster) = (
@@ -371,11 +433,13 @@ package final class AutomaticStart {
     private func setAside(_ damage: String, _ host: some StartHost) throws {
         let path: String = try files.setAside(as: .damaged(reason: damage))
         host.report(.setAside(copy: path, damage: damage))
-        awaitsBackup = false
+        (awaitsBackup, restore) = (false, nil)
         answers.withSearch { search in
             search?.settings.hasDamagedLog = false
             search?.settings.obstacle = Standing.obstacle(ofCopy: path)
             search?.settings.backup = nil
+            search?.settings.backupEnd = nil
+            search?.settings.restore = nil
         }
     }
 
@@ -390,12 +454,25 @@ package final class AutomaticStart {
         return StartDamage.log.finding(cause: damage, circumstances)
     }
 
+    /// The finding of the member that would restore the cluster, if the backups do not let it.
+    private func findingOfRestore(_ host: some StartHost) -> Finding? {
+        guard let restore, let search = answers.withSearch({ $0 }), search.settings.wouldFound, !search.hasHeardOthers else { return nil }
+        let cause: String? =
+            search.newerBackup.map { "the backup of \($0.label) has entries that this member's lacks" } ?? restore.obstacle
+            ?? (isBackupUnreadable ? "the backup cannot be read" : nil)
+        return cause.map { Finding(.restoreBlocked, cause: "--auto-restore does not act, because \($0)", host.circumstances) }
+    }
+
     private func wait<Host: StartHost>(_ text: String, _ begun: Instant, _ host: Host) -> StartStep<Host.Running> {
         let reason: String = text + (damage.map { "; the log of this member is damaged: \($0)" } ?? "")
-        let finding: Finding? = findingOfOnlyMember(since: begun, host)
-        let advised: String = reason + (finding.map { ". It has no other member. \($0.remedy.text)" } ?? "")
+        let (alone, blocked): (Finding?, Finding?) = (findingOfOnlyMember(since: begun, host), findingOfRestore(host))
+        let advised: String =
+            (blocked.map { "\($0.code.rawValue): \($0.cause); " } ?? "") + reason
+            + (alone.map { ". It has no other member. \($0.remedy.text)" } ?? "")
         answers.explain(advised)
-        if repeats.admits(advised, now: host.now) { host.report(.waitsToJoin(reason: reason, finding: finding)) }
+        if repeats.admits(advised, now: host.now) {
+            host.report(.waitsToJoin(reason: blocked == nil ? reason : advised, finding: alone ?? blocked))
+        }
         return .pause(host.now - begun < Self.pauses.after ? Self.pauses.first : Self.pauses.later)
     }
 }

@@ -33,7 +33,8 @@ final class GateWatch {
             try files.write(gate: nil)
             return
         }
-        noted = try files.gate(otherwise: Gate(.joined, voters: Gate.healingVoters, needsRoot: flags.rootPassword != nil))
+        noted = try files.gate(
+            otherwise: Gate(.joined, voters: Gate.healingVoters, needsRoot: flags.rootPassword != nil, needsBackup: flags.restoresItself))
     }
 
     /// Nil if the member may serve clients.
@@ -66,6 +67,9 @@ final class GateWatch {
             return
         }
         if membership.voters.count < gate.voters { return wait(shortage(gate, member), host) }
+        if gate.needsBackup, !host.isBackedUp {
+            return wait("the restored cluster serves clients when a member's --backup-to has its first full snapshot", host)
+        }
         if gate.needsRoot, member.lacksRoot { return createRoot(host) }
         busyUntil = host.now + Self.patience
         // After a crash, the member would otherwise serve a state from before authentication was enabled.

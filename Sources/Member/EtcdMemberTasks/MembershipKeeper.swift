@@ -80,6 +80,9 @@ package final class MembershipKeeper {
     /// Whether this member serves no clients yet, because it joins or its cluster is new.
     package var isGateClosed: Bool { gates.gate != nil }
 
+    /// Whether its cluster waits for a first backup.
+    package var awaitsBackup: Bool { gates.gate?.needsBackup == true }
+
     /// Calls `body` when the member may serve clients.
     package func afterGate(_ body: @escaping () -> Void) {
         whenOpen = body

@@ -33,6 +33,8 @@ package protocol TaskHost: AnyObject {
     var state: MemberState { get }
     var now: Instant { get }
     var isStopping: Bool { get }
+    /// Whether a state of the member's history can be restored from its `--backup-to`.
+    var isBackedUp: Bool { get }
 
     func request(_ request: HostRequest, _ finish: @escaping (HostResponse) -> Void)
     func post(_ event: MemberEvent)
@@ -75,6 +77,8 @@ package struct JoinSettings: Sendable {
     package var isAutomatic: Bool = true
     /// Whether it is `auto`.
     package var mayFound: Bool = true
+    /// `--auto-restore`.
+    package var restoresItself: Bool = false
     package var isReadReplica: Bool = false
     /// Whether the start had `--force-new-cluster`, with or without an effect.
     package var forcesNewCluster: Bool = false

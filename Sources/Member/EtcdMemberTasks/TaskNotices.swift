@@ -22,6 +22,9 @@ package enum StartNotice: Sendable {
     /// - Parameter finding: nil unless the wait needs an operator.
     case waitsToJoin(reason: String, finding: Finding?)
     case founds(votersAwaited: Int)
+    /// An attempt of `--auto-restore` begins.
+    case restores
+    case restored(history: String, revision: Int64, raisedTo: Int64)
     case joined(ClusterID, as: MemberID)
 }
 

@@ -24,6 +24,7 @@ package final class BackupMeter: Sendable {
         var failing: Set<Work> = []
 
         package var isFailing: Bool { !failing.isEmpty }
+        package var isRestorable: Bool { restorableAt != nil }
         package var hasFullSnapshot: Bool { snapshotAt > 0 }
 
         /// The age of the newest state that can be restored, in seconds; infinite if the member knows none.

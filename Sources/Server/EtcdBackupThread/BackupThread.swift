@@ -47,6 +47,8 @@ package final class BackupThread: Sendable {
     private let command = BackupCommandProcess()
     private let requests: MemberRequests
     private let bucket: BucketThreads?
+    /// Nil for a directory without `--auto-restore`, where only an operator begins histories.
+    private let rivals: RivalWatch?
 
     /// - Parameter requests: what `member` uses to reach the member's event loop.
     package init(
@@ -54,15 +56,16 @@ package final class BackupThread: Sendable {
         _ disk: BackupDisk, _ logger: ServerLogger
     ) {
         self.requests = requests
-        bucket = disk.bucket.map { [meter] store in
+        rivals = disk.bucket != nil || configuration.restoresItself ? RivalWatch(countsSiblings: configuration.restoresItself) : nil
+        bucket = disk.bucket.map { [meter, rivals] store in
             let uploader: BucketUploader = BucketUploader(
                 store, spool: disk.directory, in: disk.fileSystem, key: key, of: member.source,
                 snapshotsKept: Int(clamping: configuration.snapshotsKept))
-            return BucketThreads(uploader, store, logger, meter)
+            return BucketThreads(uploader, store, rivals, logger, meter)
         }
         startThread(named: "etcd-backup", stackBytes: 1 << 20) { [self] in
             lowerThreadPriority()
-            let work = BackupWork(member, configuration, key, disk, bucket?.uploader, command, logger, meter)
+            let work = BackupWork(member, configuration, key, disk, bucket?.uploader, rivals, command, logger, meter)
             while true {
                 if let deadline = commandDeadline.withLock({ $0 }) {
                     work.finish(by: deadline)
@@ -74,6 +77,8 @@ package final class BackupThread: Sendable {
             }
         }
     }
+
+    package var rival: RivalHistory? { rivals?.rival }
 
     /// Copies what the member has applied by now, and ends the thread. Blocks for some seconds if the disk is slow.
     package func stop() {
@@ -96,6 +101,7 @@ private final class BackupWork {
     private var planner: BackupPlanner
     private let directory: BackupDirectory
     private let bucket: BucketUploader?
+    private let rivals: RivalWatch?
     /// The directory or the bucket, for the log.
     private let destination: LogField
     private let writer: BackupWriter
@@ -113,13 +119,14 @@ private final class BackupWork {
 
     init(
         _ member: BackedUpMember, _ configuration: BackupConfiguration, _ key: BackupKey?, _ disk: BackupDisk,
-        _ bucket: BucketUploader?, _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
+        _ bucket: BucketUploader?, _ rivals: RivalWatch?, _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
     ) {
         let fileSystem = disk.fileSystem
         planner = BackupPlanner(snapshotInterval: configuration.interval.duration)
         directory = BackupDirectory(disk.directory, fileSystem: fileSystem, key: key)
-        (self.bucket, destination) = (bucket, .string("backup-dir", disk.bucket?.url ?? disk.directory))
-        writer = BackupWriter(member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept), bucket: bucket)
+        (self.bucket, self.rivals, destination) = (bucket, rivals, .string("backup-dir", disk.bucket?.url ?? disk.directory))
+        writer = BackupWriter(
+            member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept), bucket: bucket, rivals: rivals)
         commands = configuration.command.map {
             BackupCommandRunner(
                 $0, directory: configuration.directory, member: member.source.memberID, in: fileSystem, command, logger, meter)
@@ -200,6 +207,8 @@ private final class BackupWork {
     private func checkFiles() throws {
         let lost: BackupFile? = try writer.lostFile { commands?.mayHaveMoved($0) == true }
         planner.filesChecked(now: HostClock.now(), hasLoss: lost != nil)
+        // A bucket's own thread does this, because the log must not wait for it.
+        if bucket == nil { try rivals?.look(in: directory) }
         guard let lost else { return }
         writer.coverage.lost(keepsCopies: commands != nil)
         snapshotTime = 0
@@ -240,6 +249,11 @@ private final class BackupWork {
 
     private func reportFiles() {
         let (finished, removed, unreadable) = writer.takeChanges()
+        if let path = writer.earlierSpool.take() {
+            logger.warn(
+                "the spool had files of an earlier cluster that never reached the bucket; delete them when you no longer need them",
+                [.string("path", path)])
+        }
         for error in unreadable {
             logger.warn("an unfinished file of the backup cannot be read, and stays as it is", [.error(error)])
         }

@@ -21,6 +21,7 @@ final class BucketThreads: Sendable {
 
     let uploader: BucketUploader
     private let store: S3Store
+    private let rivals: RivalWatch?
     private let logger: ServerLogger
     private let meter: BackupMeter
     /// The steps that failed and have not succeeded since. Only a new cause is logged.
@@ -28,8 +29,8 @@ final class BucketThreads: Sendable {
     private let isStopping: Atomic<Bool> = Atomic(false)
     private let hasEndedUpkeep: Atomic<Bool> = Atomic(false)
 
-    init(_ uploader: BucketUploader, _ store: S3Store, _ logger: ServerLogger, _ meter: BackupMeter) {
-        (self.uploader, self.store, self.logger, self.meter) = (uploader, store, logger, meter)
+    init(_ uploader: BucketUploader, _ store: S3Store, _ rivals: RivalWatch?, _ logger: ServerLogger, _ meter: BackupMeter) {
+        (self.uploader, self.store, self.rivals, self.logger, self.meter) = (uploader, store, rivals, logger, meter)
         startThread(named: "etcd-upload", stackBytes: 1 << 20) { [self] in
             lowerThreadPriority()
             // Short, so that a write is in the bucket soon after it answers again.
@@ -62,6 +63,7 @@ final class BucketThreads: Sendable {
             attempt(.index, &indexes, uploader.uploadIndex)
             let isChecked: Bool = attempt(.check, &checks) {
                 try uploader.check()
+                try rivals?.look(in: uploader.view())
                 return true
             }
             if isChecked { checks.due = HostClock.now() + Self.checks.interval }

@@ -9,6 +9,7 @@ import EtcdCondition
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
+import EtcdMemberTasks
 import EtcdReplica
 import EtcdS3
 import EtcdServerConfiguration
@@ -75,9 +76,11 @@ extension MemberHost {
     private func position(isCurrent: Bool) -> MemberPosition {
         let mark = BackupMark(
             time: Int64(Date().timeIntervalSince1970 * 1e9), index: appliedIndex, revision: view.latestRevision)
-        return MemberPosition(
+        var position: MemberPosition = MemberPosition(
             mark: mark, term: state.replica.consensus.term(at: mark.index) ?? 0, isCurrent: isCurrent,
             isCorrupt: !condition.allows(.vouch))
+        position.isBehindGate = peerComponents?.keeper?.awaitsBackup == true
+        return position
     }
 
     private func databaseReader() -> EventLoopFuture<RevocableReader> {

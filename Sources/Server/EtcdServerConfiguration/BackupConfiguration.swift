@@ -24,6 +24,8 @@ package struct BackupConfiguration: Sendable, Equatable {
     package var spoolDirectory: String = ""
     /// Whether the machine's metadata service may be asked for credentials.
     package var usesInstanceRole: Bool = false
+    /// `--auto-restore`.
+    package var restoresItself: Bool = false
 
     package var isEnabled: Bool { !directory.isEmpty }
     /// Nil for a directory.
@@ -74,6 +76,18 @@ package struct BackupConfiguration: Sendable, Equatable {
 }
 
 extension ServerConfiguration {
+    func checkAutomaticRestore() throws(ConfigurationError) {
+        guard backup.restoresItself else { return }
+        guard backup.isEnabled else { throw ConfigurationError("--auto-restore requires --backup-to") }
+        guard backup.commandText.isEmpty else {
+            throw ConfigurationError("--auto-restore cannot read the copies of --backup-command: use --backup-to=s3://BUCKET/PREFIX")
+        }
+        guard cluster.initialClusterState == .auto, cluster.discovery.srvDomain.isEmpty else {
+            throw ConfigurationError(
+                "--auto-restore needs --initial-cluster-state=auto without --discovery-srv: the first member of --initial-cluster restores")
+        }
+    }
+
     /// Where the member writes the files of its backup.
     package var localBackupDirectory: String {
         guard backup.bucket != nil else { return backup.directory }
@@ -180,6 +194,12 @@ extension FlagTable {
             .bool(\.backup.usesInstanceRole),
             .backup,
             "Ask the machine's metadata service for the bucket's credentials, if AWS's variables and files have none."
+        ),
+        .init(
+            "auto-restore",
+            .bool(\.backup.restoresItself),
+            .backup,
+            "Restore the cluster from --backup-to if no listed member has data. Needs --initial-cluster-state=auto."
         ),
     ]
 }

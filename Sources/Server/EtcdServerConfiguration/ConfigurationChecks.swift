@@ -38,6 +38,7 @@ struct ConfigurationChecks {
             retention: configuration.storage.autoCompactionRetentionText
         )
         try configuration.backup.check()
+        try configuration.checkAutomaticRestore()
         if let doubt = configuration.backup.doubtAboutDirectory { warnings.append(Warning(message: doubt)) }
         try configuration.accessLog.check()
     }

@@ -70,6 +70,9 @@ package struct BackupChain: Sendable {
     var id: BackupDigest { files[0].start.chain }
     var beginsInVersion1: Bool { files[0].start.lineage == nil }
 
+    /// Whether the chain has ended while its cluster still waited for a first snapshot, so that no client can miss its entries.
+    var hasServedNobody: Bool { snapshots.isEmpty && files.allSatisfy(\.start.isBehindGate) }
+
     /// The last file that has entries. A restarted member compares the last entry with its own log.
     var lastWithEntries: BackupLogFile? { files.last { $0.end.index > $0.start.index } }
 
@@ -123,6 +126,9 @@ package struct BackupCatalog: Sendable {
     /// The names of a bucket's indexes whose files are all gone.
     private(set) var obsoleteIndexes: [String] = []
 
+    /// Changes whenever a file is added, removed or extended. Only one process can compare it.
+    private(set) var listingHash: Int = 0
+
     /// Linux's ENOENT.
     private static let notFound: Int32 = 2
 
@@ -133,7 +139,11 @@ package struct BackupCatalog: Sendable {
             logs[log.start.chain, default: []].append(shared)
         }
         let rest: [BackupFile]
-        (rest, obsoleteIndexes) = try directory.readIndexes(of: try directory.files(), found: add)
+        do {
+            let files: [BackupFile] = try directory.files()
+            listingHash = files.hashValue
+            (rest, obsoleteIndexes) = try directory.readIndexes(of: files, found: add)
+        }
         directory.bucket?.expect(rest.filter { !$0.name.isSnapshot }.map(\.object), endsOnly: true)
         for file in rest {
             switch file.name {
@@ -226,6 +236,13 @@ package struct BackupCatalog: Sendable {
     package var separateSnapshots: [BackupFile] {
         let named = Set(chains.flatMap { $0.snapshots.map(\.name) })
         return snapshotFiles.values.filter { !named.contains($0.name) }.sorted { $0.path < $1.path }
+    }
+
+    /// Why `plan` may not lead to the newest state: a snapshot with later entries has lost its log, and with it the name of its history.
+    package func doubt(about plan: RestorePlan) -> String? {
+        let later = separateSnapshots.last { plan.source != nil && $0.name.lastIndex > plan.lastIndex }
+        let lack: String = keyError == nil ? "no log" : "no log that this --backup-key-file opens"
+        return later.map { "\($0.path) has \(lack), and may be newer than the history that has one" }
     }
 
     /// The files that `BackupDirectory.prune` removes.

@@ -230,6 +230,13 @@ package struct BackupDirectory: Sendable {
         }
     }
 
+    /// The finished snapshots. In a bucket, this takes one request.
+    package func snapshotNames() throws(BackupError) -> Set<BackupFileName> {
+        let names: [BackupFileName]? = try bucket?.objects(withPrefix: "snapshot-").compactMap { BackupFileName($0.name) }
+        if let names { return Set(names.filter(\.isSnapshot)) }
+        return Set(try files().map(\.name).filter(\.isSnapshot))
+    }
+
     /// - Returns: nil if there is no such file.
     package func sizeBytes(at path: String) throws(BackupError) -> UInt64? {
         try mapped { (disk) throws(FileError) in try disk.status(path)?.sizeBytes }

@@ -23,6 +23,9 @@ package struct BackupHistory: Sendable {
     package var lastRevision: Int64 { chains.flatMap(\.marks).reduce(0) { max($0, $1.revision) } }
     var lastIndex: LogIndex { chains.reduce(0) { max($0, $1.end.index) } }
 
+    /// The last entry that a client may have seen.
+    var lastServedIndex: LogIndex { chains.reduce(0) { $1.hasServedNobody ? $0 : max($0, $1.end.index) } }
+
     func has(_ chain: BackupChain) -> Bool { chains.contains { $0.id == chain.id } }
 
     /// The chains whose snapshots can be trusted. A member that has found its data corrupt may have had the damage long before. After a
@@ -53,8 +56,11 @@ package struct BackupHistory: Sendable {
     }
 
     /// Whether a member has only begun a log, on an empty store or a restored one, so that there is nothing to restore or to lose.
-    fileprivate var isBlank: Bool {
-        snapshots.isEmpty && firstRevision == lastRevision && (lastRevision <= 1 || !predecessors.isEmpty || chains[0].beginsInVersion1)
+    var isBlank: Bool {
+        // Leases expire behind the gate, too, so the revisions alone do not show it.
+        if chains.allSatisfy(\.hasServedNobody) { return true }
+        return snapshots.isEmpty && firstRevision == lastRevision
+            && (lastRevision <= 1 || !predecessors.isEmpty || chains[0].beginsInVersion1)
     }
 
     /// Whether a client may have written a key.

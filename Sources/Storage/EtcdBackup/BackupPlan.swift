@@ -31,6 +31,22 @@ package struct RestoreObstacle: Error, Sendable, Hashable {
     package var reason: Reason
     /// The newest mark before the target that can be restored; nil if there is none.
     package var newest: BackupMark?
+
+    /// - Parameter moment: names a mark.
+    package func text(naming moment: (BackupMark) -> String) -> String {
+        let reason =
+            switch self.reason {
+            case .noSnapshot: "the backup has no full snapshot"
+            case .tooOld(let first): "the oldest full snapshot is of \(moment(first))"
+            case .missingEntries(let entries):
+                "entries \(entries.lowerBound) to \(entries.upperBound) of the log are missing or damaged"
+            case .missingSnapshot: "the full snapshot before this moment is missing"
+            case .revisionNotReached: "the backup ends before this revision"
+            case .unreadable(let error): error.description
+            }
+        guard let newest else { return reason }
+        return "\(reason). The newest earlier moment that can be restored is \(moment(newest))"
+    }
 }
 
 package struct RestorePlan: Sendable, Hashable {

@@ -78,6 +78,8 @@ package struct BackupPosition: Sendable, Hashable {
     package var lineage: BackupLineage?
     /// Whether the member has found its own data corrupt, now or earlier in the chain.
     package var isCorrupt = false
+    /// Whether the cluster served no client when the file was begun, because it waited for the first full snapshot of its history.
+    package var isBehindGate: Bool = false
 
     /// The beginning of a new chain, whose first entry follows the one at `mark.index`.
     /// - Parameter mark: the current time, and what the member has applied.

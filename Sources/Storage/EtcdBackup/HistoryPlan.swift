@@ -36,7 +36,9 @@ extension BackupDirectory {
     package func checkedPlan(
         for target: RestoreTarget, in history: BackupHistory, _ catalog: inout BackupCatalog
     ) throws(RestoreObstacle) -> HistoryPlan {
-        var found = HistoryPlan(plan: try checkedPlan(for: target, among: history.chains, &catalog))
+        let joined: RestorePlan? = target == .newest ? planWithLogsOfNewMembers(in: history, &catalog) : nil
+        let plan: RestorePlan = if let joined { joined } else { try checkedPlan(for: target, among: history.chains, &catalog) }
+        var found = HistoryPlan(plan: plan)
         let (source, name) = (found.plan.source, found.plan.snapshot.name)
         let isSound = history.soundChains.contains { $0.source == source && $0.snapshots.contains { $0.name == name } }
         if let member = source?.memberID, !isSound, history.chains.contains(where: { $0.source == source && $0.end.isCorrupt }) {
@@ -100,17 +102,38 @@ extension BackupDirectory {
         } else {
             return nil
         }
-        var part: HistoryPlan.CorruptPart?
-        for file in history.chains.filter({ $0.source == wanted.source }).flatMap(\.files).sorted(by: { $0.start.index < $1.start.index })
-        where plan.lastIndex < wanted.lastIndex && file.indexes.contains(plan.lastIndex + 1) {
-            guard (try? check(file.file)) != nil else { continue }
-            plan.logs.append(file.file)
-            plan.lastIndex = min(file.end.index, wanted.lastIndex)
-            part = .log(file.start.source.memberID)
-        }
+        let added: [BackupLogFile] = extend(&plan, upTo: wanted.lastIndex, with: history.chains.filter { $0.source == wanted.source })
         guard plan.lastIndex == wanted.lastIndex else { return nil }
         (plan.revision, plan.mark) = (wanted.revision, wanted.mark)
-        return HistoryPlan(plan: plan, corruptPart: part)
+        return HistoryPlan(plan: plan, corruptPart: added.last.map { .log($0.start.source.memberID) })
+    }
+
+    /// A member that has just joined has a log in the backup long before its first snapshot, and that log may be ahead of the others.
+    /// - Returns: nil unless that is so, and the snapshot of another member leads to its end.
+    private func planWithLogsOfNewMembers(in history: BackupHistory, _ catalog: inout BackupCatalog) -> RestorePlan? {
+        let (based, others): ([BackupChain], [BackupChain]) = (
+            history.chains.filter { !$0.snapshots.isEmpty }, history.chains.filter(\.snapshots.isEmpty)
+        )
+        guard let reached = based.map(\.end.index).max(), reached < history.lastIndex,
+            var plan = try? checkedPlan(for: .newest, among: based, &catalog)
+        else { return nil }
+        let marks: [BackupMark] = extend(&plan, upTo: history.lastIndex, with: others).map(\.end.mark)
+        plan.mark = ([plan.mark].compactMap(\.self) + marks).max { ($0.index, $0.time) < ($1.index, $1.time) }
+        return plan.lastIndex >= history.lastServedIndex ? plan : nil
+    }
+
+    /// Adds the sound files that continue the plan without a gap. All chains of a history have the same entries.
+    /// - Returns: these files.
+    private func extend(_ plan: inout RestorePlan, upTo last: LogIndex, with chains: [BackupChain]) -> [BackupLogFile] {
+        var added: [BackupLogFile] = []
+        for file in chains.flatMap(\.files).sorted(by: { $0.start.index < $1.start.index })
+        where plan.lastIndex < last && file.indexes.contains(plan.lastIndex + 1) {
+            guard (try? check(file.file)) != nil else { continue }
+            plan.logs.append(file.file)
+            plan.lastIndex = min(file.end.index, last)
+            added.append(file)
+        }
+        return added
     }
 
     private func firstMark(after time: Int64, notBelow index: LogIndex, _ history: BackupHistory) -> BackupMark? {

@@ -271,6 +271,7 @@ extension BackupPosition {
         if let snapshot { writer.field(9, snapshot.encoded) }
         if let lineage { writer.explicit(10, lineage.encoded) }
         writer.field(11, isCorrupt)
+        writer.field(12, isBehindGate)
     }
 
     /// - Returns: nil if the header is of another version, or has numbers that no member writes.
@@ -294,6 +295,7 @@ extension BackupPosition {
             case 9: snapshot = try BackupSnapshot(decoding: try reader.bytes(field))
             case 10: lineage = try BackupLineage(decoding: try reader.bytes(field))
             case 11: isCorrupt = try reader.bool(field)
+            case 12: isBehindGate = try reader.bool(field)
             default: try reader.skip(field)
             }
         }

@@ -77,6 +77,9 @@ package struct BackupLogWriter: Sendable {
         if encoder.count >= Self.bufferBytes { try write() }
     }
 
+    /// The next files no longer say that the cluster has served nobody.
+    package mutating func leaveGate() { position.isBehindGate = false }
+
     /// Appends the content of an incomplete file that begins at the same position.
     mutating func append(_ contents: BackupLogContents) throws(BackupError) {
         try append(contents.entries.map(EncodedEntry.init))

@@ -23,6 +23,10 @@ extension Series {
                 for seed: UInt64 in [600_340_595, 700_000_705] { findings.run(JoiningPlan.random.settings(seed: seed)) }
             },
             Series("an operator's mistakes mix no clusters, and lose no last copy", mistakes),
+            Series("members that lose all their machines come back from their bucket with every write that it had", restores),
+            Series("nobody founds while the first write of a cluster may still be on its way to the bucket") { findings in
+                for seed: UInt64 in [57, 117, 125] { findings.run(JoiningPlan.restores.settings(seed: seed)) }
+            },
             Series("a database whose creation was interrupted counts as none") { $0.run(JoiningPlan.random.settings(seed: 700)) },
         ]
     }
@@ -63,9 +67,28 @@ extension Series {
             (.ignoreOrigins, "equal data"), (.overlookOtherCluster, "two clusters"), (.giveWayToOtherCluster, "last copy"),
             (.restoreWithoutGate, "gate"), (.forgetRootPassword, "gate"),
         ]
+        find(bugs, in: .mistakes, &findings)
+    }
+
+    private static func restores(_ findings: inout Findings) {
+        let runs: [SimulationCounts] = (UInt64(1)...48).map { findings.run(JoiningPlan.restores.settings(seed: $0)) }
+        findings.expect("clusters that came back each time", \.healedClusters, in: runs, atLeast: 44)
+        findings.expect("restores", \.restores, in: runs, atLeast: 144)
+        findings.expect("power failures during a restore", \.interruptedRestores, in: runs, atLeast: 48)
+        findings.expect("pruned files", \.prunedFiles, in: runs, atLeast: 240)
+        findings.expect("reports of a continued history", \.splitsReported, in: runs, atLeast: 24)
+        let bugs: [(PlantedBug, String)] = [
+            (.openWithoutBackup, "gate"), (.believeSilence, "restored writes"), (.takeUnreadBucketForEmpty, "restored writes"),
+            (.forgetGateInBackup, "healing"),
+        ]
+        find(bugs, in: .restores, &findings)
+    }
+
+    /// - Parameter bugs: each with the checker that has to find it.
+    private static func find(_ bugs: [(PlantedBug, String)], in plan: JoiningPlan, _ findings: inout Findings) {
         for (bug, checker) in bugs {
             let isFound: Bool = (UInt64(1)...48).contains { seed in
-                var settings: SimulationSettings = JoiningPlan.mistakes.settings(seed: seed)
+                var settings: SimulationSettings = plan.settings(seed: seed)
                 settings.bug = bug
                 return Simulation(settings).run().violation?.checker == checker
             }

@@ -50,7 +50,9 @@ while let flag = arguments.popFirst() {
         damage = named
     case "--joining":
         guard let named = arguments.popFirst().flatMap(JoiningPlan.init(named:)) else {
-            print("--joining needs random, harm, mistakes, one of \(JoiningPlan.Script.allCases.map(\.rawValue).joined(separator: " ")),")
+            print(
+                "--joining needs random, harm, mistakes, restores, one of \(JoiningPlan.Script.allCases.map(\.rawValue).joined(separator: " ")),"
+            )
             print("or STEP:BLOW, where BLOW is crashAll, crash:SLOT, loseDisk:SLOT or failPower:OPERATIONS")
             exit(2)
         }
@@ -95,6 +97,7 @@ for seed in first..<first + seeds {
             "seed \(seed) founded \(counts.foundings) steps \(counts.joiningSteps) lost disks \(counts.lostDisks) set aside \(counts.logsSetAside) "
                 + "evicted \(counts.evictedLearners) superseded \(counts.supersededLearners) recovered \(counts.recoveries) "
                 + "refused \(counts.refusedRecoveries) restarted \(counts.founderRestarts) restored \(counts.restores) "
+                + "interrupted \(counts.interruptedRestores) pruned \(counts.prunedFiles) uncovered \(counts.uncoveredRuns) "
                 + "moved \(counts.moves) splits \(counts.splitsReported) healed \(counts.healedClusters)")
     }
     if joining == .harm {

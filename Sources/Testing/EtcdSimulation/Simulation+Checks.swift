@@ -29,7 +29,7 @@ extension Simulation {
     ///   - unapplied: the result of `unobservedEntries` before the step.
     ///   - isElected: whether the member became leader in this step.
     func observe(_ member: SimulatedMember, unapplied: [Entry], isElected: Bool) throws(Violation) {
-        if settings.joining == .mistakes { return noteData(of: member) }
+        if settings.joining?.hasSeveralClusters == true { return noteData(of: member) }
         // A learner may outlive its cluster for a while.
         if let cluster = member.state?.membership.clusterID, joining.earlierClusters.contains(cluster) { return }
         guard let status = member.state?.raftStatus, let applied = member.state?.appliedIndex,

@@ -61,7 +61,7 @@ extension Simulation {
             throw Violation(checker: "peer streams", text: "from \(id.source) to \(id.target): \(error)")
         }
         network.links[id] = link
-        if settings.joining == .mistakes { try checkEqualData(members[id.source], target) }
+        if settings.joining?.hasSeveralClusters == true { try checkEqualData(members[id.source], target) }
         var received: [Message] = []
         for message in messages {
             let numbers = (

@@ -24,6 +24,7 @@
 //     Simulation+Harm               damage to any file of any member
 //     Simulation+Proof              whether a damaged member's state is right
 //     Simulation+Operator           an operator who follows the remedies
+//     Simulation+Restores           the loss of all machines, with a bucket and `--auto-restore`
 
 import EtcdBase
 import EtcdCondition
@@ -74,6 +75,8 @@ package final class Simulation {
     var plans: [Int: [ClientOperation.Kind]] = [:]
     var access: SimulatedAccess
     var joining = SimulatedJoining()
+    var restores: SimulatedRestores = SimulatedRestores()
+    let bucket: SimulatedBucket
     /// The member that `SimulationSettings.damage` meets.
     var victimSlot: Int?
     var pendingViolation: Violation?
@@ -85,6 +88,7 @@ package final class Simulation {
         network = SimulatedNetwork(rng: rng.split())
         clientRNG = rng.split()
         self.rng = rng
+        bucket = SimulatedBucket(SimulatedBucket.State(rng: SeededRandom(seed: settings.seed ^ 0xb0c4e7)))
         trace = Trace(settings.trace)
         access = SimulatedAccess(seed: settings.seed, administrator: settings.clients)
     }

@@ -86,6 +86,13 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case restoreWithoutGate
     /// `--initial-root-password-file` has no effect.
     case forgetRootPassword
+    /// A cluster that has restored itself opens before the bucket has its snapshot.
+    case openWithoutBackup
+    /// The bucket's objects seem two minutes older than they are.
+    case believeSilence
+    case takeUnreadBucketForEmpty
+    /// The backup does not note that its cluster has served nobody yet.
+    case forgetGateInBackup
     /// A proposal that is bound to a term goes on to the next leader.
     case forwardBoundProposals
     /// A new leader does not extend the leases.
@@ -349,6 +356,8 @@ package struct SimulationCounts: Sendable, Hashable {
     /// Starts on another member's data.
     package var refusedStarts = 0
     package var restores: Int = 0
+    package var interruptedRestores: Int = 0
+    package var prunedFiles: Int = 0
     package var moves: Int = 0
     /// How often members were seen to report two clusters.
     package var splitsReported: Int = 0

@@ -15,7 +15,7 @@ import harness
 from harness import wait_for
 from support.backups import age, restored_keys
 from support.buckets import URL, error
-from support.members import RIGHT, automatic, call, finish, paste, voters, wait_served
+from support.members import RIGHT, automatic, call, finish, lose, paste, reason, start, voters, wait_served
 
 pytest_plugins = ["support.bucket_fixtures"]
 
@@ -23,29 +23,11 @@ pytest_plugins = ["support.bucket_fixtures"]
 def wait_command(cluster):
     """Exactly one member names the restore."""
     def named():
-        reasons = [(member, member.get("/health")[1].get("reason", "")) for member in cluster.members]
-        return [(member, found[1]) for member, reason in reasons if (found := re.search("run `(.*)`", reason))]
+        return [(member, found[1]) for member in cluster.members if (found := re.search("run `(.*)`", reason(member)))]
 
-    def once_up():
-        try:
-            return named()
-        except OSError:
-            return None
-
-    [(member, command)] = wait_for(once_up)
+    [(member, command)] = wait_for(named)
+    assert "--auto-restore" in reason(member)
     return member, command
-
-
-def lose(cluster):
-    for member in cluster.members:
-        member.kill()
-    for member in cluster.members:
-        shutil.rmtree(member.directory)
-
-
-def start(cluster):
-    for member in cluster.members:
-        member.start(wait=False)
 
 
 def test_founding_waits_until_the_bucket_is_known_to_be_empty_and_joining_does_not(tmp_path, proxy):
@@ -94,14 +76,16 @@ MOMENTS = {
 
 
 @pytest.mark.timeout(3000)
-def test_all_machines_are_lost_again_and_again_under_writes(tmp_path, proxy):
+@pytest.mark.parametrize("is_automatic", [True, False], ids=["by-themselves", "by-the-command"])
+def test_all_machines_are_lost_again_and_again_under_writes(tmp_path, proxy, is_automatic):
     """The cluster must come back with its users and leases, and with every write that the age of a backup has vouched for."""
-    cluster = automatic(tmp_path, f"--backup-to={URL}", "--backup-every=4s", "--backup-keep=2")
+    cluster = automatic(tmp_path, f"--backup-to={URL}", "--backup-every=4s", "--backup-keep=2", f"--auto-restore={is_automatic}".lower())
+    rounds = 1 if not is_automatic else 20 if os.environ.get("ETCD_LONG_TESTS") else len(MOMENTS)
     numbers, vouched = itertools.count(), set()
     with cluster:
         harness.etcdctl(cluster.members[0], "user", "add", "alice:password")
         assert call(cluster.members[0], "lease/grant", TTL=100_000, ID=7)
-        for moment in itertools.islice(itertools.cycle(MOMENTS), 20 if os.environ.get("ETCD_LONG_TESTS") else len(MOMENTS)):
+        for moment in itertools.islice(itertools.cycle(MOMENTS), rounds):
             wait_for(lambda: len(voters(cluster.members[0])) == 3 and all(age(member) < math.inf for member in cluster.members), 120)
             written, is_lost = [], threading.Event()
 
@@ -133,21 +117,21 @@ def test_all_machines_are_lost_again_and_again_under_writes(tmp_path, proxy):
 
             # The machine of the restore is lost, too.
             is_reading = threading.Event()
-            proxy.interfere = lambda r, event=is_reading: event.set() if r.name.startswith("snapshot-") else proxy.forward(r)
+            proxy.interfere = lambda r, event=is_reading: event.set() if r.name.startswith("snapshot-") else proxy.forward_aged(r)
             start(cluster)
-            member, command = wait_command(cluster)
-            is_reading.clear()
-            interrupted = paste(command, member)
+            interrupted = None if is_automatic else paste(*reversed(wait_command(cluster)))
             assert is_reading.wait(60)
-            interrupted.terminate()
-            interrupted.communicate()
+            if interrupted:
+                interrupted.terminate()
+                interrupted.communicate()
             lose(cluster)
 
-            proxy.interfere = None
+            proxy.interfere = proxy.forward_aged
             start(cluster)
-            member, command = wait_command(cluster)
-            finish(paste(command, member))
+            if not is_automatic:
+                finish(paste(*reversed(wait_command(cluster))))
             cluster.wait_ready_all()
+            member = cluster.members[0]
             keys = call(member, "kv/range", key=harness.b64("k"), range_end=harness.b64("l"), keys_only=True)["kvs"]
             assert vouched <= {base64.b64decode(pair["key"]) for pair in keys}
             assert call(member, "auth/user/list")["users"] == ["alice"] and call(member, "lease/leases")["leases"] == [{"ID": "7"}]

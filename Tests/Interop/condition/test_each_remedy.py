@@ -22,6 +22,8 @@ TESTS = {
     "compare": "test_the_only_right_copy_is_kept_and_serves_when_the_others_agree",
     "judgeAlarm": "test_an_alarm_beside_equal_hashes_is_disarmed",
     "chooseCluster": "test_a_member_that_was_restored_from_another_state_stays_apart",
+    "chooseHistory": "test_a_member_whose_backup_another_cluster_continues_reports_it",
+    "inspectBackup": "test_two_histories_block_the_restore_until_one_is_pruned",
     "updateMember": "test_the_only_member_moves_but_an_old_flag_undoes_no_update",
     "moveOneAtATime": "test_members_that_have_moved_at_once_name_the_way",
     "compareMembers": "test_the_lists_of_members_show_which_one_to_replace",

@@ -7,6 +7,13 @@ import Testing
         #expect(voters == [3, 1, 2, 2, 3, 4])
     }
 
+    @Test func theNeedForABackupOutlivesTheListAJoinAndTheNote() {
+        let gate = Gate(restoredWith: 5, needsBackup: true)
+        for derived in [gate, gate.ofJoiningMember] {
+            #expect(derived.following(listedVoters: 1, isOnlyVoter: true).needsBackup && Gate(json: derived.json) == derived)
+        }
+    }
+
     @Test func theShortListOfAMemberThatJoinsOpensNothing() {
         let gate = Gate(.joined, voters: 3, needsRoot: true)
         #expect(gate.following(listedVoters: 2, isOnlyVoter: false) == gate)

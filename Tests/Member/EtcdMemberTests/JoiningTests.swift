@@ -1,5 +1,6 @@
 // The decisions of `--initial-cluster-state=auto`: those of a member without data, and those of the voter that it asks.
 
+import EtcdBackup
 import EtcdBase
 import EtcdCondition
 import EtcdMembership
@@ -57,6 +58,46 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
         #expect(founds(&search, answers, at: 5) == [false])
         answers[listed(2)]?.number = 77
         #expect(founds(&search, answers, at: 6, 7) == [false, true])
+    }
+
+    /// All three have a backup of the history 5, and the first one's ends with entry 40.
+    private func restoring(isSilent: Bool = true) -> (ClusterSearch, [ListedMember: Standing]) {
+        var (search, answers) = (search(), empty)
+        (search.settings.obstacle, search.settings.restore) = ("has a backup", .init(ends: [4: 90, 5: 40], isSilent: isSilent))
+        for number: UInt64 in [2, 3] {
+            answers[listed(number)]?.obstacle = "has a backup"
+            answers[listed(number)]?.backupEnd = BackupEnd(history: 5, index: 40)
+        }
+        return (search, answers)
+    }
+
+    @Test(arguments: 0..<9) func aMemberRestoresOnlyWhereItCouldFoundButForBackupsThatItsOwnCovers(change: Int) {
+        var (search, answers) = restoring(isSilent: change != 2)
+        switch change {
+        case 1: answers[listed(3)]?.backupEnd = BackupEnd(history: 4, index: 90)
+        case 3: answers[listed(3)]?.backupEnd = BackupEnd(history: 5, index: 41)
+        case 4: answers[listed(3)]?.backupEnd = BackupEnd(history: 6, index: 1)
+        case 5: answers[listed(3)]?.backupEnd = nil
+        case 6: answers[listed(3)] = nil
+        case 7: answers[listed(3)]?.holding = .damagedLog
+        case 8: search.heardRaft(from: 77)
+        default: break
+        }
+        let steps = [5, 6].map { search.decide(answers, now: at($0)) }
+        #expect(steps.map { $0 == .restore(Gate(.restored, voters: 2, needsBackup: true)) } == [false, change < 2])
+        #expect(!steps.contains(.found(Gate(.founded, voters: 3))))
+        #expect(search.newerBackup == ([3, 4].contains(change) ? listed(3) : nil))
+    }
+
+    @Test func nobodyNamesACommandWhileTheFirstIsGoingToRestore() {
+        var (first, answers) = restoring(isSilent: false)
+        _ = first.decide(answers, now: at(1))
+        var second = search(as: 2)
+        (second.settings.obstacle, second.settings.backup, second.settings.restore) = (
+            "has a backup", (9, "restore"), first.settings.restore
+        )
+        answers[listed(1)] = first.standing
+        #expect(second.decide(answers, now: at(9)) == .wait("waiting for m1 at http://m1:2380 to restore the cluster from its backup"))
     }
 
     @Test(arguments: 0..<6) func anyDoubtForbidsFounding(doubt: Int) {

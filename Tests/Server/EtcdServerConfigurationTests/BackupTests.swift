@@ -63,6 +63,15 @@ import Testing
         ),
         (["--backup-to=b", "--backup-spool-dir=s"], "--backup-spool-dir requires --backup-to=s3://BUCKET/PREFIX"),
         (["--backup-instance-role"], "--backup-instance-role requires --backup-to=s3://BUCKET/PREFIX"),
+        (["--auto-restore", "--initial-cluster-state=auto"], "--auto-restore requires --backup-to"),
+        (
+            ["--auto-restore", "--backup-to=b", "--backup-command=cp %p /c"],
+            "--auto-restore cannot read the copies of --backup-command: use --backup-to=s3://BUCKET/PREFIX"
+        ),
+        (
+            ["--auto-restore", "--backup-to=b"],
+            "--auto-restore needs --initial-cluster-state=auto without --discovery-srv: the first member of --initial-cluster restores"
+        ),
         (["--backup-key-file=k"], "--backup-key-file requires --backup-to"),
         (["--backup-to=b", "--backup-command=cp '%p"], "--backup-command lacks a closing quote"),
         (["--backup-to=b", "--backup-command= "], "--backup-command names no program"),

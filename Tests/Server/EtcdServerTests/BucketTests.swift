@@ -276,6 +276,24 @@ struct BucketTests {
         #expect(try newestPlan(in: site.bucket, key: nil)?.lastIndex == site.index && spool.files().isEmpty)
     }
 
+    @Test("the files that another cluster has left in the spool are kept, and not uploaded")
+    func earlierCluster() throws {
+        let site = try Site()
+        try site.backUp(files: 0)
+        try site.write()
+        _ = try site.snapshot()
+        let (uploaded, spooled) = (site.bucket.objects, try BackupDirectory("spool", fileSystem: site.disk).files().map(\.name))
+        site.restart()
+        let restored = BackedUpMember(
+            source: BackupSource(clusterID: 70, memberID: 9), walDirectory: "wal", position: site.member.backedUp(wal: "wal").position,
+            readDatabase: { nil }, history: { HistoryNote() })
+        let spool = BackupDirectory("spool", fileSystem: site.disk)
+        let writer = BackupWriter(restored, spool, in: site.disk, snapshotsKept: 0, bucket: site.uploader)
+        _ = try writer.open()
+        #expect(site.uploader.waitingCount == 0 && site.bucket.objects == uploaded && writer.earlierSpool == "spool/cluster-7")
+        #expect(try spooled.count > 2 && BackupDirectory("spool/cluster-7", fileSystem: site.disk).files().map(\.name) == spooled)
+    }
+
     @Test("a full spool takes no more of the log, which goes on when the bucket has caught up")
     func fullSpool() throws {
         let site = try Site()

@@ -79,6 +79,13 @@ struct JoiningTests {
         #expect(counts.restores > 1 && counts.splitsReported > 0 && counts.healedClusters == 1)
     }
 
+    @Test("members that lose all their machines restore themselves, also after a power failure in the middle")
+    func restores() {
+        let result = run(.restores, seed: 1), counts = result.counts
+        #expect(result.violation == nil)
+        #expect(counts.restores >= 3 && counts.interruptedRestores > 0 && counts.healedClusters == 1)
+    }
+
     @Test(
         "the right checker finds each planted bug",
         arguments: [

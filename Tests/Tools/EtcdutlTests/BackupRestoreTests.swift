@@ -133,7 +133,7 @@ struct BackupRestoreTests {
 
     @Test("revisions rise above those of earlier restores")
     func raising() {
-        let bumps = [60, 1_000_000_020, 2_000_000_900].map { BackupRestore.bump(from: 50, above: $0) }
+        let bumps = [60, 1_000_000_020, 2_000_000_900].map { RevisionBump.amount(from: 50, above: $0) }
         #expect(bumps == [1_000_000_000, 2_000_000_000, 3_000_000_000])
     }
 

@@ -1,8 +1,9 @@
-// What a member without usable data does with the answers of the others: it founds the cluster, asks to join it, or waits.
+// What a member without usable data does with the answers of the others: it founds or restores the cluster, asks to join it, or waits.
 //
 // Two rules carry the safety. Such a member never takes an ID that exists, because it may have voted under it. And only the first
 // listed member founds, as a cluster of one with a random token, so that founders need no agreement and IDs never repeat.
 
+package import EtcdBackup
 package import EtcdBase
 package import EtcdCondition
 import EtcdMembership
@@ -21,6 +22,10 @@ package struct ClusterSearch: Sendable {
         package var obstacle: String?
         /// The newest revision in the backup that is the obstacle, and the command that restores it for this member.
         package var backup: (revision: Int64, command: String)?
+        /// See `Standing.backupEnd`.
+        package var backupEnd: BackupEnd?
+        /// Nil unless the member has `--auto-restore`, and nothing in its backup is in the way.
+        package var restore: Restore?
         /// Whether the member has `--initial-root-password-file`.
         package var wantsRoot: Bool = false
         /// Whether the member has a damaged log, which it has not set aside yet.
@@ -31,6 +36,8 @@ package struct ClusterSearch: Sendable {
         package var comparesNames: Bool = true
         /// Nil if it is unknown.
         package var room: DiskRoom?
+
+        package var wouldFound: Bool { mayFound && !hasDamagedLog && listed.first?.name == local.name }
 
         package init(
             local: ListedMember, listed: [ListedMember], mayFound: Bool, token: String, traits: MemberTraits, electionTimeout: Duration
@@ -44,9 +51,20 @@ package struct ClusterSearch: Sendable {
         }
     }
 
+    package struct Restore: Sendable {
+        /// See `BackupSurvey.ends`.
+        let ends: [UInt64: LogIndex]
+        /// Whether the backup has got no file for so long that its writers count as gone.
+        let isSilent: Bool
+
+        package init(ends: [UInt64: LogIndex], isSilent: Bool) { (self.ends, self.isSilent) = (ends, isSilent) }
+    }
+
     package enum Step: Sendable, Equatable {
         /// Found a cluster of one with a random token, and store the gate before the log.
         case found(Gate)
+        /// The same, with the newest state of the backup.
+        case restore(Gate)
         /// Send the request to this voter, and pass its answer to `answered`.
         case ask(ListedMember, ClusterIdentity, JoinRequest)
         /// Set the damaged files aside without an assurance, and go on searching.
@@ -73,6 +91,10 @@ package struct ClusterSearch: Sendable {
     private var unlisted: [ListedMember] = []
     /// How many requests got no answer. The next one goes to another voter.
     private var silences = 0
+    /// See `Standing.willRestore`.
+    private var willRestore: Bool = false
+    /// A member whose backup has entries that this member's lacks, if that has prevented a restore in the last round.
+    package private(set) var newerBackup: ListedMember?
 
     /// - Parameter number: random, and not 0. A member that has had a log under its number needs a new search with a new one.
     package init(_ settings: Settings, number: UInt64, now: Instant) {
@@ -82,7 +104,7 @@ package struct ClusterSearch: Sendable {
     }
 
     private var others: [ListedMember] { settings.listed.filter { $0.name != settings.local.name } }
-    private var wouldFound: Bool { settings.mayFound && !settings.hasDamagedLog && settings.listed.first?.name == settings.local.name }
+    private var wouldFound: Bool { settings.wouldFound }
 
     /// The members to ask in the next round.
     package var targets: [ListedMember] { others + unlisted }
@@ -96,6 +118,7 @@ package struct ClusterSearch: Sendable {
             name: settings.local.name, number: number, holding: settings.hasDamagedLog ? .damagedLog : .nothing, traits: settings.traits)
         standing.wouldFound = wouldFound
         (standing.obstacle, standing.backupRevision) = (settings.obstacle, settings.backup?.revision)
+        (standing.backupEnd, standing.willRestore) = (settings.backupEnd, willRestore)
         standing.gate = Gate(.joined, voters: 0, needsRoot: settings.wantsRoot)
         return standing
     }
@@ -111,6 +134,7 @@ package struct ClusterSearch: Sendable {
         let heard = targets.compactMap { member in answers[member].map { (member: member, standing: $0) } }
             .filter { !isMisnamed($0.member, $0.standing) }
         let earlierNumbers = emptyNumbers.take()
+        (willRestore, newerBackup) = (false, nil)
         for (_, standing) in heard where standing.holding == .nothing { witnesses.remove(standing.number) }
         let views = heard.compactMap { member, standing in standing.cluster.map { (member: member, id: standing.number, view: $0) } }
         guard let first = views.first else { return decideAlone(answers, earlierNumbers, now) }
@@ -179,7 +203,20 @@ package struct ClusterSearch: Sendable {
         let missing = silent.isEmpty ? nil : "waiting for an answer from " + silent.map(\.label).joined(separator: " and ")
         if settings.hasDamagedLog, let reason = misnaming(answers) { return .wait(reason) }
         if settings.hasDamagedLog { return .wait(missing ?? "waiting for other members that have a quorum") }
-        if let reason = objection(answers) { return .wait(missing.map { "\($0); \(reason)" } ?? reason + restoreAdvice(answers)) }
+        if let restorer = others.first(where: { answers[$0]?.willRestore == true }), !wouldFound {
+            return .wait(missing ?? "waiting for \(restorer.label) to restore the cluster from its backup")
+        }
+        let restore: Restore? = wouldFound ? settings.restore : nil
+        var reason: String? = objection(answers, despiteBackups: restore != nil)
+        if reason == nil, let restore {
+            // While the backup grows, the others may only have read it later.
+            newerBackup = others.first { other in
+                restore.isSilent && answers[other]?.backupEnd.map { restore.ends[$0.history] ?? 0 < $0.index } == true
+            }
+            if newerBackup == nil { willRestore = true } else { reason = objection(answers, despiteBackups: false) }
+        }
+        if wouldFound, settings.obstacle == nil { newerBackup = others.first { answers[$0]?.backupEnd != nil } }
+        if let reason { return .wait(missing.map { "\($0); \(reason)" } ?? reason + restoreAdvice(answers)) }
         if let missing { return .wait(missing) }
         guard wouldFound else {
             let founder = others.first { answers[$0]?.wouldFound == true }
@@ -198,9 +235,14 @@ package struct ClusterSearch: Sendable {
         // The answers of one round are from different moments. If two rounds have the same numbers, all were empty between them.
         emptyNumbers = others.compactMap { answers[$0]?.number }
         guard emptyNumbers == earlierNumbers, now - begun >= settings.electionTimeout * Self.listeningTimeouts else {
-            return .wait("no listed member has data; listening for other members before founding the cluster")
+            return .wait(
+                "no listed member has data; listening for other members before \(willRestore ? "restoring" : "founding") the cluster")
+        }
+        if restore?.isSilent == false {
+            return .wait("restoring the cluster when the backup has got no new file for two minutes; its cluster may still be running")
         }
         let voters: Int = 1 + others.count { answers[$0]?.traits?.wantsVote == true }
+        if willRestore { return .restore(Gate(restoredWith: voters, needsBackup: true)) }
         return .found(Gate(foundingWith: voters, needsRoot: settings.wantsRoot || others.contains { answers[$0]?.gate?.needsRoot == true }))
     }
 
@@ -231,15 +273,18 @@ package struct ClusterSearch: Sendable {
     }
 
     /// What forbids a new cluster among the answers.
-    private func objection(_ answers: [ListedMember: Standing]) -> String? {
+    /// - Parameter despiteBackups: whether the new cluster begins with the newest state of a backup.
+    private func objection(_ answers: [ListedMember: Standing], despiteBackups: Bool) -> String? {
         let refusal = "no cluster is founded, because "
         if let reason = misnaming(answers) { return refusal + reason }
-        if let obstacle = settings.obstacle { return refusal + "this member \(obstacle)" }
+        if let obstacle = settings.obstacle, !despiteBackups { return refusal + "this member \(obstacle)" }
         for member in others {
             guard let standing = answers[member] else { continue }
             if standing.holding == .damagedLog { return refusal + "\(member.label) has a damaged log" }
             if standing.holding == .removedMember { return refusal + "\(member.label) has the data of a removed member" }
-            if let obstacle = standing.obstacle { return refusal + "\(member.label) \(obstacle)" }
+            if let obstacle = standing.obstacle, !despiteBackups || standing.backupEnd == nil {
+                return refusal + "\(member.label) \(obstacle)"
+            }
             if wouldFound, standing.wouldFound {
                 return refusal
                     + "\(member.label) is the first in its list, too; give all members the same --initial-cluster, in the same order"

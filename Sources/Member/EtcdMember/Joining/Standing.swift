@@ -1,5 +1,6 @@
 // What a member tells another one about itself on the peer port, for `--initial-cluster-state=auto` and `join`.
 
+package import EtcdBackup
 package import EtcdBase
 package import EtcdCondition
 package import EtcdMembership
@@ -108,6 +109,10 @@ package struct Standing: Sendable, Equatable {
     package var obstacle: String?
     /// The newest revision in its backup, if that is the obstacle and can be read.
     package var backupRevision: Int64?
+    /// The newest state in that backup, if it can be restored without asking anybody.
+    package var backupEnd: BackupEnd?
+    /// Whether the member is going to restore the cluster from its backup, so that nobody else should.
+    package var willRestore: Bool = false
     /// The gate of its cluster. Of a member without data, only `needsRoot` counts. Nil for Go etcd and earlier releases.
     package var gate: Gate?
     /// The size of the member's database; nil if it does not tell.

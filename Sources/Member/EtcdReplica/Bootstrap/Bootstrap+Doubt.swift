@@ -42,7 +42,7 @@ extension Bootstrap {
     ) throws(BootstrapError) -> WriteAheadLog {
         let failure: String = "failed to read WAL, cannot be repaired"
         let sign: String? = try mapLogError(failure) { () throws(WALError) in
-            try WriteAheadLog.signOfLoss(fileSystem, settings.walDirectory, scanned, options: logOptions)
+            try WriteAheadLog.signOfLoss(fileSystem, settings.walDirectory, scanned, options: settings.logOptions)
         }
         let hasFloor: Bool = try onFloor { (path) throws(FileError) in try fileSystem.exists(path) }
         let found: String? = sign ?? ahead.map { "the database has applied entry \($0.index), which the log lacks" }
@@ -70,7 +70,7 @@ extension Bootstrap {
         }
         let log: WriteAheadLog = try mapLogError(failure) { () throws(WALError) in
             try WriteAheadLog.open(
-                fileSystem, settings.walDirectory, at: snapshot, options: logOptions, keepsCopy: sign != nil, retention: retention)
+                fileSystem, settings.walDirectory, at: snapshot, options: settings.logOptions, keepsCopy: sign != nil, retention: retention)
         }
         // Opening has made the log durable that replaces the floor.
         if hasFloor, voteFloor == nil { try onFloor(fileSystem.remove) }

@@ -141,20 +141,6 @@ package struct Bootstrap {
 
     var snapshots: SnapshotFiles { SnapshotFiles(fileSystem, directory: settings.snapshotDirectory) }
 
-    var databaseOptions: DatabaseOptions {
-        var options = DatabaseOptions()
-        // The database can exceed its quota a little, and the mapping doubles if that is not enough. The address space may be limited.
-        if settings.quotaBytes > 0 {
-            let megabytes = settings.quotaBytes >> 20
-            options.reservedMapBytes = Int(min(megabytes + megabytes / 10 + 64, UInt64(options.reservedMapBytes >> 20))) << 20
-        }
-        options.noSync = settings.unsafeNoSync
-        options.locksMemory = settings.locksDatabaseMemory
-        options.shrinking = settings.databaseShrinking
-        if let step = settings.databaseGrowStepBytes { options.growStepBytes = step }
-        return options
-    }
-
     /// Completes the installation of a leader's snapshot that a crash interrupted: the WAL has the snapshot's record, but the
     /// received database has not replaced the current one yet.
     func adoptReceivedDatabase(_ newest: WALSnapshot) throws(BootstrapError) {
@@ -177,7 +163,7 @@ package struct Bootstrap {
         guard try fileSystem.exists(settings.databasePath), (try? settings.directory.checkMarkedDatabase(fileSystem)) != nil else {
             return 0
         }
-        guard let committer = try? Committer(path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions)
+        guard let committer = try? Committer(path: settings.databasePath, fileSystem: fileSystem, options: settings.databaseOptions)
         else { return 0 }
         let index = (try? StoredMeta(committer.beginRead()))?.consistentIndex ?? 0
         committer.close()
@@ -189,7 +175,7 @@ package struct Bootstrap {
         do throws(FileError) { try settings.directory.checkMarkedDatabase(fileSystem) } catch { throw backendError(.file(error)) }
         do throws(BBoltError) {
             let committer = try Committer(
-                path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, freePages: keyIndex?.freePages,
+                path: settings.databasePath, fileSystem: fileSystem, options: settings.databaseOptions, freePages: keyIndex?.freePages,
                 deferredSearchBytes: settings.deferredSearchBytes, expected: keyIndex?.sums)
             record(.openedBackend(path: settings.databasePath))
             return committer
@@ -222,12 +208,6 @@ package struct Bootstrap {
         throw BootstrapError(
             "\(settings.databasePath) has applied up to index \(applied), but \(settings.walDirectory) has no WAL. If the WAL is in "
                 + "another directory, set --wal-dir", damage: .log)
-    }
-
-    var logOptions: WriteAheadLog.Options {
-        var options = WriteAheadLog.Options(unsafeNoSynchronization: settings.unsafeNoSync)
-        if let size = settings.logSegmentSizeBytes { options.segmentSizeBytes = size }
-        return options
     }
 
     /// To be called before the log has the new cluster, which could otherwise pass for the old one after a crash.
@@ -271,7 +251,7 @@ package struct Bootstrap {
             log = try WriteAheadLog.create(
                 fileSystem, settings.walDirectory,
                 metadata: LogMetadata(memberID: local.id, clusterID: clusterID).encoded(), entries: entries, hardState: hardState,
-                options: logOptions)
+                options: settings.logOptions)
         } catch {
             throw BootstrapError("failed to create WAL: \(error)")
         }
@@ -302,7 +282,7 @@ package struct Bootstrap {
         do throws(WALError) {
             log = try WriteAheadLog.create(
                 fileSystem, settings.walDirectory,
-                metadata: LogMetadata(memberID: cluster.localID, clusterID: cluster.id).encoded(), options: logOptions)
+                metadata: LogMetadata(memberID: cluster.localID, clusterID: cluster.id).encoded(), options: settings.logOptions)
         } catch {
             throw BootstrapError("failed to create WAL: \(error)")
         }
@@ -397,7 +377,8 @@ package struct Bootstrap {
         if let corruption = repairFiles.corruptionNote.corruption { replica.condition.record(.outvoted(corruption)) }
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
         let commit = BackendWriter(
-            committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: databaseOptions, keyIndexFile: keyIndexFile)
+            committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: settings.databaseOptions,
+            keyIndexFile: keyIndexFile)
         return BootstrappedMember(
             replica: replica, log: WALWriter(log: log, snapshots: snapshots), commit: commit,
             localID: localID, clusterID: clusterID, wasInitialized: wasInitialized, statistics: statistics,

@@ -6,6 +6,7 @@ package import EtcdBase
 package import EtcdCondition
 package import EtcdFileIO
 package import EtcdMembership
+import EtcdWAL
 
 /// The flags and other settings with which a member starts. It has more than 15 properties because each setting has its own.
 package struct BootstrapSettings: Sendable {
@@ -122,5 +123,27 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
         self.description = description
         self.damage = damage
         self.doubt = doubt
+    }
+}
+
+extension BootstrapSettings {
+    var logOptions: WriteAheadLog.Options {
+        var options = WriteAheadLog.Options(unsafeNoSynchronization: unsafeNoSync)
+        if let size = logSegmentSizeBytes { options.segmentSizeBytes = size }
+        return options
+    }
+
+    var databaseOptions: DatabaseOptions {
+        var options = DatabaseOptions()
+        // The database can exceed its quota a little, and the mapping doubles if that is not enough. The address space may be limited.
+        if quotaBytes > 0 {
+            let megabytes = quotaBytes >> 20
+            options.reservedMapBytes = Int(min(megabytes + megabytes / 10 + 64, UInt64(options.reservedMapBytes >> 20))) << 20
+        }
+        options.noSync = unsafeNoSync
+        options.locksMemory = locksDatabaseMemory
+        options.shrinking = databaseShrinking
+        if let step = databaseGrowStepBytes { options.growStepBytes = step }
+        return options
     }
 }

@@ -24,8 +24,8 @@ package enum StartOutcome<Host> {
 
 /// All functions block.
 package struct MemberFiles: Sendable {
-    private let directory: DataDirectory
-    private let files: any FileSystem
+    let directory: DataDirectory
+    let files: any FileSystem
 
     package init(_ directory: DataDirectory, _ files: any FileSystem) {
         self.directory = directory
@@ -90,6 +90,14 @@ package struct MemberFiles: Sendable {
     /// Whether a directory without data has got a restore's, and the restore has ended.
     package var isRestored: Bool {
         get throws(FileError) { try hasLog ? !files.exists(join(directory.path, DataDirectory.stagingName)) : false }
+    }
+
+    /// Whether the directory has no member's data, and no tool is restoring any into it.
+    package var isVacant: Bool {
+        get throws(FileError) {
+            let uses: [Bool] = try [hasLog, hasUsedDatabase, directory.remnantOfLog(files) != nil]
+            return try uses.contains(true) ? false : !files.exists(join(directory.path, DataDirectory.stagingName))
+        }
     }
 
     /// A database that cannot be read may have applied something, unless a crash has interrupted its creation.

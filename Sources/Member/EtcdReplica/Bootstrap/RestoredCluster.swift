@@ -70,3 +70,29 @@ package struct RestoredCluster: Sendable {
         try log.close()
     }
 }
+
+extension ReadTransaction {
+    package func hasAuthentication() throws -> Bool { try rows(of: .auth).contains { $0.key == "authEnabled" && $0.value == [1] } }
+
+    /// That of the last row.
+    package func latestRevision() throws -> Int64 {
+        guard var cursor = try bucket(Bucket.key.name)?.cursor(), try cursor.last() else { return 0 }
+        return RevisionKey(cursor.key)?.revision.main ?? 0
+    }
+}
+
+extension WriteTransaction {
+    /// Adds an empty row at the raised revision and marks everything before it as compacted. Watches that start at an older
+    /// revision then fail, instead of silently missing changes that the old cluster made after the snapshot.
+    /// - Returns: the raised revision.
+    package func raiseRevision(from latest: Int64, by bump: UInt64) throws -> Int64 {
+        let (raised, overflows) = UInt64(latest).addingReportingOverflow(bump)
+        guard !overflows, let revision = Int64(exactly: raised) else {
+            throw BootstrapError("revision \(latest) cannot be raised by \(bump)")
+        }
+        let key = RevisionKey(Revision(main: revision)).bytes
+        try createBucketIfMissing(Bucket.key.name).put(key, Bytes())
+        try createBucketIfMissing(Bucket.meta.name).put(MetaKey.scheduledCompactRevision, key)
+        return revision
+    }
+}

@@ -91,7 +91,7 @@ extension Bootstrap {
     private func openPlaceholder() throws(BootstrapError) -> Committer {
         defer { try? fileSystem.remove(repairFiles.placeholder) }
         do throws(BBoltError) {
-            return try Committer(path: repairFiles.placeholder, fileSystem: fileSystem, options: databaseOptions)
+            return try Committer(path: repairFiles.placeholder, fileSystem: fileSystem, options: settings.databaseOptions)
         } catch {
             throw BootstrapError("failed to open backend: \(error)")
         }

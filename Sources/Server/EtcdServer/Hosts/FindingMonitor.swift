@@ -1,5 +1,7 @@
-// Watches the certificate files and the settings, and logs the findings that do not count as damage. Damage is logged where it is found.
+// Watches the certificates, the settings and the backup, and logs the findings that are no damage. Damage is logged where it is found.
 
+import EtcdBackup
+import EtcdBackupThread
 import EtcdBase
 import EtcdCondition
 import EtcdGoCompatibility
@@ -44,7 +46,7 @@ final class FindingMonitor {
 
     func run() {
         readCertificates()
-        member.state.hostFindings = certificateFindings + settingFindings
+        member.state.hostFindings = hostFindings
         let (findings, now): ([Finding], Instant) = (member.state.otherFindings, MemberHost.now())
         for (finding, _) in logged where !findings.contains(where: { $0.code == finding.code && $0.cause == finding.cause }) {
             member.logger.info("a finding has ended", [.string("ended", finding.code.rawValue), .error(finding.cause)])
@@ -56,6 +58,11 @@ final class FindingMonitor {
             if finding.code.isCritical { member.logger.error(message, fields) } else { member.logger.warn(message, fields) }
         }
         seen = findings
+    }
+
+    private var hostFindings: [Finding] {
+        let rival: Finding? = member.backup?.rival.map { Finding(.historyContinued, cause: $0.cause, Circumstances(member.configuration)) }
+        return [rival].compactMap(\.self) + certificateFindings + settingFindings
     }
 
     private var settingFindings: [Finding] {
@@ -79,7 +86,7 @@ final class FindingMonitor {
                 let seconds: Int64 = max(0, min(expiry.end, Int64.max / 1_000_000_000))
                 return expiry.finding(now: now, date: WallTime(unixNanoseconds: seconds * 1_000_000_000).description)
             }
-            member.state.hostFindings = certificateFindings + settingFindings
+            member.state.hostFindings = hostFindings
         }
     }
 }

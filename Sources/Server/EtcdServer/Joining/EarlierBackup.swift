@@ -11,65 +11,82 @@ import Synchronization
 
 final class EarlierBackup: Sendable {
     private static let pause: Duration = .seconds(2)
+    /// A large backup is read less often: the thread rests this many times as long as it has read.
+    private static let restFactor: Int = 10
 
     private let settings: BackupConfiguration
-    /// Nil until the bucket is asked for the first time.
-    private let ofBucket: Mutex<BackupKnowledge?> = Mutex(nil)
+    /// Nil until the backup is asked for the first time.
+    private let known: Mutex<BackupKnowledge?> = Mutex(nil)
     private let hasEnded: Atomic<Bool> = Atomic(false)
 
     init(_ settings: BackupConfiguration) { self.settings = settings }
 
+    private var location: String { settings.bucket?.description ?? settings.directory }
+
     /// A bucket is read on another thread, again and again until it answers, because a member that can join must not wait for it.
     func knowledge() -> BackupKnowledge {
         guard settings.isEnabled else { return .none }
-        guard let url = settings.bucket else { return read() }
-        return ofBucket.withLock { known in
+        return known.withLock { known in
             if let known { return known }
-            startThread(named: "etcd-bucket", stackBytes: 1 << 20) { [self] in
-                while !hasEnded.load(ordering: .acquiring) {
-                    let found: BackupKnowledge = read()
-                    ofBucket.withLock { $0 = found }
-                    guard case .unknown = found else { return }
-                    sleepThread(Self.pause)
-                }
-            }
-            let first: BackupKnowledge = .unknown("is still looking for the backup of an earlier cluster in \(url)")
+            let first: BackupKnowledge =
+                settings.bucket == nil ? read() : .unknown("is still looking for the backup of an earlier cluster in \(location)")
             known = first
+            if isOpen(first) { startThread(named: "etcd-bucket", stackBytes: 1 << 20) { [self] in keepReading() } }
             return first
+        }
+    }
+
+    /// Whether a later reading could tell the member more.
+    private func isOpen(_ knowledge: BackupKnowledge) -> Bool {
+        switch knowledge {
+        case .none: false
+        case .unknown: true
+        case .found, .unused, .unreadable: settings.restoresItself
+        }
+    }
+
+    private func keepReading() {
+        var hasFound: Bool = settings.bucket == nil
+        while !hasEnded.load(ordering: .acquiring) {
+            let begun: Instant = HostClock.now()
+            let found: BackupKnowledge = read()
+            known.withLock { $0 = found }
+            if case .unknown = found {
+                sleepThread(Self.pause)
+                continue
+            }
+            guard hasFound || isOpen(found) else { return }
+            hasFound = true
+            sleepThread(Self.pause + (HostClock.now() - begun) * Self.restFactor)
         }
     }
 
     func end() { hasEnded.store(true, ordering: .releasing) }
 
+    func open() throws -> BackupDirectory {
+        let path: String = settings.keyFile
+        let key: BackupKey? = try path.isEmpty ? nil : BackupKey(contents: POSIXFileSystem().read(path), path: path, salt: { [] })
+        return try BackupDirectory(location: location, key: key, usesInstanceRole: settings.usesInstanceRole)
+    }
+
     /// A backup with a client's write shows that this is no first start. So may one that cannot be read.
     private func read() -> BackupKnowledge {
-        let (location, keyFile): (String, String) = (settings.bucket?.description ?? settings.directory, settings.keyFile)
         let advice: String =
-            "restore a backup on one machine" + (settings.bucket == nil ? "" : ", with the member's AWS_ variables")
+            (settings.commandText.isEmpty
+                ? "with --auto-restore and the same --backup-to on all members, the first one restores it; otherwise " : "")
+            + "restore a backup on one machine" + (settings.bucket == nil ? "" : ", with the member's AWS_ variables")
             + " (Documentation/Operations/Auto.md#restore), or to start empty, "
             + (settings.bucket == nil ? "move the files of \(location) away" : "give --backup-to another prefix")
             + " and start the member again"
         do {
-            let disk: POSIXFileSystem = POSIXFileSystem()
-            guard try settings.bucket != nil || disk.exists(location) else { return .none }
-            let key: BackupKey? = try keyFile.isEmpty ? nil : BackupKey(contents: disk.read(keyFile), path: keyFile, salt: { [] })
-            let backup: BackupDirectory = try BackupDirectory(location: location, key: key, usesInstanceRole: settings.usesInstanceRole)
-            let catalog: BackupCatalog = try backup.catalog()
-            let revision: Int64? = catalog.chains.map(\.end.mark.revision).max()
-            guard revision ?? 0 > 1 || !catalog.damaged.isEmpty || catalog.chains.isEmpty && !catalog.snapshotFiles.isEmpty else {
-                return .none
-            }
-            // A cluster may have been founded and given up before its first write, since such a backup forbids no founding.
-            let candidates: [BackupHistory] = try backup.answering { backup.histories(in: catalog).candidates(for: .newest) }
-            let used: [BackupHistory] = candidates.filter(\.mayHaveWrites)
-            let isOnlyOne: Bool = candidates.count > 1 && used.count == 1 && catalog.separateSnapshots.isEmpty
-            return .found(
-                "has a backup of an earlier cluster in \(location); \(advice)", revision: catalog.damaged.isEmpty ? revision : nil,
-                history: isOnlyOne ? used[0].name : nil)
+            guard try settings.bucket != nil || POSIXFileSystem().exists(location) else { return .none }
+            let survey: BackupSurvey = try open().survey()
+            if survey.isOfUsedCluster { return .found("has a backup of an earlier cluster in \(location); \(advice)", survey) }
+            return survey.hasHistory ? .unused(survey) : .none
         } catch BackupError.bucket(let error) {
             return .unknown("may have a backup of an earlier cluster, but cannot read its bucket (\(error)); it keeps trying")
         } catch {
-            return .found("may have a backup of an earlier cluster, but cannot read it (\(error)); \(advice)", revision: nil)
+            return .unreadable("may have a backup of an earlier cluster, but cannot read it (\(error)); \(advice)")
         }
     }
 }

@@ -1,5 +1,6 @@
 // Carries out the steps of `AutomaticStart`. Blocks, so it must not be used on an event loop.
 
+import EtcdBackup
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
@@ -87,6 +88,7 @@ private struct ServerStartHost<Running>: StartHost {
     }
 
     func earlierBackup() -> BackupKnowledge { backup.knowledge() }
+    func openBackup() throws -> BackupDirectory { try backup.open() }
 }
 
 extension JoinSettings {
@@ -99,7 +101,7 @@ extension JoinSettings {
             electionTimeout: .milliseconds(configuration.raft.electionMilliseconds))
         (isAutomatic, mayFound) = (cluster.looksAfterMembers, cluster.initialClusterState == .auto)
         (isReadReplica, usesRecords) = (cluster.isReadReplica, !cluster.discovery.srvDomain.isEmpty)
-        forcesNewCluster = cluster.forceNewCluster
+        (forcesNewCluster, restoresItself) = (cluster.forceNewCluster, configuration.backup.restoresItself)
         (listsOthers, trustsPeers) = (configuration.listsOthers, configuration.trustsPeers)
         if cluster.rootPasswordFile.isEmpty { return }
         let password: Result<String, RootPasswordProblem> = Result {
@@ -131,6 +133,11 @@ extension ServerLogger {
         case .setAside(let path, let damage): warn("set the damaged data aside", [.string("path", path), .error(damage)])
         case .waitsToJoin(let reason, let finding): warn("waiting to join a cluster", [.string("reason", reason)] + (finding?.fields ?? []))
         case .founds(let voters): info("founding a new cluster", [.int("voters-awaited", voters)])
+        case .restores: info("restoring the cluster from the backup")
+        case .restored(let history, let revision, let raised):
+            warn(
+                "restored the cluster from the backup; writes that had not reached it are lost",
+                [.string("history", history), .int("revision", revision), .int("new-revision", raised)])
         case .joined(let cluster, let id):
             info(
                 "joined the cluster as a learner",

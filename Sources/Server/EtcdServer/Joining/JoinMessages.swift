@@ -3,6 +3,7 @@
 //     GET  /members/standing    the response is a `Standing`
 //     POST /members/join        a `JoinRequest`; the response is a `JoinAnswer`
 
+import EtcdBackup
 import EtcdBase
 import EtcdCondition
 import EtcdMember
@@ -66,7 +67,8 @@ extension Standing {
                 "traits": traits?.json ?? .null, "wouldFound": .bool(wouldFound), "obstacle": obstacle.map { .string($0) } ?? .null,
                 "backupRevision": backupRevision.map { .signed($0) } ?? .null, "gate": gate?.json ?? .null,
                 "heard": MemberTraits.json(of: heard), "databaseBytes": databaseBytes.map { .unsigned($0) } ?? .null,
-                "log": log?.json ?? .null,
+                "log": log?.json ?? .null, "willRestore": .bool(willRestore),
+                "backupEnd": backupEnd.map { .object(["history": .unsigned($0.history), "index": .unsigned($0.index)]) } ?? .null,
             ]).encoded)
     }
 
@@ -93,6 +95,9 @@ extension Standing {
         log = LogStanding(json: json["log"])
         (backupRevision, gate) = (json["backupRevision"]?.unsigned.map { Int64(clamping: $0) }, Gate(json: json["gate"]))
         heard = MemberTraits.byMember(json: json["heard"])
+        willRestore = json["willRestore"]?.bool == true
+        guard let history = json["backupEnd"]?["history"]?.unsigned, let index = json["backupEnd"]?["index"]?.unsigned else { return }
+        backupEnd = BackupEnd(history: history, index: index)
     }
 
     /// The standing of a member of Go etcd, from its response to `/members`.

@@ -1,5 +1,6 @@
 // The server as the host of `MembershipKeeper`: its timer, its two routes on the peer port, and its log lines.
 
+import EtcdBackupThread
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
@@ -18,6 +19,7 @@ import NIOPosix
 extension MemberHost: TaskHost {
     var now: Instant { Self.now() }
     var isStopping: Bool { lifecycle.isStopping }
+    var isBackedUp: Bool { backup?.meter.all.isRestorable == true }
 
     private var files: MemberFiles { MemberFiles(configuration.layout, POSIXFileSystem()) }
     private var joinClient: JoinClient? { transport.map { JoinClient($0.client, configuration.raft) } }

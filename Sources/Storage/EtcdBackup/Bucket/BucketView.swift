@@ -21,6 +21,7 @@ final class BucketView: Sendable {
         var loaded: [String: [Piece]] = [:]
         var indexes: [StoredObject] = []
         var recent: Set<BackupFileName> = []
+        var silence: Duration?
     }
 
     fileprivate struct Piece {
@@ -54,17 +55,18 @@ final class BucketView: Sendable {
 
     /// In the order of their names.
     func files() throws(BackupError) -> [BackupFile] {
-        let objects: [StoredObject] = try request { () throws(BucketError) in try store.list(prefix: "", after: "", pagesMax: .max) }
-            .objects
+        let objects: [StoredObject] = try objects(withPrefix: "")
         var (files, recent): ([BackupFile], Set<BackupFileName>) = ([], [])
         let url: String = store.url
+        var silence: Duration?
         for object in objects {
             guard let name = BackupFileName(object.name) else { continue }
             files.append(BackupFile(path: "\(url)/\(object.name)", name: name, sizeBytes: object.sizeBytes))
             if object.age ?? .zero < BackupDirectory.silenceOfStoppedWriter { recent.insert(name) }
+            silence = min(silence ?? object.age ?? .zero, object.age ?? .zero)
         }
         for file in awaited where !files.contains(where: { $0.name == file.name }) { files.append(file) }
-        state.withLock { ($0.indexes, $0.recent) = (objects.filter { BucketIndex.isName($0.name) }, recent) }
+        state.withLock { ($0.indexes, $0.recent, $0.silence) = (objects.filter { BucketIndex.isName($0.name) }, recent, silence) }
         return files
     }
 
@@ -73,6 +75,13 @@ final class BucketView: Sendable {
 
     /// Whether the last listing shows that a writer has just uploaded the file.
     func isRecent(_ name: BackupFileName) -> Bool { state.withLock { $0.recent.contains(name) } }
+
+    /// The age of the newest file in the last listing.
+    var silence: Duration? { state.withLock { $0.silence } }
+
+    func objects(withPrefix prefix: String) throws(BackupError) -> [StoredObject] {
+        try request { () throws(BucketError) in try store.list(prefix: prefix, after: "", pagesMax: .max) }.objects
+    }
 
     func remove(_ names: [String]) throws(BackupError) { try request { () throws(BucketError) in try store.remove(names) } }
 

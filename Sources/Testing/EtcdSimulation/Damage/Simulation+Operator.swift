@@ -73,7 +73,8 @@ extension Simulation {
             return false
         // A flipped bit can change the member's own row, and the command only writes the right URL again.
         case .updateMember where member.hasDamage, .moveOneAtATime where member.hasDamage: return false
-        case .freeSpace, .logIn, .renewCertificate, .alignSettings, .correctSetting, .chooseCluster, .updateMember, .moveOneAtATime:
+        case .freeSpace, .logIn, .renewCertificate, .alignSettings, .correctSetting, .chooseCluster, .updateMember, .moveOneAtATime,
+            .chooseHistory, .inspectBackup:
             throw Violation(checker: "advice", text: "without a reason, \(member.name) advises: \(finding.remedy.line)")
         }
     }

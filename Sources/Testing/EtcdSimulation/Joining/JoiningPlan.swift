@@ -13,6 +13,8 @@ package enum JoiningPlan: Sendable, Equatable {
     case harm
     /// An operator makes mistakes with restores, directories, flags and addresses, so that several clusters live at once.
     case mistakes
+    /// All members have `--auto-restore` and one bucket, and lose their machines.
+    case restores
     /// One blow right after this step of the first installation, counted from 0.
     case interrupt(step: Int, Blow)
     case script(Script)
@@ -75,6 +77,9 @@ package enum JoiningPlan: Sendable, Equatable {
         case unknownOrigin
     }
 
+    /// Whether one history follows another, or lives beside it, so that the checkers of a single one do not apply.
+    var hasSeveralClusters: Bool { self == .mistakes || self == .restores }
+
     /// Reads the value of `simulate --joining`.
     package init?(named name: String) {
         let parts = name.split(separator: ":").map(String.init)
@@ -87,6 +92,7 @@ package enum JoiningPlan: Sendable, Equatable {
         case _ where name == "random": self = .random
         case _ where name == "harm": self = .harm
         case _ where name == "mistakes": self = .mistakes
+        case _ where name == "restores": self = .restores
         default:
             guard let script = Script(rawValue: name) else { return nil }
             self = .script(script)
@@ -100,6 +106,7 @@ package enum JoiningPlan: Sendable, Equatable {
         switch self {
         case .random: settings.members = [3, 5, 3, 4][Int(seed % 4)]
         case .mistakes: (settings.members, settings.setup.hasRootPassword) = (seed % 3 == 0 ? 5 : 3, seed % 2 == 1)
+        case .restores: settings.members = [3, 3, 5, 3, 1][Int(seed % 5)]
         case .harm:
             var rng = SeededRandom(seed: seed ^ 0xda3a9e)
             func oneIn(_ count: Int) -> Bool { Int.random(in: 0..<count, using: &rng) == 0 }
@@ -181,6 +188,8 @@ struct SimulatedJoining {
     var isHistoryLost = false
     /// Until then, members are told that they were removed.
     var wrongStatusesEnd: VirtualTime = 0
+    /// Whether a cluster that was taken for lost has returned to its bucket.
+    var haveClustersMet: Bool = false
     var clusters: SeveralClusters = SeveralClusters()
     /// The administrator's token that a member has refused the operator.
     var refusedToken: String?

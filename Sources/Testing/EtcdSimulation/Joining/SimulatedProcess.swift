@@ -1,4 +1,4 @@
-// The simulator as the host of a running member's tasks: `MembershipKeeper` and `CorruptionMonitor`.
+// The simulator as the host of a running member's tasks: `MembershipKeeper`, `CorruptionMonitor` and its backups.
 
 import EtcdBase
 import EtcdCondition
@@ -22,6 +22,7 @@ final class SimulatedProcess: TaskHost {
     var data: [LogIndex: String] = [:]
     private(set) var keeper: MembershipKeeper?
     private(set) var monitor: CorruptionMonitor?
+    private(set) var backup: SimulatedBackup?
     private unowned let simulation: Simulation
     private unowned let member: SimulatedMember
 
@@ -35,6 +36,7 @@ final class SimulatedProcess: TaskHost {
         // Short enough that learners lose their places during faults.
         keeper?.joins.doorkeeper.silenceMax = .seconds(4)
         every(VirtualTime(MembershipKeeper.interval)) { $0.tick() }
+        if simulation.settings.joining == .restores { backup = SimulatedBackup(simulation, member, cluster: state.membership.clusterID) }
         guard simulation.settings.setup.checksHashes else { return }
         monitor = CorruptionMonitor(self)
         every(Self.checkInterval) { $0.checkHashes() }
@@ -82,6 +84,7 @@ final class SimulatedProcess: TaskHost {
 
     var now: Instant { simulation.clock(member) }
     var isStopping: Bool { member.process !== self }
+    var isBackedUp: Bool { backup?.claim != nil || simulation.settings.bug == .openWithoutBackup }
 
     func request(_ request: HostRequest, _ finish: @escaping (HostResponse) -> Void) {
         if simulation.settings.bug == .keepFormerSelf, case .changeMembers(.removeFormerSelf) = request {

@@ -55,6 +55,7 @@ extension Simulation {
     /// To be called when the member opens its gate, and when it starts without one.
     func checkOpening(of member: SimulatedMember) throws(Violation) {
         guard let state = member.state else { return }
+        try checkRestoredState(of: member)
         if settings.setup.hasRootPassword, !state.isAuthEnabled {
             throw Violation(checker: "gate", text: "\(member.name) serves clients without authentication")
         }
@@ -89,7 +90,7 @@ extension Simulation {
         throw Violation(checker: "last copy", text: "no directory has the acknowledged \(key): \(summary)")
     }
 
-    private func keys(in path: String, _ disk: SimulatedDisk) -> [Bytes] {
+    func keys(in path: String, _ disk: SimulatedDisk) -> [Bytes] {
         var options: DatabaseOptions = DatabaseOptions()
         options.readOnly = true
         guard let database = try? Database.open(path, fileSystem: disk, options: options) else { return [] }

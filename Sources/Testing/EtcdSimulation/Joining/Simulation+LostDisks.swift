@@ -36,6 +36,7 @@ extension Simulation {
             try run(until: faultsEnd)
         case .harm: try runHarm()
         case .mistakes: return try runMistakes()
+        case .restores: return try runRestores()
         case .interrupt(let step, _):
             try run(until: faultsEnd) { counts.joiningSteps > step || isWhole }
             try run(until: now + .milliseconds(100))
@@ -64,7 +65,7 @@ extension Simulation {
     }
 
     func beginClients() {
-        if joining.haveClientsBegun || settings.joining == .mistakes { return }
+        if joining.haveClientsBegun || settings.joining?.hasSeveralClusters == true { return }
         joining.haveClientsBegun = true
         for client in 0..<settings.clients { scheduler.schedule(.client(client), after: 0) }
         startWatching()
@@ -79,6 +80,7 @@ extension Simulation {
         defer { counts.joiningSteps += 1 }
         switch settings.joining {
         case .interrupt(counts.joiningSteps, let blow): strike(blow, after: member)
+        case .restores: strikeRecovery(after: member)
         case .random where !isHealed && network.roll(0.1):
             let slot = Bool.random(using: &rng) ? member.slot : Int.random(in: members.indices, using: &rng)
             let power = JoiningPlan.Blow.failPower(afterOperations: .random(in: 1...60, using: &rng))

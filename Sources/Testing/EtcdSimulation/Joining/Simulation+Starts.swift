@@ -1,5 +1,6 @@
 // Starts the process of a member in a `JoiningPlan`. With `auto`, it carries out the steps of `AutomaticStart`, as the server does.
 
+import EtcdBackup
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
@@ -21,6 +22,7 @@ extension Simulation {
         var flags: JoinSettings = JoinSettings(local: member.listed, token: "simulated", traits: traits, electionTimeout: .seconds(1))
         (flags.isAutomatic, flags.isReadReplica, flags.trustsPeers) = (isAutomatic, isReplica(member), true)
         flags.forcesNewCluster = member.hasForceFlag || settings.bug == .recoverByForce && !member.lostVoters.isEmpty
+        flags.restoresItself = settings.joining == .restores
         if settings.setup.hasRootPassword, settings.bug != .forgetRootPassword { flags.rootPassword = { .success("hash") } }
         return flags
     }
@@ -90,10 +92,18 @@ extension Simulation {
         case .doubtSettled: counts.settledDoubts += 1
         case .founds:
             try checkers.histories.founds(member.name)
+            try checkFounding(by: member)
             counts.foundings += 1
             if joining.haveClientsBegun { joining.isHistoryLost = true } else { reached("founds a cluster", by: member) }
         case .joined: reached("joins as a learner", by: member)
-        case .waitsForVoters, .waitsToJoin, .forceIgnored, .removalWithdrawn: break
+        case .restores: interruptRestore(of: member)
+        case .restored:
+            try checkers.histories.founds(member.name)
+            counts.restores += 1
+            member.marks.isRestoredAlone = true
+            reached("has restored the cluster", by: member)
+        case .waitsToJoin(_, let finding): if member.slot == 0 { restores.blockage = finding?.cause }
+        case .waitsForVoters, .forceIgnored, .removalWithdrawn: break
         }
     }
 
@@ -134,7 +144,8 @@ private struct SimulatedStart: StartHost {
     var now: Instant { simulation.clock(member) }
     var circumstances: Circumstances { Circumstances(name: member.name, others: .unknown) }
     func listedMembers() -> [ListedMember] { simulation.listedMembers }
-    func earlierBackup() -> BackupKnowledge { .none }
+    func earlierBackup() -> BackupKnowledge { simulation.settings.joining == .restores ? simulation.earlierBackup(for: member) : .none }
+    func openBackup() -> BackupDirectory { simulation.openBackup() }
     func room() -> DiskRoom? { nil }
     func randomNumber(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range, using: &simulation.rng) }
     func report(_ notice: StartNotice) { simulation.checking { () throws(Violation) in try simulation.handle(notice, of: member) } }

@@ -70,6 +70,7 @@ final class SimulatedMember {
     /// Set while a process with `auto` has no member to run yet.
     var start: AutomaticStart?
     var answers: WaitingAnswers?
+    var backupReading: (knowledge: BackupKnowledge, until: VirtualTime)?
     /// Only in a `JoiningPlan`.
     var process: SimulatedProcess?
     /// The voters without which its next start recovers the cluster.
@@ -138,6 +139,6 @@ final class SimulatedMember {
         isCommitBusy = false
         pausedUntil = 0
         replacedAt = 0
-        (start, answers, process, harm.claims) = (nil, nil, nil, [])
+        (start, answers, process, harm.claims, backupReading) = (nil, nil, nil, [], nil)
     }
 }

@@ -9,9 +9,6 @@ import EtcdReplica
 import EtcdServerLog
 
 enum BackupRestore {
-    /// By how much the revision is raised by default. This must be more than the old cluster has written since the restored moment.
-    static let bumpDefault: UInt64 = 1_000_000_000
-
     static let flags = [
         Flag(
             "from", nil, .string, "",
@@ -48,7 +45,7 @@ enum BackupRestore {
             } catch {
                 throw failure(error.text + (histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""))
             }
-            if target == .newest, !call.changed.contains("history"), let doubt = HistoryChoice.doubt(about: plan, catalog) {
+            if target == .newest, !call.changed.contains("history"), let doubt = catalog.doubt(about: plan) {
                 throw failure("\(doubt). Restore this file in place of --from, or choose with --history:\n" + HistoryChoice.list(histories))
             }
             try directory.requireAnswers()
@@ -64,15 +61,16 @@ enum BackupRestore {
                 warnings.append("all members need the same moment: restore the others with --at=\(WallTime(unixNanoseconds: time))")
             }
             let (revision, known) = (plan.revision ?? plan.mark?.revision ?? 0, histories.map(\.lastRevision).max() ?? 0)
-            let bump = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : bump(from: revision, above: known)
-            if bump < distance(from: revision, to: known) {
+            let bump =
+                call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : RevisionBump.amount(from: revision, above: known)
+            if bump < RevisionBump.distance(from: revision, to: known) {
                 warnings.append("with this --bump-revision, revisions up to \(known) are used again, and clients can miss changes")
             }
             for warning in warnings { ConsoleLog.warn(warning) }
             // Members that differ in their history or their revision must refuse each other, too.
             var state = plan.state
             if let history, histories.count > 1 { state += " history \(history.name)" }
-            if bump != bumpDefault { state += " raised by \(bump)" }
+            if bump != RevisionBump.usual { state += " raised by \(bump)" }
             let restore = try SnapshotRestore(site, source: plan.snapshot.path, skipsHashCheck: false, bump: bump, state: state)
             if call.bool("dry-run") {
                 if let obstacle = restore.obstacle { ConsoleLog.warn("the restore would be refused: \(obstacle)") }
@@ -94,7 +92,7 @@ enum BackupRestore {
     private static func restoreFile(_ site: RestoreSite) throws(CommandExit) {
         let call: Invocation = site.call
         try refuseFlags(call)
-        let bump = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : bumpDefault
+        let bump = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : RevisionBump.usual
         // Members that were restored from this file with another revision must refuse each other.
         let restore = try SnapshotRestore(
             site, source: call.string("from"), skipsHashCheck: call.bool("skip-hash-check"), bump: bump, state: " raised by \(bump)")
@@ -133,14 +131,6 @@ enum BackupRestore {
         case (false, false): return .newest
         }
     }
-
-    /// The number by which to raise `revision` without `--bump-revision`, so that it ends at least half of `bumpDefault` above `known`.
-    /// It is a multiple of `bumpDefault`, so that all members get the same one even if the backup grows meanwhile.
-    static func bump(from revision: Int64, above known: Int64) -> UInt64 {
-        ((distance(from: revision, to: known) + bumpDefault / 2) / bumpDefault + 1) * bumpDefault
-    }
-
-    private static func distance(from revision: Int64, to known: Int64) -> UInt64 { UInt64(clamping: max(0, known) - max(0, revision)) }
 }
 
 extension HistoryPlan {
@@ -196,18 +186,5 @@ extension RestorePlan {
 }
 
 extension RestoreObstacle {
-    var text: String {
-        let reason =
-            switch self.reason {
-            case .noSnapshot: "the backup has no full snapshot"
-            case .tooOld(let first): "the oldest full snapshot is of \(timeText(first.time)), revision \(first.revision)"
-            case .missingEntries(let entries):
-                "entries \(entries.lowerBound) to \(entries.upperBound) of the log are missing or damaged"
-            case .missingSnapshot: "the full snapshot before this moment is missing"
-            case .revisionNotReached: "the backup ends before this revision"
-            case .unreadable(let error): error.description
-            }
-        guard let newest else { return reason }
-        return "\(reason). The newest earlier moment that can be restored is \(timeText(newest.time)), revision \(newest.revision)"
-    }
+    var text: String { text { "\(timeText($0.time)), revision \($0.revision)" } }
 }

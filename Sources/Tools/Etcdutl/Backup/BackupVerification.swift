@@ -121,7 +121,7 @@ struct BackupVerification {
         do throws(RestoreObstacle) {
             let found = try BackupRestore.checkedPlan(for: .newest, in: history, directory, &catalog)
             plan = found.plan
-            if !isChosen, let doubt = HistoryChoice.doubt(about: plan, catalog) {
+            if !isChosen, let doubt = catalog.doubt(about: plan) {
                 findings.append(.failed("histories", doubt, repair: "copy its log back, move it away, or name a history with --history"))
             }
             let (text, repair) = (

@@ -20,13 +20,6 @@ enum HistoryChoice {
         return candidates.first
     }
 
-    /// Why `plan` may not lead to the newest state: a snapshot with later entries has lost its log, and with it the name of its history.
-    static func doubt(about plan: RestorePlan, _ catalog: BackupCatalog) -> String? {
-        let later = catalog.separateSnapshots.last { plan.source != nil && $0.name.lastIndex > plan.lastIndex }
-        let lack: String = catalog.keyError == nil ? "no log" : "no log that this --backup-key-file opens"
-        return later.map { "\($0.path) has \(lack), and may be newer than the history that has one" }
-    }
-
     static func named(_ name: String, among histories: [BackupHistory]) throws(CommandExit) -> BackupHistory {
         let matches = histories.filter { $0.isNamed(name) }
         guard let match = matches.first, matches.count == 1 else {

@@ -58,7 +58,7 @@ enum RecoverCommand {
         if plan.mayLoseWrites, bump == 0 {
             ConsoleLog.warn(
                 "revisions go back if the lost members had later writes, and clients that have seen those then miss changes; "
-                    + "--bump-revision=\(BackupRestore.bumpDefault) --mark-compacted prevents that", ["revision": .number(plan.revision)])
+                    + "--bump-revision=\(RevisionBump.usual) --mark-compacted prevents that", ["revision": .number(plan.revision)])
         }
         if call.bool("dry-run") { return }
         if let replaced { try checkReplacing(replaced, site) }

@@ -163,7 +163,7 @@ struct SnapshotRestore {
             try Database.open(path, fileSystem: disk, options: options)
         }
         defer { database.close() }
-        if let bar = site.barToJoining, try hasAuthentication(database.beginRead()) { throw failure(bar) }
+        if let bar = site.barToJoining, try database.beginRead().hasAuthentication() { throw failure(bar) }
         let transaction = try database.beginWrite()
         ConsoleLog.info("Trimming membership information from the backend...")
         try cluster.replaceMembers(in: transaction)
@@ -177,26 +177,12 @@ struct SnapshotRestore {
                 ]
             )
         }
-        if bump > 0 { try raiseRevision(transaction, from: try latestRevision(database.beginRead())) }
+        if bump > 0 { try raiseRevision(transaction, from: try database.beginRead().latestRevision()) }
         try transaction.commit()
     }
 
-    private func hasAuthentication(_ reader: ReadTransaction) throws -> Bool {
-        try reader.rows(of: .auth).contains { $0.key == "authEnabled" && $0.value == [1] }
-    }
-
-    private func latestRevision(_ reader: ReadTransaction) throws -> Int64 {
-        guard var cursor = try reader.bucket(Bucket.key.name)?.cursor(), try cursor.last() else { return 0 }
-        return RevisionKey(cursor.key)?.revision.main ?? 0
-    }
-
-    /// Adds an empty row at the raised revision and marks everything before it as compacted. Watches that start at an older
-    /// revision then fail, instead of silently missing changes that the old cluster made after the snapshot.
     private func raiseRevision(_ transaction: WriteTransaction, from latest: Int64) throws {
-        let (raised, overflows) = UInt64(latest).addingReportingOverflow(bump)
-        guard !overflows, let revision = Int64(exactly: raised) else {
-            throw failure("revision \(latest) cannot be raised by \(bump)")
-        }
+        let revision: Int64 = try transaction.raiseRevision(from: latest, by: bump)
         ConsoleLog.info(
             "bumping latest revision",
             [
@@ -204,10 +190,7 @@ struct SnapshotRestore {
                 "new-latest-revision": .number(revision),
             ]
         )
-        let key = RevisionKey(Revision(main: revision)).bytes
-        try transaction.createBucketIfMissing(Bucket.key.name).put(key, Bytes())
         ConsoleLog.info("marking revision compacted", ["revision": .number(revision)])
-        try transaction.createBucketIfMissing(Bucket.meta.name).put(MetaKey.scheduledCompactRevision, key)
     }
 
     private func origin(of path: String) -> ClusterOrigin? {

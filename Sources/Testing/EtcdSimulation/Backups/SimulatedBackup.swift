@@ -1,0 +1,144 @@
+// The simulator as the host of a running member's backups. Events take the place of the threads for the writer and the uploads.
+
+import EtcdBBolt
+import EtcdBackup
+import EtcdBackupWriter
+import EtcdBase
+import EtcdFileIO
+import EtcdMVCC
+import EtcdMember
+import EtcdMemberTasks
+import EtcdMembership
+import EtcdReplica
+import EtcdSimulatedDisk
+import Synchronization
+
+final class SimulatedBackup {
+    /// The time of the marks when a run begins.
+    static let epoch: Int64 = 1 << 60
+    static let spool: String = "d/.backup-spool"
+    /// Few and frequent, so that the bucket is pruned during a run.
+    private static let snapshots: (interval: Duration, kept: Int) = (.seconds(8), 2)
+
+    /// The writer's questions would block, so the member answers them before each step.
+    private final class Answers: Sendable {
+        let last: Mutex<(position: MemberPosition?, database: RevocableReader?, note: HistoryNote?)> = Mutex((nil, nil, nil))
+    }
+
+    private unowned let simulation: Simulation
+    private unowned let member: SimulatedMember
+    private let answers: Answers = Answers()
+    private let writer: BackupWriter
+    private let uploader: BucketUploader
+    private var planner: BackupPlanner = BackupPlanner(snapshotInterval: snapshots.interval)
+    let rivals: RivalWatch = RivalWatch(countsSiblings: true)
+    /// The time of the newest state that the member says can be restored.
+    private(set) var claim: Int64?
+
+    init(_ simulation: Simulation, _ member: SimulatedMember, cluster: ClusterID) {
+        (self.simulation, self.member) = (simulation, member)
+        let source: BackupSource = BackupSource(clusterID: cluster, memberID: member.id)
+        uploader = BucketUploader(
+            simulation.bucket, spool: Self.spool, in: member.disk, key: nil, of: source, snapshotsKept: Self.snapshots.kept)
+        let backedUp: BackedUpMember = BackedUpMember(
+            source: source, walDirectory: SimulatedMember.directory.wal, position: { [answers] in answers.last.withLock { $0.position } },
+            readDatabase: { [answers] in answers.last.withLock { $0.database.take() } },
+            history: { [answers] in answers.last.withLock { $0.note } })
+        writer = BackupWriter(
+            backedUp, BackupDirectory(Self.spool, fileSystem: member.disk), in: member.disk, snapshotsKept: Self.snapshots.kept,
+            bucket: uploader, rivals: rivals)
+        plan()
+        upload()
+    }
+
+    private var note: HistoryNote? { answers.last.withLock { $0.note } }
+
+    private func plan() {
+        let step: BackupPlanner.Step = planner.next(now: simulation.clock(member))
+        if case .wait(let pause) = step {
+            return simulation.later(on: member, after: max(VirtualTime(pause), .milliseconds(5))) { [self] in plan() }
+        }
+        let asked: VirtualTime = simulation.now
+        simulation.request(.readIndex, of: member) { [self] response in
+            let isCurrent: Bool = if case .current(.success) = response { true } else { false }
+            guard step == .beginSnapshot else { return take(step, asked: asked, isCurrent: isCurrent) }
+            simulation.request(.readDatabase, of: member) { [self] response in
+                guard case .database(let reader) = response else { return }
+                let revocable: RevocableReader = RevocableReader(reader, quotaBytes: 0, now: simulation.clock(member))
+                answers.last.withLock { $0.database = revocable }
+                take(step, asked: asked, isCurrent: isCurrent)
+            }
+        }
+    }
+
+    private func take(_ step: BackupPlanner.Step, asked: VirtualTime, isCurrent: Bool) {
+        guard let state = member.state else { return }
+        let mark: BackupMark = BackupMark(time: Self.epoch + Int64(asked), index: state.appliedIndex, revision: state.view.latestRevision)
+        var position: MemberPosition = MemberPosition(
+            mark: mark, term: state.replica.consensus.term(at: mark.index) ?? 0, isCurrent: isCurrent)
+        position.isBehindGate = member.process?.keeper?.awaitsBackup == true && simulation.settings.bug != .forgetGateInBackup
+        let note: HistoryNote? = note ?? settledNote(state)
+        answers.last.withLock { ($0.position, $0.note) = (position, note) }
+        let now: Instant = simulation.clock(member)
+        simulation.setBucketClock()
+        do {
+            try carryOut(step, now)
+        } catch is BackupPostponed {
+            planner.postponed(now: now)
+        } catch {
+            simulation.record("\(member.name) fails to back up: \(error)")
+            planner.failed(step, now: now)
+            if case .bucket? = error as? BackupError { planner.bucketFailed(now: now) }
+            writer.abandonSnapshot()
+        }
+        _ = writer.takeChanges()
+        plan()
+    }
+
+    private func carryOut(_ step: BackupPlanner.Step, _ now: Instant) throws {
+        switch step {
+        case .wait: break
+        case .open:
+            let snapshot: BackupMark? = try writer.open()
+            planner.opened(now: now, snapshotAge: snapshot.map { .nanoseconds(Self.epoch + Int64(simulation.now) - $0.time) })
+        case .copyLog: planner.logCopied(now: now, isComplete: try writer.copyLog() != nil)
+        case .beginSnapshot where uploader.hasSnapshot: planner.snapshotPostponed(now: now)
+        case .beginSnapshot:
+            try writer.beginSnapshot { _ in }
+            planner.snapshotBegun(now: now)
+        case .copySnapshot:
+            if try writer.copySnapshot() == nil {
+                planner.snapshotPartCopied(begun: now, now: now)
+            } else {
+                planner.snapshotFinished(now: now)
+            }
+        }
+    }
+
+    /// What the member's files and the other members know of the history; nil until the member has published itself.
+    private func settledNote(_ state: MemberState) -> HistoryNote? {
+        guard state.membership.local?.isStarted == true else { return nil }
+        let directory: DataDirectory = SimulatedMember.directory
+        var note: HistoryNote = (try? HistoryNote.read(in: directory, member.disk)) ?? HistoryNote()
+        note.merge(AppliedEntries(member.disk, walDirectory: directory.wal).history(upTo: state.appliedIndex).note)
+        for other in simulation.members where other.state?.membership.clusterID == state.membership.clusterID {
+            if let known = other.process?.backup?.note { note.merge(known) }
+        }
+        return note.id != nil && (try? note.write(in: directory, member.disk)) != nil ? note : nil
+    }
+
+    private func upload() {
+        simulation.later(on: member, after: .milliseconds(.random(in: 20...400, using: &simulation.rng))) { [self] in
+            simulation.setBucketClock()
+            switch Int.random(in: 0..<10, using: &simulation.rng) {
+            case 0..<6: _ = try? uploader.uploadLog()
+            case 6..<8: _ = try? uploader.uploadSnapshot()
+            case 8: try? uploader.prune { _ in simulation.counts.prunedFiles += 1 }
+            default: try? rivals.look(in: uploader.view())
+            }
+            claim = writer.coverage.newest(isCopied: uploader.isUploaded)
+            try simulation.reviewBackup(of: member)
+            upload()
+        }
+    }
+}
