@@ -51,8 +51,7 @@ package struct Finding: Sendable, Equatable {
         package static let ofRunningMember: [Code] = [
             .cannotHeal, .cannotRepair, .certificateExpired, .certificateExpires, .dataDiffer, .dataDisputed, .dataUnconfirmed,
             .dataUndecided, .databaseDamaged, .databaseUnusable, .historyContinued, .leasesDiffer, .membersDiffer, .passwordsDiffer,
-            .peerURLDiffers,
-            .repairOff, .settingMisread, .settingsDiffer, .twoClusters,
+            .peerURLDiffers, .repairOff, .settingMisread, .settingsDiffer, .twoClusters,
         ]
 
         /// Whether clients may get errors or wrong answers now. Other findings are warnings.

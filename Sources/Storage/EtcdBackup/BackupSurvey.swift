@@ -25,7 +25,7 @@ package struct BackupSurvey: Sendable {
     package let revision: Int64?
     /// The only history with a client's write, if a restore would ask which to take.
     package let onlyUsedHistory: String?
-    /// Nothing but its first and last bytes has been read of any file.
+    /// Its files have not been checked yet.
     package let newest: Result<BackupEnd, RestoreDoubt>
     /// The last entry of each history that a restore does not skip, by its identifiers.
     package let ends: [UInt64: LogIndex]

@@ -74,10 +74,10 @@ extension MemberFiles {
         try removeEmptyDirectories()
     }
 
-    /// `etcdutl snapshot restore` refuses a data directory that has them.
+    /// `etcdutl snapshot restore` refuses a data directory that has them. The member itself does not mind if one has to stay.
     package func removeEmptyDirectories() throws(FileError) {
         for path in [directory.snapshots, directory.defaultWAL, directory.member] where !files.isLinkOrMountPoint(path) {
-            if try files.exists(path), try files.list(path).isEmpty { try files.remove(path) }
+            if try files.exists(path), try files.list(path).isEmpty { try? files.remove(path) }
         }
     }
 }
