@@ -80,7 +80,7 @@ MOMENTS = {
 def test_all_machines_are_lost_again_and_again_under_writes(tmp_path, proxy, is_automatic):
     """The cluster must come back with its users and leases, and with every write that the age of a backup has vouched for."""
     cluster = automatic(tmp_path, f"--backup-to={URL}", "--backup-every=4s", "--backup-keep=2", f"--auto-restore={is_automatic}".lower())
-    rounds = 1 if not is_automatic else 20 if os.environ.get("ETCD_LONG_TESTS") else len(MOMENTS)
+    rounds = 20 if os.environ.get("ETCD_LONG_TESTS") else len(MOMENTS)
     numbers, vouched = itertools.count(), set()
     with cluster:
         harness.etcdctl(cluster.members[0], "user", "add", "alice:password")
