@@ -99,13 +99,16 @@ def test_history_finds_compacted_revisions_without_a_cluster(writer, tmp_path):
 
 
 def test_history_names_the_revisions_of_a_missing_file(writer, tmp_path):
+    logs = {}
     for value in "abc":
         writer.put("k", value)
         writer.stop()
+        # A run of the member may finish more than one file.
+        logs[value] = set(tmp_path.glob("backup/*.entries"))
         writer.start()
     writer.stop()
-    logs = sorted(path for path in tmp_path.glob("backup/*.entries") if path.name.count("-") == 3)
-    logs[1].unlink()
+    for path in logs["b"] - logs["a"]:
+        path.unlink()
     done = ctl(writer, "history", "k", f"--from={tmp_path / 'backup'}", "-w", "json")
     assert done.returncode == 1 and "do not show revisions 3 to 4" in done.stderr, done.stderr
     assert [line["revision"] for line in json.loads(done.stdout)["changes"]] == [2]
