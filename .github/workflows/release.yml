@@ -12,7 +12,26 @@ defaults:
   run:
     shell: bash
 jobs:
+  # The other jobs run the release's own scripts, which may be older than this file: call only targets that the newest release has.
+  plan:
+    runs-on: ubuntu-24.04
+    outputs:
+      commit: ${{ steps.plan.outputs.commit }}
+      dated: ${{ steps.plan.outputs.dated }}
+      tags: ${{ steps.plan.outputs.tags }}
+      latest: ${{ steps.plan.outputs.latest }}
+      prerelease: ${{ steps.plan.outputs.prerelease }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - id: plan
+        env:
+          PYTHONPATH: container
+        run: python3 -B -m imagetool plan "$GITHUB_REF" >>"$GITHUB_OUTPUT"
   build:
+    needs: plan
+    if: needs.plan.outputs.commit != ''
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
@@ -27,10 +46,9 @@ jobs:
       - run: apt-get update -qq && apt-get install -y -qq make python3 python3-venv curl gh skopeo
       - uses: actions/checkout@v4
         with:
+          ref: ${{ needs.plan.outputs.commit }}
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - if: github.event_name == 'schedule'
-        run: git checkout "$(git tag --list 'v*' --sort=-version:refname | sed -n 1p)"
       - if: github.event_name == 'schedule'
         run: make image-update-lock
       # The tests install the scanners with it.
@@ -46,7 +64,7 @@ jobs:
           name: ${{ matrix.runner }}
           path: release-*.tar.gz
   publish:
-    needs: build
+    needs: [plan, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -59,10 +77,9 @@ jobs:
       - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make python3 curl gh jq skopeo
       - uses: actions/checkout@v4
         with:
+          ref: ${{ needs.plan.outputs.commit }}
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - if: github.event_name == 'schedule'
-        run: git checkout "$(git tag --list 'v*' --sort=-version:refname | sed -n 1p)"
       - uses: actions/download-artifact@v4
         with:
           merge-multiple: true
@@ -72,12 +89,14 @@ jobs:
       - name: Push and sign
         env:
           IMAGE_RELEASE: .build-image/index
+          DATED: ${{ needs.plan.outputs.dated }}
+          FOLLOWED: ${{ needs.plan.outputs.tags }}
         run: |
           # cosign and skopeo both read this login.
           cosign login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           repository="ghcr.io/${GITHUB_REPOSITORY,,}"
           # The tags that people follow move only after the signing.
-          make -s image-push REPOSITORY="$repository" TAGS="$(date -u +%Y%m%d)" | xargs cosign sign --yes --recursive
+          make -s image-push REPOSITORY="$repository" TAGS="$DATED" | xargs cosign sign --yes --recursive
           for statement in ./*/release/*.provenance.json; do
             image="$repository@sha256:$(jq -r '.subject[0].digest.sha256' "$statement")"
             jq .predicate "$statement" >predicate.json
@@ -85,11 +104,11 @@ jobs:
             cosign attest --yes --type spdxjson --predicate "${statement%.provenance.json}.spdx.json" "$image"
             cosign attest --yes --type cyclonedx --predicate "${statement%.provenance.json}.cyclonedx.json" "$image"
           done
-          make image-push REPOSITORY="$repository" TAGS=latest
-          if [ "$GITHUB_EVENT_NAME" = push ]; then make image-push REPOSITORY="$repository"; fi
+          make image-push REPOSITORY="$repository" TAGS="$FOLLOWED"
       - if: github.event_name == 'push'
         run: |
           cp ./*/release/*.deb ./*/release/*.tar.gz .
           sha256sum ./*.deb ./*.tar.gz >SHA256SUMS
           cosign sign-blob --yes --bundle SHA256SUMS.bundle SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --generate-notes ./*.deb ./*.tar.gz SHA256SUMS*
+          gh release create "$GITHUB_REF_NAME" --generate-notes \
+            --latest=${{ needs.plan.outputs.latest }} --prerelease=${{ needs.plan.outputs.prerelease }} ./*.deb ./*.tar.gz SHA256SUMS*

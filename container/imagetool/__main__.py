@@ -4,7 +4,7 @@ import argparse
 import json
 from pathlib import Path
 
-from . import audit, deb, index, packages, programs, recipe, registry, release, tarball, verify
+from . import audit, deb, index, packages, plan, programs, recipe, registry, release, tarball, verify
 
 
 def main():
@@ -29,6 +29,8 @@ def main():
     join.add_argument("releases", type=Path, nargs="+")
     join.add_argument("--key", type=Path)
     join.add_argument("--folder", type=Path, default=recipe.WORK / "index")
+    decide = commands.add_parser("plan", help="the commit that the release workflow builds, and the tags that it pushes")
+    decide.add_argument("ref", help="refs/tags/NAME for a pushed tag, or a branch for the nightly run")
     commands.add_parser("audit", help="published fixes that the pins and the built images lack")
     commands.add_parser("update-lock", help="lock files as the archives are today")
     arguments = parser.parse_args()
@@ -58,6 +60,8 @@ def main():
         registry.push(arguments.repository, arguments.tags)
     elif arguments.command == "index":
         index.join(arguments.releases, arguments.folder, arguments.key)
+    elif arguments.command == "plan":
+        plan.main(arguments.ref)
     elif arguments.command == "audit":
         audit.main()
     elif arguments.command == "update-lock":

@@ -23,8 +23,14 @@ DESCRIPTION = "etcd 3.7 in Swift: a distributed, reliable key-value store"
 VERSION = "3.7.1"  # etcd's, for tags and file names
 VERSION_FILE = ROOT / "Sources/Server/EtcdServerConfiguration/ProjectVersion.swift"
 PROJECT_VERSION = re.search(r'projectVersion = "(.+)"', VERSION_FILE.read_text())[1]
-# etcd-operator asks for the second form, and kubeadm for the third.
-TAGS = [VERSION, f"v{VERSION}", f"{VERSION}-0", PROJECT_VERSION]
+
+
+def usual_tags(etcd_version: str, project_version: str) -> list[str]:
+    """etcd-operator asks for the second form, and kubeadm for the third."""
+    return [etcd_version, f"v{etcd_version}", f"{etcd_version}-0", project_version]
+
+
+TAGS = usual_tags(VERSION, PROJECT_VERSION)
 LICENSES = "Apache-2.0"
 SOURCE = os.environ.get("IMAGE_SOURCE", "")  # address of the repository, for the label; set by the publisher
 DEBIAN_NAME, DEBIAN_NUMBER = "bookworm", "12"
