@@ -48,4 +48,5 @@ jobs:
           }
           unpack ETCD_GO_PROGRAMS ${{ matrix.go-etcd }}
           unpack ETCD_GO_OTHER_PROGRAMS 3.6.14
-      - run: ${{ github.event_name == 'schedule' && 'make test-long' || '.ci/run' }}
+      # GitHub ends a job after 360 minutes. Cases that have begun run past MINUTES, and each one that hangs takes 40 more.
+      - run: ${{ github.event_name == 'schedule' && 'make test-long MINUTES=180' || '.ci/run' }}
