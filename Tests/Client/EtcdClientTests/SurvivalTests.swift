@@ -91,8 +91,12 @@ struct SurvivalTests {
         let own = seen.filter { $0.key != "load/end" }
         #expect(Set(own.map(\.key)).count == own.count, "an event came twice, or a write was sent twice")
         #expect(zip(own, own.dropFirst()).allSatisfy { $0.revision < $1.revision })
-        for (key, revision) in written.acknowledged where own.first(where: { $0.key == key })?.revision != revision {
-            Issue.record("\(key) at \(revision) is missing")
+        for (key, revision) in written.acknowledged {
+            guard let event = own.first(where: { $0.key == key }) else {
+                Issue.record("\(key) at \(revision) is missing")
+                continue
+            }
+            #expect(event.revision == revision, "the members disagree about the revision of \(key)")
         }
         for event in own where written.acknowledged[event.key] == nil && !written.unknown.contains(event.key) {
             Issue.record("\(event.key) was never written")
