@@ -1,8 +1,9 @@
-// AWS's Signature Version 4, as S3 takes it: the path is encoded once, and the body's hash is signed.
+// AWS's Signature Version 4, as S3 takes it: the path is encoded once, and a hash of the body is signed.
 
 import Crypto
 import EtcdBase
 import EtcdGoCompatibility
+import EtcdPeerTransport
 import NIOHTTP1
 
 enum Signature {
@@ -33,7 +34,9 @@ enum Signature {
     /// - Parameter request: has a `Host` header, an encoded path, and a query from `query`.
     static func sign(_ request: inout HTTPRequest, _ credentials: AWSCredentials, region: String, at time: WallTime) {
         let stamp: String = time.description.prefix(19).filter { $0 != "-" && $0 != ":" } + "Z"
-        let bodyHash: String = hash(request.body)
+        // As in AWS's own clients, a body with a signed MD5 is not hashed again if TLS protects it on the way.
+        let isProtected: Bool = request.server.isSecure && request.headers.contains(name: "Content-MD5")
+        let bodyHash: String = isProtected ? "UNSIGNED-PAYLOAD" : hash(request.body)
         request.headers.add(contentsOf: [("x-amz-content-sha256", bodyHash), ("x-amz-date", stamp)])
         if let token = credentials.token { request.headers.add(name: "x-amz-security-token", value: token) }
         let headers: [(name: String, value: String)] = request.headers.map { ($0.name.lowercased(), $0.value) }.sorted { $0.name < $1.name }

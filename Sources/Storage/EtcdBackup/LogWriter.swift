@@ -98,8 +98,7 @@ package struct BackupLogWriter: Sendable {
         try output.sync()
     }
 
-    /// Completes the file, reads it again to check it, and gives it its final name. Nothing may be appended afterwards. The next
-    /// file begins at `position`.
+    /// Completes the file, and gives it its final name. Nothing may be appended afterwards. The next file begins at `position`.
     package mutating func finish() throws(BackupError) -> BackupFile {
         try write()
         position.digest = encoder.digest

@@ -72,6 +72,18 @@ struct ClientTests {
         #expect(host.sent.withLock { $0[0].headers["Host"] }.allSatisfy { !$0.hasSuffix(":443") })
     }
 
+    @Test("only TLS and a signed MD5 together spare the second hash of a body", arguments: ["http", "https"])
+    func bodyHash(scheme: String) throws {
+        let host = FakeHost { $0.method == "PUT" ? PeerResponse(status: 200, headers: ["ETag": "x"], body: Bytes()) : listing() }
+        let store = try host.store(keys.merging(["AWS_ENDPOINT_URL": "\(scheme)://x"]) { $1 })
+        try store.write("name", sizeBytes: 3) { _ in Bytes("abc") }
+        #expect(failure(of: store) == nil)
+        let sent = host.sent.withLock { $0 }
+        let hashes = sent.map { $0.headers["x-amz-content-sha256"][0].prefix(8) }
+        #expect(hashes == [scheme == "https" ? "UNSIGNED" : "ba7816bf", "e3b0c442"])
+        #expect(sent[0].headers["Authorization"][0].contains("SignedHeaders=content-md5;"))
+    }
+
     @Test(
         "a mistake in the settings is named, and sends no request",
         arguments: [
