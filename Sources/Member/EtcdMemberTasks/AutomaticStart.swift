@@ -21,6 +21,11 @@ package enum BackupKnowledge: Sendable {
     case unreadable(String)
     /// A bucket has not answered yet. That never counts as an empty one.
     case unknown(String)
+
+    /// - Parameter obstacle: what the member says if a client has written to the backed-up cluster.
+    package init(_ survey: BackupSurvey, obstacle: String) {
+        self = survey.isOfUsedCluster ? .found(obstacle, survey) : survey.hasHistory ? .unused(survey) : .none
+    }
 }
 
 package protocol StartHost {

@@ -80,9 +80,7 @@ final class EarlierBackup: Sendable {
             + " and start the member again"
         do {
             guard try settings.bucket != nil || POSIXFileSystem().exists(location) else { return .none }
-            let survey: BackupSurvey = try open().survey()
-            if survey.isOfUsedCluster { return .found("has a backup of an earlier cluster in \(location); \(advice)", survey) }
-            return survey.hasHistory ? .unused(survey) : .none
+            return BackupKnowledge(try open().survey(), obstacle: "has a backup of an earlier cluster in \(location); \(advice)")
         } catch BackupError.bucket(let error) {
             return .unknown("may have a backup of an earlier cluster, but cannot read its bucket (\(error)); it keeps trying")
         } catch {

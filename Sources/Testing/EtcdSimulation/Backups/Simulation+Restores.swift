@@ -227,8 +227,7 @@ extension Simulation {
         if let reading = member.backupReading, now < reading.until { return reading.knowledge }
         let survey: BackupSurvey? = try? openBackup().survey()
         let unread: BackupKnowledge = settings.bug == .takeUnreadBucketForEmpty ? .none : .unknown("cannot read its bucket")
-        let knowledge: BackupKnowledge =
-            survey.map { $0.isOfUsedCluster ? .found("has a backup", $0) : $0.hasHistory ? .unused($0) : .none } ?? unread
+        let knowledge: BackupKnowledge = survey.map { BackupKnowledge($0, obstacle: "has a backup") } ?? unread
         member.backupReading = (knowledge, now + .milliseconds(.random(in: 2000...(survey == nil ? 2000 : 40_000), using: &rng)))
         return knowledge
     }
