@@ -140,7 +140,7 @@ let modules: [Target] = [
         "EtcdTransportSecurity", in: "Network",
         [
             "EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", "EtcdServiceLookup", "EtcdCertificates", nioCore, nioPosix, nioSSL, nioTLS,
-            x509, swiftASN1, crypto, "EtcdFileIO",
+            x509, swiftASN1, crypto, cryptoExtras, "EtcdFileIO",
         ]),
     module("EtcdGRPCClient", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", nioCore, nioPosix]),
     module(

@@ -67,7 +67,7 @@ struct LayeringTests {
         EtcdBase EtcdCommandLineKit EtcdCredentials EtcdFileIO EtcdGRPCClient EtcdGRPCProxy
         EtcdGoCompatibility EtcdHostLookup EtcdPeerTransport EtcdProfiling EtcdProgram EtcdProgramsMain EtcdServer
         EtcdServerConfiguration EtcdServerLog EtcdTCPGateway EtcdThreads EtcdTransportSecurity Etcdctl EtcdctlMain
-        Etcdutl EtcdutlMain EtcdListener
+        Etcdutl EtcdutlMain EtcdListener EtcdCertificates
         """,
         "Synchronization": """
         EtcdCertificates EtcdBBolt EtcdClient EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdMVCC

@@ -168,6 +168,90 @@ def test_an_authority_of_another_tool_issues():
     assert "lacks keyCertSign" in cert("client", "alice", "--dir=..", code=1)
 
 
+def foreign_authority(options):
+    os.makedirs("certificates/authority")
+    os.chdir("certificates/authority")
+    assert openssl(f"req -x509 -noenc -days 30 -subj /O=Firm/CN=theirs -keyout ca.key -out ca.crt {options}")
+    cert("ca", "--dir=..")
+
+
+@pytest.mark.parametrize(("options", "label"), [
+    ("-newkey rsa:2048 -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest", "PRIVATE KEY"),
+    ("-newkey rsa:1024", "RSA PRIVATE KEY"),
+    ("-newkey ed25519", "ED25519 PRIVATE KEY"),
+    ("-newkey ec -pkeyopt ec_paramgen_curve:P-384", "EC PRIVATE KEY"),
+])
+def test_rare_authorities_issue_whatever_the_label_of_their_key(options, label):
+    foreign_authority(options)
+    Path("ca.key").write_text(Path("ca.key").read_text().replace("PRIVATE KEY", label))
+    cert("member", "m1", "--dir=..")
+    assert openssl("verify -auth_level 0 -CAfile ca.crt ../m1/server.crt")
+
+
+def test_an_authority_that_spells_out_a_default_issues():
+    foreign_authority("-newkey rsa:2048")
+    der = ssl.PEM_cert_to_DER_cert(Path("ca.crt").read_text())
+    # Basic constraints with `critical FALSE`, which DER leaves out. Nobody checks the signature of a trusted certificate.
+    changed = der.replace(bytes.fromhex("551d130101ff"), bytes.fromhex("551d13010100"))
+    assert changed != der
+    Path("ca.crt").write_text(ssl.DER_cert_to_PEM_cert(changed))
+    cert("client", "alice", "--dir=..")
+    assert openssl("verify -CAfile ca.crt ../alice/client.crt")
+
+
+def test_an_authority_that_cannot_sign_says_why():
+    foreign_authority("-newkey ec -pkeyopt ec_paramgen_curve:P-224")
+    assert "ca.key: it needs RSA (from 1024 bits" in cert("client", "alice", "--dir=..", code=1)
+
+
+def test_name_constraints_remove_only_hosts_that_nobody_asked_for():
+    foreign_authority("-newkey rsa:2048 -addext nameConstraints=critical,permitted;DNS:example.com,permitted;IP:10.0.0.0/255.0.0.0")
+    for words in (["--hosts=m1.example.com,10.0.0.1"], ["--overwrite"]):
+        assert "forbid them: m1, localhost, 127.0.0.1, ::1\n" in cert("member", "m1", "--dir=..", *words)
+        assert hosts("../m1/server.crt") == hosts("../m1/peer.crt") == ["m1.example.com", "10.0.0.1"]
+    assert openssl("verify -CAfile ca.crt ../m1/server.crt")
+    assert "localhost is not permitted" in cert("member", "m2.example.com", "--dir=..", "--hosts=10.0.0.2,localhost", code=1)
+    assert "m2.other.org is not permitted" in cert("member", "m2", "--dir=..", "--hosts=m2.other.org", code=1)
+    assert "name its hosts with --hosts" in cert("member", "m2", "--dir=..", code=1)
+
+
+def test_files_may_be_pipes(tmp_path):
+    for words in (["ca"], ["member", "m0"], ["client", "alice"]):
+        cert(*words)
+    os.chdir("certificates")
+    # The shell keeps the pipes open for the member, which reads its files again for new connections.
+    script = tmp_path / "member"
+    files = {"cert-file": "server.crt", "key-file": "server.key", "trusted-ca-file": "ca.crt", "peer-cert-file": "peer.crt",
+             "peer-key-file": "peer.key", "peer-trusted-ca-file": "peer-ca.crt"}
+    script.write_text(f'#!/bin/bash\nexec {harness.OURS} "$@" ' + " ".join(f"--{flag}=<(cat m0/{name})" for flag, name in files.items()))
+    script.chmod(0o755)
+    [(port, _)] = start(tmp_path, [str(script)], [["--client-cert-auth"]])
+
+    def shell(line):
+        return subprocess.run(["bash", "-c", line], capture_output=True, text=True, timeout=60)
+
+    command = f"{os.environ['CTL_UNDER_TEST']} --endpoints=https://localhost:{port} put a b"
+    for line in (
+        f"{command} --cacert <(cat alice/ca.crt) --cert <(cat alice/client.crt) --key <(cat alice/client.key)",
+        f"cat alice/client.* | {command} --cacert alice/ca.crt --cert /dev/stdin --key /dev/stdin",
+    ):
+        assert (done := shell(line)).stdout == "OK\n", done.stderr
+    assert "FAIL" not in shell(f"{UTL} cert check <(cat alice/client.crt) --as=client --cacert <(cat alice/ca.crt) || echo FAIL").stdout
+    assert "it is empty" in shell(f"{UTL} cert check alice/client.crt --as=client --crl-file <(true) 2>&1").stdout
+    assert "read /dev/zero: it has more than 16 MiB" in shell(f"{command} --cacert /dev/zero").stderr
+
+
+def test_a_certificate_that_is_too_large_for_session_tickets_is_logged(tmp_path):
+    cert("ca")
+    flags = shlex.split(cert("member", "m0").partition("URLs and:\n")[2].replace("\\\n", ""))
+    [(port, _)] = start(tmp_path, [harness.OURS], [flags])
+    for count, is_served in [(1100, True), (2000, False)]:
+        cert("member", "big", "--overwrite", "--hosts=" + ",".join(f"host-{number}.example.com" for number in range(count)))
+        assert "rejected connection" not in (tmp_path / "m0.log").read_text()
+        assert (b" 200 " in ask(port, "certificates/big/ca.crt", "certificates/big/server.crt")) == is_served
+    harness.wait_for(lambda: "issue one with fewer names" in (tmp_path / "m0.log").read_text())
+
+
 def test_the_check_says_what_a_member_says(tmp_path):
     ours, other = Authority(tmp_path), Authority(tmp_path, "other")
     own, key, _ = ours.issue("own", "member")

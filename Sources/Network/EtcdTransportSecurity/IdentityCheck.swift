@@ -16,6 +16,9 @@ final class IdentityCheck: ChannelDuplexHandler {
 
     /// The longest time from the start of a connection to the end of its handshake, as in Go's etcd.
     static let handshakeTimeout = TimeAmount.seconds(10)
+    /// Larger certificates can make the first write fail. In TLS 1.3, BoringSSL adds two session tickets to it, each with a copy of them,
+    /// and has 64 KiB for all that. swift-nio-ssl cannot turn tickets off.
+    private static let safeCertificateBytes: Int = 23_000
 
     private let settings: TLSSettings
     private let revocation: RevocationFile
@@ -28,6 +31,8 @@ final class IdentityCheck: ChannelDuplexHandler {
     /// Whether a read was requested while names are being resolved. The read is postponed, because a client could otherwise send
     /// without limit.
     private var isReadPending = false
+    /// The size of the client's certificates, until the first write.
+    private var presentedBytes: Int = 0
     /// Makes all clients present their certificates again.
     var forgetSessions: () -> Void = {}
 
@@ -72,6 +77,7 @@ final class IdentityCheck: ChannelDuplexHandler {
             let verified = try result.get()
             if let revoked = try revocation.serials() { try Self.check(verified.presented, against: revoked) }
             try settings.allowed.check(verified.chain[0])
+            presentedBytes = verified.presented.reduce(0) { $0 + $1.encoded.count }
             return verified.chain
         } catch {
             if !isRefused, !(error is ChannelError) { rejected("\(error)") }
@@ -159,6 +165,17 @@ final class IdentityCheck: ChannelDuplexHandler {
 
     func read(context: ChannelHandlerContext) {
         if pausedData == nil { context.read() } else { isReadPending = true }
+    }
+
+    /// The TLS handler closes the connection after a failed write, and tells only the promise of that write.
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        guard presentedBytes > Self.safeCertificateBytes else { return context.write(data, promise: promise) }
+        let size: Int = exchange(&presentedBytes, with: 0)
+        let written: EventLoopPromise<Void> = promise ?? context.eventLoop.makePromise()
+        written.futureResult.assumeIsolated().whenFailure { [rejected] _ in
+            rejected("tls: cannot send session tickets for certificates of \(size) bytes; issue one with fewer names, or use TLS 1.2")
+        }
+        context.write(data, promise: written)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

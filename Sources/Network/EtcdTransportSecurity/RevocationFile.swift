@@ -1,7 +1,6 @@
 // Certificate revocation lists (RFC 5280, section 5), which contain the serial numbers of revoked certificates.
 
 import EtcdCertificates
-import FoundationEssentials
 import SwiftASN1
 
 /// Reads revocation lists.
@@ -12,6 +11,9 @@ package enum RevocationList {
 
 /// The file of a revocation list, which is read again when it changes. Confined to one event loop.
 final class RevocationFile {
+    /// The tag of a sequence, with which a list in DER begins.
+    private static let derStart: UInt8 = 0x30
+
     private let path: String
     private var stamp: FileStamp?
     private var known: Set<[UInt8]>?
@@ -26,12 +28,10 @@ final class RevocationFile {
         guard !path.isEmpty else { return nil }
         let now = FileStamp(path: path)
         if let known, let now, now == stamp { return known }
-        guard let data = FileManager.default.contents(atPath: path) else {
-            throw TLSError("failed to read the revocation list \(path)")
-        }
+        guard let data = try? CertificateInput.read(path) else { throw TLSError("failed to read the revocation list \(path)") }
         let serials: Set<[UInt8]>
         do {
-            serials = try Self.parse([UInt8](data))
+            serials = try Self.parse(data)
         } catch {
             throw TLSError("the revocation list \(path) is malformed: \(error)")
         }
@@ -42,7 +42,7 @@ final class RevocationFile {
     /// The revoked serial numbers of a list in PEM or DER.
     static func parse(_ bytes: [UInt8]) throws -> Set<[UInt8]> {
         let file = PEMFile(bytes)
-        if file.blocks.isEmpty, file.damage.isEmpty { return try parse(der: bytes) }
+        if file.blocks.isEmpty, file.damage.isEmpty, bytes.first == derStart { return try parse(der: bytes) }
         let lists = file.blocks.filter { $0.label.hasSuffix("CRL") }
         // A list that is left out would admit the clients that it revokes.
         guard !lists.isEmpty, file.damage.isEmpty else { throw TLSError(file.summary) }

@@ -4,16 +4,10 @@
 import EtcdCertificates
 import Synchronization
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The TLS context for the connections to one member. It is created again when the files have changed.
 final class RenewedContext: Sendable {
     private struct State {
-        var files: [Data?]
+        var files: [[UInt8]?]
         var context: ClientTLSContext
     }
 
@@ -30,9 +24,9 @@ final class RenewedContext: Sendable {
     }
 
     /// The contents are compared, and not the times: if the path is a symbolic link, as in Kubernetes, its own time never changes.
-    private static func read(_ settings: TransportSecurity) -> [Data?] {
+    private static func read(_ settings: TransportSecurity) -> [[UInt8]?] {
         [settings.certificateFile, settings.keyFile, settings.trustedAuthorityFile].map { path in
-            path.flatMap { FileManager.default.contents(atPath: $0) }
+            path.flatMap { try? CertificateInput.read($0) }
         }
     }
 

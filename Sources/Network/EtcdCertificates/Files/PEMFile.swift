@@ -26,15 +26,8 @@ package struct PEMFile: Sendable {
     /// The tag of a sequence, with which certificates and keys in DER begin.
     private static let derStart: UInt8 = 0x30
 
-    /// - Throws: Go's message for a file that cannot be opened.
-    package init(path: String) throws(CertificateError) {
-        guard let content = FileManager.default.contents(atPath: path) else {
-            if Self.entries(ofDirectory: path) != nil { throw CertificateError("read \(path): is a directory") }
-            let reason = FileManager.default.fileExists(atPath: path) ? "permission denied" : "no such file or directory"
-            throw CertificateError("open \(path): \(reason)")
-        }
-        self.init([UInt8](content))
-    }
+    /// - Throws: Go's message for a file that cannot be read.
+    package init(path: String) throws(CertificateError) { self.init(try CertificateInput.read(path)) }
 
     /// The names in a directory; nil if the path is not a readable directory.
     static func entries(ofDirectory path: String) -> [String]? { try? FileManager.default.contentsOfDirectory(atPath: path).sorted() }

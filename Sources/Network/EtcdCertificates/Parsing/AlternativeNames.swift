@@ -60,7 +60,14 @@ struct AlternativeNames: Sendable {
             guard host[..<at].allSatisfy({ $0.isAlphanumericCode || $0.isOne(of: "-._:~!$&'()*+,;=%@") }) else { return nil }
             host = host[(at + 1)...]
         }
-        guard isDomain(host), host.allSatisfy({ $0.isAlphanumericCode || $0.isOne(of: "-._~!$&'()*+,;=:[]<>\"") }) else { return nil }
+        guard isDomain(host), host.allSatisfy({ $0.isAlphanumericCode || $0.isOne(of: "-._~!$&'()*+,;=:[]<>\"%") }) else { return nil }
+        // The only escape in a host is the one before the zone of an IPv6 address (RFC 6874).
+        if let escape = host.firstIndex(of: UInt8(ascii: "%")) {
+            guard host.first == UInt8(ascii: "["), host[escape...].starts(with: "%25".utf8),
+                let end = host.lastIndex(of: UInt8(ascii: "]")),
+                end > escape + 3, !host[(escape + 1)...].contains(UInt8(ascii: "%"))
+            else { return nil }
+        }
         guard host.last != UInt8(ascii: "]"), let colon = host.lastIndex(of: UInt8(ascii: ":")) else { return host }
         return host[(colon + 1)...].allSatisfy(\.isDigitCode) ? host[..<colon] : nil
     }

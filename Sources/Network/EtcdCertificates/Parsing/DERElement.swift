@@ -121,13 +121,24 @@ struct DERElement {
 
     /// A time in seconds since 1970.
     func time() throws -> Int64 {
-        if tag == .utcTime {
-            let time = try UTCTime(derEncoded: node)
-            return Self.days(time.year, time.month, time.day) * 86400 + Int64(time.hours * 3600 + time.minutes * 60 + time.seconds)
+        var (text, offset): (ArraySlice<UInt8>, Int64) = (try content(tag), 0)
+        // RFC 5280 asks for Z and for seconds. Go also reads an offset such as +0800, and a UTCTime without seconds.
+        if text.last != UInt8(ascii: "Z") {
+            guard text.count > 5, let sign = text.suffix(5).first, sign.isOne(of: "+-"), text.suffix(4).allSatisfy(\.isDigitCode),
+                let zone = Int64(text.suffix(4).text), (1..<2500).contains(zone), zone % 100 < 60
+            else { throw MalformedElement() }
+            offset = (zone / 100 * 3600 + zone % 100 * 60) * (sign.isOne(of: "+") ? 1 : -1)
+            text = text.dropLast(5) + "Z".utf8
         }
-        let time = try GeneralizedTime(derEncoded: node)
-        guard time.rawFractionalSeconds.isEmpty else { throw MalformedElement() }
-        return Self.days(time.year, time.month, time.day) * 86400 + Int64(time.hours * 3600 + time.minutes * 60 + time.seconds)
+        if tag == .utcTime, text.count == 11 { text = text.dropLast() + "00Z".utf8 }
+        guard text.count <= 15, !text.dropLast().suffix(2).elementsEqual("60".utf8) else { throw MalformedElement() }
+        let plain: [UInt8] = [tag.byte, UInt8(text.count)] + text
+        if tag == .utcTime {
+            let time = try UTCTime(derEncoded: plain)
+            return Self.days(time.year, time.month, time.day) * 86400 + Int64(time.hours * 3600 + time.minutes * 60 + time.seconds) - offset
+        }
+        let time = try GeneralizedTime(derEncoded: plain)
+        return Self.days(time.year, time.month, time.day) * 86400 + Int64(time.hours * 3600 + time.minutes * 60 + time.seconds) - offset
     }
 
     /// The days from 1970 to a date. The years begin in March here, so that a leap day is the last of its year.

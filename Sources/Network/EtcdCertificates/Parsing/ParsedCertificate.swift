@@ -37,6 +37,10 @@ package struct ParsedCertificate: Sendable {
     package var commonName: String { subject.commonName }
     var isSelfIssued: Bool { issuer.encoded == subject.encoded }
     package var issuerName: String { issuer.commonName }
+    /// What an authority needs to issue certificates: its name in DER, its key's identifier (empty if it has none), and its public key.
+    package var asIssuer: (name: ArraySlice<UInt8>, keyID: ArraySlice<UInt8>, key: ArraySlice<UInt8>) {
+        (subject.encoded, extensions.subjectKeyID, publicKey.bytes)
+    }
 
     /// Whether the certificate looks like those of `--auto-tls`, which are their own issuers and have no common name.
     package var isSelfMade: Bool { isSelfIssued && commonName.isEmpty }

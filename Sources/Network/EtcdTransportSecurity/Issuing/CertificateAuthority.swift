@@ -2,6 +2,7 @@
 // TLS library supports.
 
 import Crypto
+import CryptoExtras
 import EtcdBase
 import EtcdCertificates
 import EtcdGoCompatibility
@@ -30,7 +31,8 @@ struct CertificateAuthority {
     private static let nameLengthMax = 64
 
     private let path: String
-    private let certificate: Certificate
+    /// Read as members read it: swift-certificates refuses some that they accept.
+    private let certificate: ParsedCertificate
     private let key: Certificate.PrivateKey
     /// The certificates of the authority's file in DER, its own first.
     let encoded: [[UInt8]]
@@ -45,12 +47,25 @@ struct CertificateAuthority {
         guard let block = keys.privateKey else { throw TLSError("\(keyFile) has no private key: \(keys.summary)") }
         if block.isEncrypted { throw TLSError("\(keyFile): \(PEMFile.encryptedKeyText)") }
         do {
-            certificate = try Certificate(derEncoded: encoded[0])
-            key = try Certificate.PrivateKey(pemDocument: PEMDocument(type: block.label, derBytes: block.bytes))
+            certificate = try ParsedCertificate(encoded[0])
         } catch {
-            throw TLSError("cannot sign with \(certificateFile) and \(keyFile): \(error)")
+            throw TLSError("members would refuse the authority \(certificateFile): \(error)")
         }
-        guard key.publicKey == certificate.publicKey else { throw TLSError("\(keyFile) is not the key of \(certificateFile)") }
+        guard let key = Self.signingKey(block.bytes) else {
+            throw TLSError("cannot sign with \(keyFile): it needs RSA (from 1024 bits, not only for PSS), P-256, P-384, P-521 or Ed25519")
+        }
+        guard key.publicKey.subjectPublicKeyInfoBytes == certificate.asIssuer.key else {
+            throw TLSError("\(keyFile) is not the key of \(certificateFile)")
+        }
+        self.key = key
+    }
+
+    /// The label of a key's block does not say which format it has, because tools disagree about that.
+    private static func signingKey(_ der: [UInt8]) -> Certificate.PrivateKey? {
+        // This initializer accepts keys from 1024 bits, as members do.
+        if let key = try? _RSA.Signing.PrivateKey(unsafeDERRepresentation: der) { return Certificate.PrivateKey(key) }
+        return ["PRIVATE KEY", "EC PRIVATE KEY"].lazy
+            .compactMap { try? Certificate.PrivateKey(pemDocument: PEMDocument(type: $0, derBytes: der)) }.first
     }
 
     /// Makes a root that can issue certificates, but no further authorities.
@@ -84,7 +99,7 @@ struct CertificateAuthority {
         let scalars = name.unicodeScalars
         guard (1...Self.nameLengthMax).contains(scalars.count), !scalars.contains(where: { $0.properties.generalCategory == .control })
         else { throw TLSError("the name \(name.quoted) must have 1 to \(Self.nameLengthMax) characters, and no control characters") }
-        guard certificate.notValidAfter > Self.date(now) else { throw TLSError("the authority \(path) has expired") }
+        guard certificate.notAfter > now else { throw TLSError("the authority \(path) has expired") }
         let own = P256.Signing.PrivateKey()
         let publicKey = Certificate.PublicKey(own.publicKey)
         var extensions = try Certificate.Extensions {
@@ -93,8 +108,8 @@ struct CertificateAuthority {
             try ExtendedKeyUsage(hosts.isEmpty ? [.clientAuth] : [.serverAuth, .clientAuth])
             SubjectKeyIdentifier(hash: publicKey)
         }
-        if let identifier = try certificate.extensions.subjectKeyIdentifier {
-            try extensions.append(Certificate.Extension(AuthorityKeyIdentifier(keyIdentifier: identifier.keyIdentifier), critical: false))
+        if !certificate.asIssuer.keyID.isEmpty {
+            try extensions.append(Certificate.Extension(AuthorityKeyIdentifier(keyIdentifier: certificate.asIssuer.keyID), critical: false))
         }
         if !hosts.isEmpty {
             let names: [GeneralName] = hosts.map { host in
@@ -104,7 +119,8 @@ struct CertificateAuthority {
         }
         let made = try Certificate(
             version: .v3, serialNumber: Self.serialNumber(), publicKey: publicKey, notValidBefore: Self.date(now - Self.backdatingSeconds),
-            notValidAfter: min(Self.date(now + days * 86400), certificate.notValidAfter), issuer: certificate.subject,
+            notValidAfter: Self.date(min(now + days * 86400, certificate.notAfter)),
+            issuer: try DistinguishedName(derEncoded: DER.parse(certificate.asIssuer.name)),
             subject: try DistinguishedName { CommonName(name) }, extensions: extensions, issuerPrivateKey: key)
         let issued = try IssuedCertificate(made, own)
         for usage: ChainVerifier.Usage in hosts.isEmpty ? [.client] : [.server, .client] {

@@ -70,6 +70,17 @@ package struct CertificateFolder {
         return ([try? CertificateHost(name)].compactMap(\.self) + hosts + CertificateHost.loopback).filter { seen.insert($0).inserted }
     }
 
+    /// Those of `hosts` that the name constraints of an authority forbid.
+    /// - Throws: if an authority cannot issue at all.
+    package func forbidden(among hosts: [CertificateHost]) throws -> [CertificateHost] {
+        let authorities: [CertificateAuthority] = [try authority("ca"), try authority("peer-ca")]
+        func issue(_ hosts: [CertificateHost]) throws {
+            for authority in authorities { _ = try authority.issue(name: "member", hosts: hosts, days: 1, now: now) }
+        }
+        try issue([])
+        return hosts.filter { (try? issue([$0])) == nil }
+    }
+
     /// Makes the authorities that are missing. An authority is never replaced, because all its certificates would become worthless.
     package func makeAuthorities(days: Int64) throws -> [Change] {
         var kept: [Change] = [], contents: [Content] = []
