@@ -98,7 +98,7 @@ package final class EtcdServer {
         logger.info(
             "starting an etcd server",
             configuration.startFields(
-                build: .init(gitSHA: "Not provided", processors: ProcessInfo.processInfo.activeProcessorCount),
+                build: .init(gitSHA: "Not provided", processors: Processors.usable),
                 memberInitialized: isInitialized, localAddress: localAddress))
         peerAddress = try? SocketAddress(ipAddress: localAddress, port: 0)
 
@@ -110,6 +110,7 @@ package final class EtcdServer {
         }
         let waitingPorts = try WaitingPorts(self, peerTLS, clientTLS, descriptors)
         let waiting = configuration.cluster.looksAfterMembers ? waitingPorts : nil
+        let reports: StartReports? = callbacks.serving == nil ? StartReports(waitingPorts.answers, on: loop) : nil
         var settings = try loggingFailure { try bootstrapSettings(looksUpCluster: !isInitialized && waiting == nil, peerTLS) }
         settings.hashPassword = { password, salt in authenticator.hash(password, salt: salt) }
         let (ready, isStopped, callbacks) = (ready, isStopped, callbacks.startingOver)
@@ -123,6 +124,7 @@ package final class EtcdServer {
         let bootstrapped = try loggingFailure {
             try waiting.map { try startAutomatically(&settings, joinSettings, $0, peerTLS, bootstrap: bootstrap) } ?? bootstrap(settings)
         }
+        if !waitingPorts.hasClientPorts { waitingPorts.answers.explain("waiting for a leader") }
         let (joined, certificates) = (settings.existingCluster, watchedCertificates)
         member = try loop.submit {
             let member = bootstrapped.value
@@ -170,6 +172,7 @@ package final class EtcdServer {
         startThread {
             ready.wait()
             if isStopped.isSet { return }
+            reports?.end()
             waitingPorts.returnClientPorts()
             if hasWaited { service.serveMetrics() }
             service.begin()

@@ -1,25 +1,44 @@
-// Finds the memory limit that a container or a service has set for this process.
+// Finds the limits of memory and processors that a container or a service has set for this process.
 
 /// Reads Linux's cgroups of both versions. Files that are missing or make no sense set no limit.
 enum ControlGroups {
     /// The lowest limit of the process's group and of all visible groups above it. Version 1 has a huge number for no limit.
     static func memoryBytes(_ readFile: (String) throws -> [UInt8]) -> Int? {
-        func lines(_ path: String) -> [Substring] { String(decoding: (try? readFile(path)) ?? [], as: UTF8.self).split(separator: "\n") }
-        let mounts = lines("/proc/self/mountinfo").compactMap(Mount.init)
-        var limits: [Int] = []
-        for line in lines("/proc/self/cgroup") {
+        folders(of: "memory", readFile).flatMap { folder, isVersion2 in
+            (isVersion2 ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"])
+                .flatMap { lines("\(folder)/\($0)", readFile) }
+        }.compactMap(limit).filter { $0 > 0 }.min()
+    }
+
+    /// The lowest quota of the same groups in processors, rounded up.
+    static func processors(_ readFile: (String) throws -> [UInt8]) -> Int? {
+        folders(of: "cpu", readFile).compactMap { folder, isVersion2 -> Int? in
+            let words: [Substring] = (isVersion2 ? ["cpu.max"] : ["cpu.cfs_quota_us", "cpu.cfs_period_us"])
+                .flatMap { lines("\(folder)/\($0)", readFile) }.flatMap { $0.split(separator: " ") }
+            guard words.count == 2, let quota = Int(words[0]), let period = Int(words[1]), quota > 0, period > 0 else { return nil }
+            return (quota - 1) / period + 1
+        }.min()
+    }
+
+    private static func folders(of controller: Substring, _ readFile: (String) throws -> [UInt8]) -> [(path: String, isVersion2: Bool)] {
+        let mounts = lines("/proc/self/mountinfo", readFile).compactMap { Mount($0, controller) }
+        var folders: [(path: String, isVersion2: Bool)] = []
+        for line in lines("/proc/self/cgroup", readFile) {
             // A number, the controllers (none in version 2), and the group.
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-            guard fields.count == 3, fields[1].isEmpty || hasMemory(fields[1]) else { continue }
+            guard fields.count == 3, fields[1].isEmpty || has(controller, fields[1]) else { continue }
             let group = fields[2].split(separator: "/")
             for mount in mounts where mount.isVersion2 == fields[1].isEmpty && group.starts(with: mount.root) && !group.contains("..") {
                 for end in mount.root.count...group.count {
-                    let folder = ([mount.point] + group[mount.root.count..<end]).joined(separator: "/")
-                    limits += mount.files.flatMap { lines("\(folder)/\($0)") }.compactMap(limit)
+                    folders.append((([mount.point] + group[mount.root.count..<end]).joined(separator: "/"), mount.isVersion2))
                 }
             }
         }
-        return limits.filter { $0 > 0 }.min()
+        return folders
+    }
+
+    private static func lines(_ path: String, _ readFile: (String) throws -> [UInt8]) -> [Substring] {
+        String(decoding: (try? readFile(path)) ?? [], as: UTF8.self).split(separator: "\n")
     }
 
     private static func limit(_ line: Substring) -> Int? {
@@ -28,7 +47,9 @@ enum ControlGroups {
         return Int(line.hasPrefix(label) ? line.dropFirst(label.count) : line)
     }
 
-    private static func hasMemory(_ controllers: Substring) -> Bool { controllers.split(separator: ",").contains("memory") }
+    private static func has(_ controller: Substring, _ controllers: Substring) -> Bool {
+        controllers.split(separator: ",").contains(controller)
+    }
 
     private struct Mount {
         /// The group whose files are at `point`. In a container it is often not the topmost one.
@@ -36,14 +57,12 @@ enum ControlGroups {
         let point: Substring
         let isVersion2: Bool
 
-        var files: [String] { isVersion2 ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"] }
-
         /// The line ends with the type of the file system, its source and its options.
-        init?(_ line: Substring) {
+        init?(_ line: Substring, _ controller: Substring) {
             let fields = line.split(separator: " ")
             guard fields.count >= 10 else { return nil }
             let type = fields[fields.count - 3]
-            guard type == "cgroup2" || type == "cgroup" && hasMemory(fields[fields.count - 1]) else { return nil }
+            guard type == "cgroup2" || type == "cgroup" && has(controller, fields[fields.count - 1]) else { return nil }
             (root, point, isVersion2) = (fields[3].split(separator: "/"), fields[4], type == "cgroup2")
         }
     }

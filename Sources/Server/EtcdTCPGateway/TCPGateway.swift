@@ -41,18 +41,18 @@ package final class TCPGateway: Sendable {
     private static let defaultRetryDelay = TimeAmount.minutes(5)
 
     /// - Parameter retryDelay: the interval at which inactive members are tried again.
-    package init(_ remotes: [RemoteTable.Remote], retryDelay: TimeAmount, report: @escaping @Sendable (Event) -> Void) {
+    package init(_ remotes: [RemoteTable.Remote], retryDelay: TimeAmount, threads: Int = 1, report: @escaping @Sendable (Event) -> Void) {
         table = Mutex(RemoteTable(remotes))
         self.retryDelay = retryDelay.nanoseconds > 0 ? retryDelay : Self.defaultRetryDelay
         self.report = report
-        group = MultiThreadedEventLoopGroup(numberOfThreads: System.coreCount)
+        group = MultiThreadedEventLoopGroup(numberOfThreads: threads)
     }
 
     /// Starts to accept connections.
     /// - Throws: the error of the system if the address cannot be used.
     package func start(at address: SocketAddress) throws -> Listener {
         // Each client needs a second descriptor for its member. If none were left, the gateway would take the members for unreachable.
-        let limit = ConnectionLimit(DescriptorBudget.raisingProcessLimit(eventLoops: System.coreCount).clients / 2)
+        let limit = ConnectionLimit(DescriptorBudget.raisingProcessLimit(eventLoops: Array(group.makeIterator()).count).clients / 2)
         let listener = try Listener(address, keepaliveSeconds: Int32(Self.keepaliveSeconds))
         listener.accept(on: group, limit: limit, failed: { [report] in report(.acceptFailed(reason: $0)) }) { [self] channel in
             // Nothing is read from the client until a member is connected.

@@ -3,7 +3,7 @@ import Testing
 
 @testable import EtcdServerConfiguration
 
-@Suite("Memory limits of cgroups")
+@Suite("Limits of cgroups")
 struct ControlGroupsTests {
     private static let version2 = "30 20 0:26 / /groups rw shared:4 - cgroup2 cgroup2 rw\n"
     private static let version1 = "31 20 0:27 /pods/a /memory rw - cgroup cgroup rw,cpu,memory\n"
@@ -36,6 +36,23 @@ struct ControlGroupsTests {
     func odd(groups: String) {
         let limits = ["/groups/memory.max": "5\n", "/memory/memory.limit_in_bytes": "-1\n"]
         #expect(ControlGroups.memoryBytes(files(groups, "- cgroup2\n" + Self.version2 + Self.version1, limits)) == nil)
+    }
+
+    @Test("the processors are the fewest that affinity, machine and the quotas on the way up allow")
+    func processors() {
+        var others = [
+            "/proc/self/status": "Cpus_allowed:\tff\nCpus_allowed_list:\t0-5,8,20-239\n", "/sys/devices/system/cpu/online": "0-15\n",
+            "/groups/a/b/cpu.max": "max 100000\n", "/groups/other/cpu.max": "1 100000\n", "/memory/cpu.cfs_quota_us": "-1\n",
+            "/memory/cpu.cfs_period_us": "100000\n",
+        ]
+        func count() -> Int { Processors.count(files("4:cpu,memory:/pods/a\n0::/a/b\n", Self.version2 + Self.version1, others)) }
+        #expect(count() == 7)
+        others["/groups/a/cpu.max"] = "400000 100000\n"
+        #expect(count() == 4)
+        others["/memory/cpu.cfs_quota_us"] = "250000\n"
+        #expect(count() == 3)
+        others["/groups/a/b/cpu.max"] = "5000 100000\n"
+        #expect(count() == 1)
     }
 
     @Test("the pools shrink, but an explicit budget stays", arguments: ["none", "flag", "environment", "file"])

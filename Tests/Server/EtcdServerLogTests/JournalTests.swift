@@ -91,4 +91,13 @@ private final class Listener {
         logger.notifyInitDaemon(socket: "")
         #expect(listener.next() == nil)
     }
+
+    @Test func aReasonGivesSystemdNoInstructions() throws {
+        let listener = try Listener(folder + "/waiting")
+        ServerLogger.tellInitDaemon(waitingFor: "m2\r\nREADY=1", socket: listener.path)
+        #expect(listener.next() == "STATUS=m2  READY=1\nEXTEND_TIMEOUT_USEC=600000000")
+        ServerLogger.tellInitDaemon(waitingFor: String(repeating: "😀", count: 2000), socket: listener.path)
+        let long = try #require(listener.next())
+        #expect(long.utf8.count <= 4096 && long.hasSuffix("USEC=600000000"))
+    }
 }

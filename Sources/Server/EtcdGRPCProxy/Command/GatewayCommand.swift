@@ -3,6 +3,7 @@
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdHostLookup
+import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdTCPGateway
 import EtcdTransportSecurity
@@ -67,7 +68,9 @@ enum GatewayCommand {
             throw CommandExit(1)
         }
         let delay = call.duration("retry-delay")
-        let gateway = TCPGateway(remotes, retryDelay: TimeAmount(delay)) { event in write(event, delay, to: logger) }
+        let gateway = TCPGateway(remotes, retryDelay: TimeAmount(delay), threads: Processors.usable) { event in
+            write(event, delay, to: logger)
+        }
         do {
             _ = try gateway.start(at: ListeningAddress.resolve(host: listen.host, port: listen.port))
         } catch {

@@ -40,11 +40,11 @@ final class ClientLoops: Sendable {
     private let accessLog: AccessLog?
     /// Convert the large JSON of all event loops. Nested messages need the stack of an event loop.
     private let conversions = WorkerThreads<@Sendable () -> Void>(
-        name: "etcd-json", count: max(2, min(System.coreCount, 4)), stackBytes: nil
+        name: "etcd-json", count: max(2, min(Processors.usable, 4)), stackBytes: nil
     ) { $0() }
 
-    /// How many event loops there are on this machine.
-    static var count: Int { min(loopsMax, System.coreCount) }
+    /// How many event loops a member has.
+    static var count: Int { min(loopsMax, Processors.usable) }
 
     /// Starts the event loops. Blocks until they are ready.
     /// - Parameters:

@@ -7,6 +7,7 @@ import EtcdBackend
 import EtcdBase
 import EtcdMember
 import EtcdReplica
+import EtcdServerConfiguration
 import EtcdThreads
 import NIOCore
 import Synchronization
@@ -177,7 +178,7 @@ extension JobKind {
     fileprivate var threadCount: Int {
         switch self {
         // There are several threads, so that a long read does not delay the reads of other clients.
-        case .read: max(2, min(System.coreCount, 4))
+        case .read: max(2, min(Processors.usable, 4))
         // Small reads mostly wait for the disk, which serves several of them at a time. The number of cores therefore does not
         // matter.
         case .smallRead: 4

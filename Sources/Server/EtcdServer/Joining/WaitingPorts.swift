@@ -105,7 +105,12 @@ final class WaitingPorts: Sendable {
         switch head.uri.prefix(while: { $0 != "?" }).split(separator: "/").first {
         case "livez": return .text(200, "ok")
         case "readyz": return .text(503, "[-]membership failed: \(reason)\n")
-        case "health": return .json(503, Bytes(JSONValue.object(["health": .string("false"), "reason": .string(reason)]).encoded))
+        case "health":
+            // With this parameter, it is the liveness probe of manifests from before `/livez`.
+            let query: [Substring] = head.uri.drop { $0 != "?" }.dropFirst().split(separator: "&")
+            let isAlive: Bool = query.first { $0.hasPrefix("serializable=") } == "serializable=true"
+            return .json(
+                isAlive ? 200 : 503, Bytes(JSONValue.object(["health": .string("\(isAlive)"), "reason": .string(reason)]).encoded))
         default: return .text(503, "this member serves no clients: \(reason)")
         }
     }
