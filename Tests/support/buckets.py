@@ -161,7 +161,7 @@ class StandIn:
                         self.end_headers()
                         self.wfile.write(response.body[:response.cut])
 
-            do_GET = do_PUT = do_POST = do_DELETE = handle_request
+            do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = handle_request
 
         class Listener(http.server.ThreadingHTTPServer):
             request_queue_size = 128

@@ -33,9 +33,10 @@ struct ChartRelease: Sendable {
         state.voters.replicas = try await replicas(of: state.voters.name)
         state.readReplicas.replicas = try await replicas(of: state.readReplicas.name)
         // Names count, and not the labels of the release: a volume may come from another chart.
-        let claims = try await api.list(.claim)
-        let names = state.places.map(\.name).joined(separator: "%2C")
-        state.note(claims: claims, pods: try await api.list(.pod, selector: "statefulset.kubernetes.io%2Fpod-name+in+%28\(names)%29"))
+        let claims = try await api.list(.claim, named: Set(state.places.map(\.claimName)))
+        let names: [String] = state.places.map(\.name)
+        let selector: String = "statefulset.kubernetes.io%2Fpod-name+in+%28\(names.joined(separator: "%2C"))%29"
+        state.note(claims: claims, pods: try await api.list(.pod, named: Set(names), selector: selector))
         return state
     }
 

@@ -53,6 +53,8 @@ struct KubernetesAPI: Sendable {
     private static let accountFolder = "/var/run/secrets/kubernetes.io/serviceaccount/"
     /// Webhooks may delay a request by ten seconds each.
     private static let timeout = Duration.seconds(30)
+    /// As kubectl asks for them.
+    private static let itemsPerPage: Int = 500
 
     private let server: HTTPEndpoint
     private let namespace: String
@@ -81,12 +83,21 @@ struct KubernetesAPI: Sendable {
     /// - Returns: nil if there is no such object.
     func get(_ kind: Kind, _ name: String) async throws -> JSONValue? { try await send("GET", kind, "/" + name) }
 
-    /// - Parameter selector: a selector of labels, encoded for a URL.
-    func list(_ kind: Kind, selector: String? = nil) async throws -> [JSONValue] {
-        guard let items = try await send("GET", kind, selector.map { "?labelSelector=" + $0 } ?? "")?["items"]?.array else {
-            throw PassingFailure(description: "Kubernetes has sent no list of \(kind.rawValue)")
-        }
-        return items
+    /// - Parameters:
+    ///   - selector: a selector of labels, encoded for a URL.
+    ///   - names: only these objects are kept, because the namespace may have many of other programs.
+    func list(_ kind: Kind, named names: Set<String>, selector: String? = nil) async throws -> [JSONValue] {
+        let query: String = "?limit=\(Self.itemsPerPage)" + (selector.map { "&labelSelector=" + $0 } ?? "")
+        var (found, next): ([JSONValue], String) = ([], "")
+        repeat {
+            let page: JSONValue? = try await send("GET", kind, query + (next.isEmpty ? "" : "&continue=" + next))
+            guard let items = page?["items"]?.array else {
+                throw PassingFailure(description: "Kubernetes has sent no list of \(kind.rawValue)")
+            }
+            found += items.filter { $0.objectName.map(names.contains) == true }
+            next = (page?["metadata"]?["continue"]?.string ?? "").utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined()
+        } while !next.isEmpty
+        return found
     }
 
     func create(_ kind: Kind, _ object: JSONValue) async throws { _ = try await send("POST", kind, "", object) }
@@ -104,23 +115,35 @@ struct KubernetesAPI: Sendable {
         async throws -> JSONValue?
     {
         let path = "\(kind == .statefulSet ? "/apis/apps/v1" : "/api/v1")/namespaces/\(namespace)/\(kind.rawValue)\(rest)"
-        // The kubelet renews the token while the pod runs.
-        let headers: HTTPHeaders = [
-            "Authorization": "Bearer \(try Self.accountFile("token"))", "Accept": "application/json", "Content-Type": type,
-            "User-Agent": "etcdctl",
-        ]
-        let response: PeerResponse
-        do {
-            response = try await server.send(method, path, headers: headers, body: body, timeout: Self.timeout)
-        } catch let error as PeerRequestError {
-            throw PassingFailure(description: "\(method) \(path): \(error)")
+        var response: PeerResponse = try await exchange(method, path, body, type: type)
+        // The request is repeated here, because the step would begin a list at its first page again.
+        let begun: ContinuousClock.Instant = .now
+        while response.status == 429 || response.status >= 500,
+            let seconds = response.headers.first(name: "Retry-After").flatMap(Int32.init)
+        {
+            try await Task.sleep(for: min(.seconds(max(seconds, 1)), Self.timeout))
+            if .now - begun >= Self.timeout { break }
+            response = try await exchange(method, path, body, type: type)
         }
         let object = try? JSONValue(parsing: response.body)
         if (200..<300).contains(response.status), let object { return object }
         if response.status == 404, method == "GET" || method == "DELETE" { return nil }
         let text = "\(method) \(path): status \(response.status): \(object?["message"]?.string ?? response.body.description)"
-        // A new role takes a moment to reach all API servers, so 403 may pass, too.
-        if [400, 401, 404, 422].contains(response.status) { throw CommandExit(ExitCode.error, text) }
+        // A new account and its role take a moment to reach all API servers, so 401 and 403 may pass, too.
+        if [400, 404, 422].contains(response.status) { throw CommandExit(ExitCode.error, text) }
         throw PassingFailure(description: text)
+    }
+
+    private func exchange(_ method: String, _ path: String, _ body: JSONValue?, type: String) async throws -> PeerResponse {
+        // The kubelet renews the token while the pod runs.
+        let headers: HTTPHeaders = [
+            "Authorization": "Bearer \(try Self.accountFile("token"))", "Accept": "application/json", "Content-Type": type,
+            "User-Agent": "etcdctl",
+        ]
+        do {
+            return try await server.send(method, path, headers: headers, body: body, timeout: Self.timeout)
+        } catch let error as PeerRequestError {
+            throw PassingFailure(description: "\(method) \(path): \(error)")
+        }
     }
 }

@@ -60,9 +60,14 @@ struct ReleaseRestore {
             try await work("restore", on: place, token: unfinished.token, "Building the new data on \(place.claimName)")
         } catch {
             guard record.unfinished == nil else { throw error }
+            patience.forgive()
             for group in state.groups {
                 guard let replicas = group.replicas else { continue }
-                do { try await release.scale(group.name, to: replicas) } catch {
+                do {
+                    try await patience.retrying("Starting \(group.name) again") { [release] in
+                        try await release.scale(group.name, to: replicas)
+                    }
+                } catch {
                     Terminal.out("\(group.name) stays stopped: \(ChartRelease.text(of: error))\n")
                 }
             }

@@ -1,0 +1,102 @@
+"""The hook of the Helm chart beside an API server that refuses, throttles and pages. Tests/Chart has a real one."""
+
+import json
+import os
+import ssl
+import subprocess
+import time
+
+import pytest
+
+from support.buckets import Response, StandIn
+from support.operating import tool
+
+pytestmark = pytest.mark.skipif(
+    subprocess.run(["unshare", "-m", "true"], capture_output=True, check=False).returncode != 0, reason="no namespaces here")
+
+
+def named(*names, **fields):
+    return [{"metadata": {"name": name, "uid": name}, **fields} for name in names]
+
+
+class Namespace(StandIn):
+    """Has the StatefulSet `etcd` of three, whose pods are not ready. Every pod that the hook starts fails."""
+
+    def __init__(self, folder):
+        super().__init__(self.answer)
+        for words in (["ca"], ["member", "api"]):
+            assert tool("etcdutl", "cert", *words, f"--dir={folder}").returncode == 0
+        self.account = folder / "api"
+        for name in ("namespace", "token"):
+            (self.account / name).write_text("default")
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.account / "server.crt", self.account / "server.key")
+        self.listener.socket = context.wrap_socket(self.listener.socket, server_side=True)
+        self.scales, self.workers, self.disturb = [3], [], lambda request: None
+        self.claims = named("data-etcd-0", "data-etcd-1", "data-etcd-2")
+
+    def answer(self, request):
+        if response := self.disturb(request):
+            return response
+        found = self.find(request, *request.target.split("?")[0].split("/namespaces/default/")[1].split("/"))
+        return Response(404 if found is None else 200, json.dumps(found or {}).encode())
+
+    def find(self, request, kind, name=None, part=None):
+        if kind == "statefulsets":
+            if part == "scale":
+                self.scales.append(json.loads(request.body)["spec"]["replicas"])
+            return {"spec": {"replicas": self.scales[-1]}} if name == "etcd" else None
+        if kind == "podtemplates":
+            return {"template": {}}
+        if request.method in ("POST", "DELETE"):
+            self.workers = named("etcd-volume", status={"phase": "Failed"}) if request.method == "POST" else []
+            return {}
+        pods = named(*(f"etcd-{number}" for number in range(self.scales[-1]))) + self.workers
+        items = {"pods": pods, "persistentvolumeclaims": self.claims}.get(kind, [])
+        if name:
+            return next((item for item in items if item["metadata"]["name"] == name), None)
+        start = int(request.query.get("continue", "0").removesuffix("+&="))
+        end = start + int(request.query.get("limit", len(items)))
+        return {"metadata": {"continue": f"{end}+&=" if end < len(items) else ""}, "items": items[start:end]}
+
+    def prepare(self, *flags):
+        place = "/var/run/secrets/kubernetes.io"
+        script = f'mount -t tmpfs none /var/run && mkdir -p {place} && ln -s "$0" {place}/serviceaccount && exec "$@"'
+        command = [os.environ["CTL_UNDER_TEST"], "kubernetes", "prepare", "etcd", "--domain=peers.invalid", "--members=3", *flags]
+        variables = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(self.listener.server_port)}
+        return subprocess.run(
+            ["unshare", "-m", "sh", "-c", script, self.account, *command], env={"PATH": os.environ["PATH"], **variables},
+            capture_output=True, text=True, timeout=100)
+
+
+@pytest.fixture
+def api(tmp_path):
+    with Namespace(tmp_path) as namespace:
+        yield namespace
+
+
+@pytest.mark.parametrize("status", [401, 403, 429, 503])
+def test_the_old_pods_start_again_after_a_failed_restore_and_a_refusal(api, status):
+    refusals = [Response(status)]
+    api.disturb = lambda request: refusals.pop() if refusals and b'"replicas":3' in request.body else None
+    done = api.prepare("--restore=1", "--claim-template={}")
+    assert done.returncode == 1 and "no data were changed" in done.stderr, done.stdout + done.stderr
+    assert api.scales == [3, 0, 3] and not refusals
+
+
+def test_a_throttled_list_waits_and_goes_on_at_its_page(api):
+    # The claim of a fourth member is on the last page. The hook starts its pod, because the quorum may need it.
+    api.claims += named(*(f"home-{number}" for number in range(1200)), "data-etcd-3")
+    pages = []
+
+    def throttle(request):
+        if request.name == "persistentvolumeclaims":
+            pages.append((request.query.get("continue"), time.monotonic()))
+            return Response(429, headers={"Retry-After": "2"}) if len(pages) == 2 else None
+
+    api.disturb = throttle
+    done = api.prepare("--step-timeout=1s")
+    assert done.returncode == 1 and "hooks.stepTimeout" in done.stderr, done.stdout + done.stderr
+    assert [page for page, _ in pages[:4]] == [None, "500+&=", "500+&=", "1000+&="]
+    assert pages[2][1] - pages[1][1] >= 2
+    assert api.scales == [3, 4]
