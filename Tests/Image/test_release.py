@@ -141,7 +141,7 @@ def test_a_pushed_image_keeps_signatures_and_attestations(signed, tmp_path):
 
 def test_the_package_is_newer_than_one_with_etcds_number(release):
     version = output("dpkg-deb", "-f", release / f"swift-etcd_{recipe.VERSION}-1_{recipe.ARCHITECTURE}.deb", "Version").strip()
-    assert version == f"1:{recipe.PROJECT_VERSION}-1"
+    assert version == f"1:{recipe.PROJECT_VERSION.replace('-', '~')}-1"
     output("dpkg", "--compare-versions", version, "gt", "3.7.1-1")
 
 
@@ -188,7 +188,7 @@ def test_archive_and_upgraded_package_work_on_a_clean_debian(release, tmp_path):
         apt-get install -y ./old.deb ./sysusers.deb && echo ETCD_NAME=kept >>/etc/default/etcd && apt-get install -y ./new.deb &&
         id etcd && tail -1 /etc/default/etcd && dpkg-query -W swift-etcd && etcdctl version"""
     text = inside(tmp_path, script)
-    assert f"ETCD_NAME=kept\nswift-etcd\t1:{recipe.PROJECT_VERSION}-1\netcdctl version: " in text
+    assert f"ETCD_NAME=kept\nswift-etcd\t1:{recipe.PROJECT_VERSION.replace('-', '~')}-1\netcdctl version: " in text
     assert serves(tmp_path, "/usr/bin")
 
 
