@@ -25,21 +25,28 @@ package struct Gate: Sendable, Equatable {
     package let needsRoot: Bool
     /// Whether it also needs a backup from which its own history can be restored.
     package let needsBackup: Bool
+    /// Whether the member that was restored enables authentication although its data were served without, and all wait for that.
+    package let needsAuthentication: Bool
 
-    package init(_ cause: Cause, voters: Int, needsRoot: Bool = false, needsBackup: Bool = false) {
+    package init(_ cause: Cause, voters: Int, needsRoot: Bool = false, needsBackup: Bool = false, needsAuthentication: Bool = false) {
         (self.cause, self.voters, self.needsRoot, self.needsBackup) = (cause, voters, needsRoot, needsBackup)
+        self.needsAuthentication = needsAuthentication
     }
 
     package init(foundingWith listedVoters: Int, needsRoot: Bool) {
         self.init(.founded, voters: min(Self.healingVoters, listedVoters), needsRoot: needsRoot)
     }
 
-    package init(restoredWith listedVoters: Int, needsBackup: Bool = false) {
-        self.init(.restored, voters: listedVoters / 2 + 1, needsBackup: needsBackup)
+    package init(restoredWith listedVoters: Int, needsBackup: Bool = false, needsAuthentication: Bool = false) {
+        self.init(.restored, voters: listedVoters / 2 + 1, needsBackup: needsBackup, needsAuthentication: needsAuthentication)
     }
 
     /// The gate of a member that joins the cluster which has this one.
-    package var ofJoiningMember: Gate { Gate(.joined, voters: voters, needsRoot: needsRoot, needsBackup: needsBackup) }
+    package var ofJoiningMember: Gate { with(.joined, voters: voters) }
+
+    private func with(_ cause: Cause, voters: Int) -> Gate {
+        Gate(cause, voters: voters, needsRoot: needsRoot, needsBackup: needsBackup, needsAuthentication: needsAuthentication)
+    }
 
     /// False if the cluster has opened, and only this member is not ready.
     package var holdsCluster: Bool { voters > 0 }
@@ -48,20 +55,22 @@ package struct Gate: Sendable, Equatable {
     /// - Parameter listedVoters: nil without a list.
     package func following(listedVoters: Int?, isOnlyVoter: Bool) -> Gate {
         guard let listedVoters, cause != .joined || isOnlyVoter else { return self }
-        if cause == .restored { return Gate(restoredWith: listedVoters, needsBackup: needsBackup) }
-        return Gate(cause, voters: min(voters, listedVoters), needsRoot: needsRoot, needsBackup: needsBackup)
+        return with(cause, voters: cause == .restored ? Gate(restoredWith: listedVoters).voters : min(voters, listedVoters))
     }
 
     package var json: JSONValue {
-        .object([
+        let json: JSONValue = .object([
             "cause": .string(cause.rawValue), "voters": .unsigned(UInt64(voters)), "root": .bool(needsRoot), "backup": .bool(needsBackup),
         ])
+        return needsAuthentication ? .object((json.members ?? []) + [.init(key: "authentication", value: .bool(true))]) : json
     }
 
     package init?(json: JSONValue?) {
         guard let cause = json?["cause"]?.string.flatMap(Cause.init), let voters = json?["voters"]?.unsigned,
             let needsRoot = json?["root"]?.bool
         else { return nil }
-        self.init(cause, voters: Int(clamping: voters), needsRoot: needsRoot, needsBackup: json?["backup"]?.bool == true)
+        self.init(
+            cause, voters: Int(clamping: voters), needsRoot: needsRoot, needsBackup: json?["backup"]?.bool == true,
+            needsAuthentication: json?["authentication"]?.bool == true)
     }
 }

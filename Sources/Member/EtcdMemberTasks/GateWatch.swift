@@ -70,7 +70,10 @@ final class GateWatch {
         if gate.needsBackup, !host.isBackedUp {
             return wait("the restored cluster serves clients when a member's --backup-to has its first full snapshot", host)
         }
-        if gate.needsRoot, member.lacksRoot { return createRoot(host) }
+        if givesRoot(member) { return createRoot(host) }
+        if gate.needsAuthentication, !member.isAuthEnabled {
+            return wait("the cluster serves clients when its restored member has enabled authentication", host)
+        }
         busyUntil = host.now + Self.patience
         // After a crash, the member would otherwise serve a state from before authentication was enabled.
         host.request(.readDatabase) { [self] _ in open() }
@@ -91,6 +94,12 @@ final class GateWatch {
             + "--initial-cluster that lists only itself"
     }
 
+    /// After a restore, a member that joins leaves it to the restored one: it could not tell whether clients have disabled it since.
+    private func givesRoot(_ member: MemberState) -> Bool {
+        guard let gate else { return false }
+        return gate.needsAuthentication ? gate.cause != .joined && !member.isAuthEnabled : gate.needsRoot && member.lacksRoot
+    }
+
     private func createRoot(_ host: any TaskHost) {
         let reason: String = "the new cluster serves clients when authentication is enabled"
         passwordHash = passwordHash ?? flags.rootPassword?()
@@ -103,8 +112,9 @@ final class GateWatch {
             // A member that lags may not know yet that the cluster has opened, and that its clients have chosen otherwise.
             host.catchUp { [self] error in
                 guard error == nil, let host = self.host else { return }
-                guard gate?.needsRoot == true, host.state.lacksRoot else { return busyUntil = nil }
-                host.request(.propose(host.state.requestForRoot(hash: hash))) { [self] response in
+                guard givesRoot(host.state) else { return busyUntil = nil }
+                host.request(.propose(host.state.requestForRoot(hash: hash, replacesPassword: gate?.needsAuthentication == true))) {
+                    [self] response in
                     busyUntil = nil
                     if case .applied(.success) = response { tick() }
                 }

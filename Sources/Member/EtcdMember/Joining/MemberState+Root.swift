@@ -14,14 +14,20 @@ extension MemberState {
     /// False if authentication is on, and if clients have been served, whose choice then counts.
     package var lacksRoot: Bool { !isAuthEnabled && authRevision <= Self.rootRevision && latestRevision <= 1 }
 
-    /// The next request while `lacksRoot` holds. Several voters may propose it, because a second one changes nothing.
-    package func requestForRoot(hash: Bytes) -> InternalRaftRequest.Body {
+    /// The next request until authentication is enabled. Several voters may propose it, because a second one changes nothing.
+    /// - Parameter replacesPassword: for restored data, whose root may have a password that nobody needed. Only one member may do that,
+    ///   because each has another hash of the password.
+    package func requestForRoot(hash: Bytes, replacesPassword: Bool) -> InternalRaftRequest.Body {
         let auth: AuthStore = replica.apply.state.auth
         var fields: WireWriter = WireWriter()
         fields.field(1, AuthStore.rootName)
         guard let user = auth.user(AuthStore.root) else {
             fields.field(4, Base64.encode(hash))
             return .encoded(.authUserAdd, fields.bytes)
+        }
+        if replacesPassword, user.hasNoPassword != true, user.password != hash {
+            fields.field(3, Base64.encode(hash))
+            return .encoded(.authUserChangePassword, fields.bytes)
         }
         if auth.role(AuthStore.root) == nil { return .encoded(.authRoleAdd, fields.bytes) }
         if auth.isRoot(user) { return .encoded(.authEnable, Bytes()) }

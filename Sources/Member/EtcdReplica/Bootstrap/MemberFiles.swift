@@ -47,7 +47,7 @@ package struct MemberFiles: Sendable {
         }
         // The operator wants a cluster of one, but not one without a password.
         if settings.forcesNewCluster, let gate = Gate(json: gateNote.contents) {
-            try write(gate: Gate(.founded, voters: 1, needsRoot: gate.needsRoot))
+            try write(gate: Gate(.founded, voters: 1, needsRoot: gate.needsRoot, needsAuthentication: gate.needsAuthentication))
         }
         if settings.forcesNewCluster ? found != .superseded && found != .removed : found == .saidToBeRemoved(nil) { try removeNote() }
         var situation: StartSituation = settings.situation(hasLog: try hasLog)
