@@ -71,7 +71,7 @@ extension FlagTable {
             "access-log",
             .string(\.accessLog.path),
             .logging,
-            "File with a line for each call: who, when, which keys, but no values. Go's etcd has no --access-log… flags."
+            "Audit log with a line for each call: who, when, which keys, but no values. Go's etcd has no --access-log… flags."
         ),
         .init(
             "access-log-verbs",

@@ -161,8 +161,8 @@ extension FlagTable {
             "backup-to",
             .string(\.backup.directory),
             .backup,
-            "Directory, or s3://BUCKET/PREFIX, for continuous backups: full snapshots, and every change in between. "
-                + "Go's etcd has no --backup-… flags."
+            "Directory, or s3://BUCKET/PREFIX, for continuous backups: full snapshots, and every change in between, "
+                + "for point-in-time recovery. Go's etcd has no --backup-… flags."
         ),
         .init("backup-every", .duration(\.backup.interval), .backup, "Time between two full snapshots."),
         .init(
@@ -175,7 +175,8 @@ extension FlagTable {
             "backup-command",
             .string(\.backup.commandText),
             .backup,
-            "Program to run for each finished file, without a shell. %p is the file's path, %f its name, %% a percent sign."
+            "Program to run for each finished file, without a shell. %p is the file's path, %f its name, %% a percent sign. "
+                + "A run that fails is retried with an exponential backoff."
         ),
         .init(
             "backup-key-file",

@@ -140,7 +140,7 @@ extension FlagTable {
             "force-new-cluster",
             .bool(\.cluster.forceNewCluster),
             .unsafe,
-            "Start a new cluster with this member's data and no other members."
+            "Start a new cluster with this member's data and no other members. If those still run, that is a split brain."
         ),
         .init(
             "unsafe-no-fsync",

@@ -133,7 +133,7 @@ enum FlagTable {
             "client-limits",
             .string(\.requests.clientLimitsFile),
             .member,
-            "File with limits for single clients, such as requests per second. Read anew when it changes. Not in Go's etcd."
+            "File with rate limits for single clients, such as requests per second. Read anew when it changes. Not in Go's etcd."
         ),
         .init(
             "max-concurrent-streams",
@@ -213,8 +213,8 @@ enum FlagTable {
             "initial-cluster-state",
             .choice(\.cluster.initialClusterStateText, ["new", "existing", "auto", "join"]),
             .clustering,
-            "'new' to bootstrap a cluster, 'existing' to join one; neither has an effect once the member has data. 'auto' founds, "
-                + "joins or heals by itself, and 'join' does so but never founds; Go's etcd has neither."
+            "'new' to bootstrap a cluster, 'existing' to join one; neither has an effect once the member has data. 'auto' bootstraps, "
+                + "joins or heals by itself, and 'join' does so but never bootstraps; Go's etcd has neither."
         ),
         .init(
             "allow-unverified-join",

@@ -12,7 +12,7 @@ enum UpgradeCheckCommand {
     static let command = Command(
         "upgrade",
         "--to VERSION",
-        "Checks whether the cluster is ready for an upgrade",
+        "Checks whether the cluster is ready for a rolling upgrade",
         long: """
             Queries every member, and changes nothing. Prints a line for each check, and how to repair each problem. The exit
             code is 1 if a check fails. The members hash all their keys. If this takes too long, raise --command-timeout.

@@ -15,7 +15,7 @@ enum BackupRestore {
             "The directory or s3:// URL of a member's --backup-to, or a snapshot file. Unlike <filename>, it raises the revision"),
         Flag(
             "at", nil, .string, "",
-            "With --from: restore the state at this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: everything in the backup)"),
+            "With --from: point-in-time recovery to this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: the newest state)"),
         Flag("revision", nil, .int, "0", "With --from: restore the state at this revision"),
         Flag("history", nil, .string, "", "With --from: the history to restore, as 'backup list' names it"),
         Flag("dry-run", nil, .bool, "", "With --from: check the files and say what would be restored, but write nothing"),

@@ -25,7 +25,7 @@ enum CheckCommand {
     private static let dataDirectory = Command(
         "data-dir",
         "<data dir>",
-        "Checks whether a member can start on a data directory, and whether its data are sound",
+        "Scrubs a data directory: checks whether a member can start on it, and whether its data are sound",
         flags: [
             Flag("wal-dir", nil, .string, "", "the log's directory (default: member/wal in the data directory)"),
             CertificateEnd.flag,
