@@ -129,10 +129,11 @@ let modules: [Target] = [
     // A separate module, because the member and both proxies share it.
     module("EtcdListener", in: "Network", ["CEtcdSystem", "EtcdThreads", nioCore, nioPosix]),
     module("EtcdHTTP2", in: "Network", ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdBase", nioCore, "EtcdAdmission", deque]),
+    module("EtcdHTTPClient", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", nioCore, nioPosix, nioHTTP1, nioTLS]),
     module(
         "EtcdPeerTransport", in: "Network",
         [
-            "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdRaft", "EtcdHostLookup", nioCore, nioPosix,
+            "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdRaft", "EtcdHTTPClient", nioCore, nioPosix,
             nioHTTP1, nioTLS, "EtcdAdmission",
         ]),
     module("EtcdCertificates", in: "Network", ["EtcdBase", "EtcdGoCompatibility", nioCore, nioSSL, swiftASN1, crypto, cryptoExtras]),
@@ -170,7 +171,7 @@ let modules: [Target] = [
     module(
         "EtcdS3", in: "Network",
         [
-            "EtcdBase", "EtcdGoCompatibility", "EtcdThreads", "EtcdFileIO", "EtcdBackup", "EtcdPeerTransport", "EtcdCertificates",
+            "EtcdBase", "EtcdGoCompatibility", "EtcdThreads", "EtcdFileIO", "EtcdBackup", "EtcdHTTPClient", "EtcdCertificates",
             "EtcdServerConfiguration", nioCore, nioPosix, nioHTTP1, nioSSL, crypto,
         ]),
     module(
@@ -200,7 +201,7 @@ let modules: [Target] = [
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
             "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition", "EtcdMemberTasks", "EtcdS3",
-            "EtcdBackupWriter",
+            "EtcdBackupWriter", "EtcdHTTPClient",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
@@ -210,15 +211,21 @@ let modules: [Target] = [
             "EtcdBase", "EtcdMetrics", "EtcdGoCompatibility", "EtcdMessages", "EtcdHostLookup", "EtcdServiceLookup", "EtcdHTTP2",
             "EtcdTransportSecurity", "EtcdClient", "EtcdProfiling", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdListener", "EtcdTCPGateway", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioTLS, "EtcdAdmission",
-            "EtcdPeerTransport",
+            "EtcdHTTPClient",
+        ]),
+    module(
+        "EtcdKubernetes", in: "Tools",
+        [
+            "EtcdBase", "EtcdThreads", "EtcdMessages", "EtcdFileIO", "EtcdCondition", "EtcdReplica", "EtcdHTTPClient", "EtcdCertificates",
+            "EtcdClient", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioSSL,
         ]),
     module(
         "Etcdctl", in: "Tools",
         [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
-            "EtcdPeerTransport", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdReplica",
-            "EtcdMembership", "EtcdCondition", "EtcdWireFormat", "EtcdS3",
+            "EtcdHTTPClient", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdReplica",
+            "EtcdMembership", "EtcdCondition", "EtcdWireFormat", "EtcdS3", "EtcdKubernetes",
         ]),
     module(
         "Etcdutl", in: "Tools",
@@ -306,7 +313,7 @@ let modules: [Target] = [
         "EtcdPeerTransportTests", in: "Network",
         [
             "EtcdBase", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMembership", "EtcdPeerTransport", nioCore, nioPosix, nioHTTP1,
-            .product(name: "NIOEmbedded", package: "swift-nio"),
+            .product(name: "NIOEmbedded", package: "swift-nio"), "EtcdHTTPClient",
         ]),
     tests(
         "EtcdTransportSecurityTests", in: "Network",
@@ -338,7 +345,7 @@ let modules: [Target] = [
     tests(
         "EtcdServerConfigurationTests", in: "Server",
         ["EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdServerConfiguration", "EtcdAdmission"]),
-    tests("EtcdS3Tests", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdBackup", "EtcdPeerTransport", "EtcdS3", nioHTTP1]),
+    tests("EtcdS3Tests", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdBackup", "EtcdHTTPClient", "EtcdS3", nioHTTP1]),
     tests(
         "EtcdServerTests", in: "Server",
         [
@@ -347,7 +354,7 @@ let modules: [Target] = [
             "EtcdClientListener", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdServer", "EtcdSimulatedDisk", "EtcdMembership", "EtcdWireFormat", nioCore, nioPosix,
             .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage",
-            "EtcdAccessLog", "EtcdCondition", "EtcdBackupWriter",
+            "EtcdAccessLog", "EtcdCondition", "EtcdBackupWriter", "EtcdHTTPClient",
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",
@@ -359,6 +366,9 @@ let modules: [Target] = [
             "EtcdBase", "EtcdMessages", "EtcdHTTP2", "EtcdClient", "EtcdServerLog", "EtcdCommandLineKit", "EtcdGRPCProxy", protobuf,
             "EtcdListener", nioCore, nioPosix,
         ]),
+    tests(
+        "EtcdKubernetesTests", in: "Tools",
+        ["EtcdBase", "EtcdMessages", "EtcdFileIO", "EtcdCondition", "EtcdReplica", "EtcdSimulatedDisk", "EtcdKubernetes", protobuf]),
     tests(
         "EtcdctlTests", in: "Tools",
         [

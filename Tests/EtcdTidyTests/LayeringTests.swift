@@ -61,13 +61,13 @@ struct LayeringTests {
         """,
         "FoundationEssentials": """
         EtcdClient EtcdCredentials EtcdGRPCProxy EtcdMessages EtcdProgram EtcdServer EtcdServerLog EtcdCertificates
-        EtcdTransportSecurity Etcdctl EtcdThreads EtcdBackupThread
+        EtcdTransportSecurity Etcdctl EtcdThreads EtcdBackupThread EtcdKubernetes
         """,
         "Glibc": """
         EtcdBase EtcdCommandLineKit EtcdCredentials EtcdFileIO EtcdGRPCClient EtcdGRPCProxy
         EtcdGoCompatibility EtcdHostLookup EtcdPeerTransport EtcdProfiling EtcdProgram EtcdProgramsMain EtcdServer
         EtcdServerConfiguration EtcdServerLog EtcdTCPGateway EtcdThreads EtcdTransportSecurity Etcdctl EtcdctlMain
-        Etcdutl EtcdutlMain EtcdListener EtcdCertificates
+        Etcdutl EtcdutlMain EtcdListener EtcdCertificates EtcdHTTPClient
         """,
         "Synchronization": """
         EtcdCertificates EtcdBBolt EtcdClient EtcdFileIO EtcdGRPCClient EtcdGRPCProxy EtcdHTTP2 EtcdHostLookup EtcdMVCC

@@ -1,6 +1,7 @@
 // Requests from other members to the Raft endpoints. The checks have the same order and the same texts as in etcd.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaft
 import EtcdRaftMessages
 import NIOHTTP1

@@ -9,6 +9,7 @@
 // those of etcd's peer protocol ("rafthttp").
 
 package import EtcdBase
+package import EtcdHTTPClient
 package import EtcdRaftMessages
 package import NIOCore
 import NIOHTTP1

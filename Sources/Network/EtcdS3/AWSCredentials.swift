@@ -4,7 +4,7 @@
 import EtcdBackup
 import EtcdBase
 import EtcdGoCompatibility
-import EtcdPeerTransport
+import EtcdHTTPClient
 import NIOHTTP1
 
 struct AWSCredentials: Sendable, Equatable {

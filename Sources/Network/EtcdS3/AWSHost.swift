@@ -5,7 +5,7 @@ import EtcdBase
 import EtcdCertificates
 import EtcdFileIO
 import EtcdGoCompatibility
-import EtcdPeerTransport
+import EtcdHTTPClient
 import EtcdThreads
 import NIOCore
 import NIOHTTP1
@@ -82,16 +82,12 @@ struct SystemHost: AWSHost {
     func send(_ requests: [HTTPRequest], authorities: String?) throws(BucketError) -> [Result<PeerResponse, PeerRequestError>] {
         let tls: ClientTLSContext? = try requests.contains(where: \.server.isSecure) ? TrustedServers.context(authorities) : nil
         let responses: [EventLoopFuture<PeerResponse>] = requests.map { request in
-            Self.loop.flatSubmit {
-                let security: PeerTLS = PeerTLS(client: { name in try tls.map { [try $0.handler(host: name)] } ?? [] }, server: { _ in })
-                let client: PeerHTTPClient = PeerHTTPClient(eventLoop: Self.loop, dialOptions: DialOptions(tls: security))
-                var headers: HTTPHeaders = request.headers
-                headers.add(contentsOf: [("Connection", "close"), ("User-Agent", "swift-etcd")])
-                let response: EventLoopFuture<PeerResponse> = client.request(
-                    request.method, request.server, path: request.path + (request.query.isEmpty ? "" : "?" + request.query),
-                    headers: headers, body: request.body, timeout: TimeAmount(request.timeout))
-                response.assumeIsolated().whenComplete { _ in client.stop() }
-                return response
+            let path: String = request.path + (request.query.isEmpty ? "" : "?" + request.query)
+            var single: SingleRequest = SingleRequest(request.method, request.server, path: path)
+            (single.headers, single.body) = (request.headers, request.body)
+            single.headers.add(name: "User-Agent", value: "swift-etcd")
+            return single.send(on: Self.loop, timeout: TimeAmount(request.timeout)) { name in
+                try tls.map { [try $0.handler(host: name)] } ?? []
             }
         }
         return responses.map { response in

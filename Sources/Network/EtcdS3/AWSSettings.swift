@@ -2,7 +2,7 @@
 
 import EtcdBackup
 import EtcdBase
-import EtcdPeerTransport
+import EtcdHTTPClient
 import EtcdServerConfiguration
 
 struct AWSSettings: Sendable {

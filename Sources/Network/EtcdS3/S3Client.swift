@@ -4,7 +4,7 @@ import Crypto
 import EtcdBackup
 import EtcdBase
 import EtcdGoCompatibility
-import EtcdPeerTransport
+import EtcdHTTPClient
 import NIOHTTP1
 import Synchronization
 

@@ -3,7 +3,7 @@
 package import EtcdBackup
 package import EtcdBase
 import EtcdGoCompatibility
-import EtcdPeerTransport
+import EtcdHTTPClient
 import NIOHTTP1
 import Synchronization
 

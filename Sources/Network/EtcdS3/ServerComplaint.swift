@@ -2,7 +2,7 @@
 
 import EtcdBase
 import EtcdGoCompatibility
-import EtcdPeerTransport
+import EtcdHTTPClient
 import NIOHTTP1
 
 struct ServerComplaint: Sendable {

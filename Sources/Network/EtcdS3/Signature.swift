@@ -3,7 +3,7 @@
 import Crypto
 import EtcdBase
 import EtcdGoCompatibility
-import EtcdPeerTransport
+import EtcdHTTPClient
 import NIOHTTP1
 
 enum Signature {

@@ -2,6 +2,7 @@
 
 import EtcdFileIO
 import EtcdHTTP2
+import EtcdHTTPClient
 import EtcdPeerTransport
 import EtcdServerConfiguration
 import EtcdServerLog

@@ -10,6 +10,7 @@ import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdHTTP2
+import EtcdHTTPClient
 import EtcdListener
 import EtcdMember
 import EtcdMemberTasks

@@ -6,6 +6,7 @@ import EtcdBase
 import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdHTTPClient
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership

@@ -21,6 +21,9 @@ package struct CommandExit: Error, Sendable {
 
     /// The cause as the end of a line; empty if there is none.
     package var causeSuffix: String { cause.map { ": " + $0 } ?? "" }
+
+    /// The same exit, with the message as a part of a longer one.
+    package func wrapped(_ text: (String) -> String) -> CommandExit { CommandExit(code, text(message ?? ""), cause: cause) }
 }
 
 /// A parsed command line: the command with its arguments and flags.

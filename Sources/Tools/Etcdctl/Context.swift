@@ -6,28 +6,12 @@ import EtcdCommandLineKit
 import EtcdMessages
 import FoundationEssentials
 
-/// Exit codes of etcdctl.
-enum ExitCode {
-    static let error: Int32 = 1
-    static let badConnection: Int32 = 2
-    static let invalidInput: Int32 = 3
-    static let badFeature: Int32 = 4
-    static let interrupted: Int32 = 5
-    static let io: Int32 = 6
-    static let badArguments: Int32 = 128
-}
-
-func badArguments(_ message: String) -> CommandExit { CommandExit(ExitCode.badArguments, message) }
-
 /// Converts an error of the client to an exit. Go's text for a timeout does not say what has used up the time, so the cause follows.
 func failed(_ error: ClientError, _ code: Int32 = ExitCode.error) -> CommandExit {
     CommandExit(code, text(of: error), cause: error.code == .deadlineExceeded && error.stage == .local ? error.cause : nil)
 }
 
 extension CommandExit {
-    /// The same exit, with the message as a part of a longer one.
-    func wrapped(_ text: (String) -> String) -> CommandExit { CommandExit(code, text(message ?? ""), cause: cause) }
-
     /// The message in parentheses and the cause, as the end of a line about one endpoint.
     var parenthesized: String { "(\(message ?? ""))\(causeSuffix)" }
 }

@@ -2,6 +2,7 @@
 
 package import EtcdCommandLineKit
 import EtcdGoCompatibility
+import EtcdKubernetes
 import FoundationEssentials
 
 package enum Etcdctl {
@@ -39,7 +40,7 @@ package enum Etcdctl {
             ]
             + ConcurrencyCommands.all + AuthCommands.all
             + [MirrorCommand.command, CheckCommand.command, TopCommand.command, UndoCommand.command, versionCommand, completion, options]
-        root.commands.append(KubernetesCommand.command)
+        root.commands.append(KubernetesCommand.command { try Settings.configuration($0, logger: nil) })
         root.commands.sort { $0.name < $1.name }
         root.additions = ["history", "kubernetes", "top", "undo"]
         root.addHelp(

@@ -6,7 +6,7 @@ import EtcdClient
 import EtcdCommandLineKit
 import EtcdCondition
 import EtcdGoCompatibility
-import EtcdPeerTransport
+import EtcdHTTPClient
 import FoundationEssentials
 import NIOCore
 import NIOHTTP1
@@ -77,12 +77,12 @@ package struct MetricsPage: Sendable {
             let tls = scheme == "https" ? try (security ?? TransportSecurity()).context(protocols: []) : nil
             if tls == nil { certificateEnd.succeed(nil) }
             let sent = Date().timeIntervalSince1970
-            let response = try await PeerHTTPClient.get(
-                "/metrics", host: host, port: url.port ?? 2379, isSecure: tls != nil, on: loop, timeout: TimeAmount(timeout)
-            ) { name in
+            let request: SingleRequest = try SingleRequest(
+                "GET", host: host, port: url.port ?? 2379, isSecure: tls != nil, path: "/metrics")
+            let response = try await request.send(on: loop, timeout: TimeAmount(timeout)) { name in
                 guard let tls else { return [] }
                 return [try tls.handler(host: name), CertificateReader(certificateEnd)]
-            }
+            }.get()
             let date = "Date: " + (response.headers.first(name: "Date") ?? "")
             let clock = ClockReading(response: date, sent: sent, received: Date().timeIntervalSince1970)
             return MetricsPage(text: response.body.description, clock: clock, certificateEnd: try await certificateEnd.futureResult.get())

@@ -5,21 +5,10 @@ import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
 
-/// Exit codes, with the same values as in etcdctl.
-enum ExitCode {
-    static let error: Int32 = 1
-    /// The exit code of a Go program that panics, as etcdutl does if it cannot open a database.
-    static let panic: Int32 = 2
-    static let badFeature: Int32 = 4
-    static let badArguments: Int32 = 128
-}
-
 /// The disk that all commands work on.
 let disk = POSIXFileSystem()
 
 func failure(_ message: String) -> CommandExit { CommandExit(ExitCode.error, message) }
-
-func badArguments(_ message: String) -> CommandExit { CommandExit(ExitCode.badArguments, message) }
 
 /// Runs `body` and converts its errors to `CommandExit` with etcd's messages.
 func exitOnError<R>(_ body: () throws -> R) throws(CommandExit) -> R {

@@ -11,7 +11,7 @@ from cluster import QUICK_ELECTIONS, Cluster
 from harness import wait_for
 from network import Relay, RelayedMember
 from support.members import RIGHT, call, value
-from support.operating import refusal
+from support.operating import refusal, save, tool
 from test_auto import SHORT_LISTENING, listed, lose_disk, start, waits
 
 
@@ -60,6 +60,34 @@ def test_a_new_cluster_is_never_open_and_the_flag_does_nothing_afterwards(tmp_pa
         lose_disk(third)
         third.start()
         assert call(third, "kv/range", key=harness.b64("k"))
+
+
+@pytest.mark.parametrize("users", [[], ["root:forgotten"]], ids=["no-root", "old-root"])
+def test_data_without_authentication_are_never_open_after_the_charts_restore(tmp_path, users):
+    with harness.Member(tmp_path / "old") as old:
+        old.put("k", RIGHT)
+        for user in users:
+            harness.etcdctl(old, "user", "add", user)
+        snapshot = save(old, tmp_path / "old.db")
+    with listed(tmp_path, extra=[*QUICK_ELECTIONS, "--allow-unverified-join", "--bcrypt-cost=4"]) as cluster:
+        first, second, third = cluster.members
+        url = first.peer_url
+        own = [f"--name={first.name}", f"--initial-cluster={first.name}={url}", f"--initial-advertise-peer-urls={url}"]
+        assert tool("etcdutl", "snapshot", "restore", snapshot, f"--data-dir={tmp_path}/new/t", *own).returncode == 0
+        switch = ["kubernetes", "switch-data", first.directory, f"--restored={tmp_path}/new", "--token=t", "--require-auth"]
+        assert tool("etcdctl", *switch).returncode == 0
+        with stranger(*cluster.members) as served:
+            start(first)
+            waits(first, "when it has 2 voters")
+            start(second, third)
+            waits(first, "waiting for a voter with --initial-root-password-file")
+            waits(second, "when its restored member has enabled authentication")
+            first.kill()
+            first.extra.append(password_flag(tmp_path))
+            start(first)
+            wait_for(lambda: all(logs_in(member) for member in cluster.members), 90)
+        assert not served
+        assert RIGHT in harness.etcdctl(third, "--user=root:secret", "get", "k").stdout
 
 
 def test_the_gate_of_the_founder_holds_on_every_member(tmp_path):

@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdGoCompatibility
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 import NIOHTTP1

@@ -2,6 +2,7 @@
 // path of etcd's binary. Without it these tests are skipped.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdMembership
 import EtcdRaftMessages
 import Foundation

@@ -1,6 +1,7 @@
 // Runs transports, and clients that send raw bytes, on loopback and on one event loop. The delegates record all events.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 import NIOHTTP1

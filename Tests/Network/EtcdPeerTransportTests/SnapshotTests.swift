@@ -1,6 +1,7 @@
 // Sends snapshots over loopback: complete, broken and refused ones, and one to a receiver with a slow disk.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 import NIOPosix

@@ -1,6 +1,7 @@
 // Tests how much a stream writes at a time, with a connection whose buffer the test controls.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 import NIOEmbedded

@@ -3,7 +3,7 @@
 import EtcdBackup
 import EtcdBase
 import EtcdGoCompatibility
-import EtcdPeerTransport
+import EtcdHTTPClient
 import NIOHTTP1
 import Synchronization
 import Testing

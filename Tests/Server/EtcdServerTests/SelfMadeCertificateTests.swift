@@ -1,3 +1,4 @@
+import EtcdHTTPClient
 import EtcdPeerTransport
 import EtcdServerConfiguration
 import EtcdTransportSecurity

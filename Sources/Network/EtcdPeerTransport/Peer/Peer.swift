@@ -4,6 +4,7 @@
 // has no streams: each message to it is sent in a POST request.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 import NIOHTTP1

@@ -2,6 +2,7 @@
 // remotes.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 

@@ -1,6 +1,7 @@
 // Probes a peer at regular intervals to measure the round-trip time and the difference of the clocks, and logs problems.
 
 import EtcdBase
+import EtcdHTTPClient
 import NIOCore
 import NIOHTTP1
 

@@ -6,6 +6,7 @@
 // the sender checks whether it still responds, and whether the data reaches it.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import EtcdWireFormat
 import NIOCore

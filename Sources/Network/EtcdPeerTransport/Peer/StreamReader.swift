@@ -2,6 +2,7 @@
 // stream has ended.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 import NIOHTTP1

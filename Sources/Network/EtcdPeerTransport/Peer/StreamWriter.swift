@@ -4,6 +4,7 @@
 // small, and otherwise in pieces.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import EtcdWireFormat
 import NIOCore

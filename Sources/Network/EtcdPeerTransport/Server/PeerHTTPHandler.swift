@@ -4,6 +4,7 @@
 // Malformed input can at worst end this connection.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 import NIOHTTP1

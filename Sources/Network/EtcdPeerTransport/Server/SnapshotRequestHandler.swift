@@ -2,6 +2,7 @@
 // the message only after the sink has made the file durable.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 

@@ -4,6 +4,7 @@ import EtcdBackup
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
+import EtcdHTTPClient
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMessages

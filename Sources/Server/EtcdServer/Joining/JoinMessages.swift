@@ -6,6 +6,7 @@
 import EtcdBackup
 import EtcdBase
 import EtcdCondition
+import EtcdHTTPClient
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership

@@ -4,6 +4,7 @@ import EtcdBackupThread
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
+import EtcdHTTPClient
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership

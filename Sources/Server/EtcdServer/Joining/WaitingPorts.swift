@@ -3,6 +3,7 @@
 
 import EtcdBase
 import EtcdClientListener
+import EtcdHTTPClient
 import EtcdListener
 import EtcdMember
 import EtcdMemberTasks

@@ -5,6 +5,7 @@ import EtcdBackup
 import EtcdBackupWriter
 import EtcdBase
 import EtcdFileIO
+import EtcdHTTPClient
 import EtcdMember
 import EtcdMembership
 import EtcdPeerTransport

@@ -1,6 +1,7 @@
 // Sends forwarded requests to the leader, trying its peer URLs one after the other.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdMember
 import EtcdMembership
 import EtcdPeerTransport

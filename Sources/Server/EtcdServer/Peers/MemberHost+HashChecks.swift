@@ -1,6 +1,7 @@
 // The server as the host of `CorruptionMonitor`: requests for other members' hashes, and etcd's log lines.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdMVCC
 import EtcdMember
 import EtcdMemberTasks

@@ -1,6 +1,7 @@
 // Sends a request to several members, and collects their responses until all have responded or failed.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdMembership
 import EtcdPeerTransport
 import NIOCore

@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBase
 import EtcdCondition
+import EtcdHTTPClient
 import EtcdLease
 import EtcdMVCC
 import EtcdMember

@@ -2,6 +2,7 @@
 // page, and at most once in some seconds.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdMembership
 import EtcdPeerTransport
 import EtcdStatusPage

@@ -1,6 +1,7 @@
 // The leader's periodic check of the members' versions: it sets the cluster version, and ends a downgrade that is complete.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdMember
 import EtcdMembership
 import EtcdMessages

@@ -5,6 +5,7 @@
 
 import EtcdBase
 import EtcdGoCompatibility
+import EtcdHTTPClient
 import EtcdPeerTransport
 import EtcdServerConfiguration
 import EtcdServerLog

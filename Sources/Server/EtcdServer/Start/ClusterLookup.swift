@@ -1,6 +1,7 @@
 // Asks running members about the cluster before a member without data starts. Blocks, so it must not be used on an event loop.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdMembership
 import EtcdPeerTransport
 import EtcdReplica

@@ -3,8 +3,8 @@
 import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
+import EtcdHTTPClient
 import EtcdMessages
-import EtcdPeerTransport
 import EtcdServerConfiguration
 import FoundationEssentials
 import SwiftProtobuf
@@ -14,14 +14,15 @@ struct ChartRelease: Sendable {
     let api: KubernetesAPI
     /// The name of the members' StatefulSet. The names of all other objects begin with it.
     let name: String
+    private let settings: KubernetesCommand.ClientSettings
 
     /// A member with a quorum answers at once. One without takes as long as a request may.
     private static let probeTimeout = Duration.seconds(3)
 
-    init(_ call: Invocation) throws(CommandExit) {
+    init(_ call: Invocation, _ settings: @escaping KubernetesCommand.ClientSettings) throws(CommandExit) {
         guard call.arguments.count == 1 else { throw badArguments("the name of the members' StatefulSet is missing") }
         if call.string("domain").isEmpty { throw badArguments("--domain is missing") }
-        self.call = call
+        (self.call, self.settings) = (call, settings)
         name = call.arguments[0]
         api = try KubernetesAPI()
     }
@@ -54,7 +55,9 @@ struct ChartRelease: Sendable {
             let server = HTTPEndpoint(host: address, port: ChartPort.metrics)
             let page = try? await server.send("GET", "/readyz?verbose", timeout: Self.probeTimeout)
             let metrics = asksCommit ? try? await server.send("GET", "/metrics", timeout: Self.probeTimeout) : nil
-            let commit = MetricsPage(text: metrics?.body.description ?? "").value(of: "etcd_server_proposals_committed_total")
+            let beginning: String = "etcd_server_proposals_committed_total "
+            let line: Substring? = metrics?.body.description.split(separator: "\n").first { $0.hasPrefix(beginning) }
+            let commit: Double? = line.flatMap { Double($0.dropFirst(beginning.count)) }
             let answer = page.map { ReadinessAnswer(status: $0.status, text: $0.body.description) }
             return (answer ?? ReadinessAnswer(), commit.flatMap { UInt64(exactly: $0) })
         }
@@ -76,7 +79,7 @@ struct ChartRelease: Sendable {
                 state.note(members: members, leader: try await client.call(.status, .init()).leader, domain: call.string("domain"))
                 break
             } catch {
-                state.membersFailure = "\(place.name): \(Self.text(of: error))"
+                state.membersFailure = "\(place.name): \(CommandExit(error).text)"
             }
         }
         return state
@@ -92,19 +95,14 @@ struct ChartRelease: Sendable {
     /// A client of one pod. It acts as root: by its certificate if it has one, and otherwise by the password.
     /// - Parameter password: for a login with this password, also beside a certificate.
     func client(of pod: String, password: String? = nil) throws -> Client {
-        var configuration = try Settings.configuration(call, logger: nil)
+        var configuration = try settings(call)
         configuration.endpoints = [
             "\(configuration.security == nil ? "http" : "https")://\(pod).\(call.string("domain")):\(ChartPort.client)"
         ]
-        if let password = password ?? (Settings.text("cert", call).isEmpty ? rootPassword : nil) {
+        if let password = password ?? (configuration.security?.certificateFile == nil ? rootPassword : nil) {
             configuration.credentials = .password(user: "root", password: password)
         }
         return try Client(configuration)
-    }
-
-    static func text(of error: any Error) -> String {
-        let exit = failed(error)
-        return (exit.message ?? "") + exit.causeSuffix
     }
 
     /// The first ready member, which is one that stays.
@@ -172,7 +170,7 @@ struct ChartRelease: Sendable {
         try await patience.retrying("Enabling authentication") {
             let pod = try server(in: await probed())
             let client = try client(of: pod)
-            let hasCertificate = !Settings.text("cert", call).isEmpty
+            let hasCertificate: Bool = try settings(call).security?.certificateFile != nil
             do throws(ClientError) {
                 if try await client.authenticationStatus().isEnabled {
                     guard hasCertificate, let trial = try? self.client(of: pod, password: password) else { return }
@@ -219,56 +217,5 @@ struct ChartRelease: Sendable {
             try await client.changePassword(of: "root", to: password)
             Terminal.out("root has the password of the Secret now.\n")
         }
-    }
-}
-
-/// Prints the steps of a hook, and ends it when one of them has taken too long.
-struct Patience {
-    static let pause = Duration.milliseconds(500)
-
-    private let limit: Duration
-    /// The time of each step so far. It is summed up, so that steps which take turns cannot go on for ever.
-    private var spent: [String: Duration] = [:]
-    private var lastLines: (step: String, failure: String?) = ("", nil)
-    private var lastEnd = ContinuousClock.now
-
-    init(_ call: Invocation) { limit = call.duration("step-timeout") }
-
-    /// Tries a step once, and pauses.
-    mutating func attempt(_ step: String, _ body: () async throws -> Void = {}) async throws {
-        if step != lastLines.step {
-            Terminal.out(step + ".\n")
-            lastLines = (step, nil)
-        }
-        var failure: String?
-        do { try await body() } catch { failure = try Self.passing(error) }
-        try await charge(step, failure: failure)
-    }
-
-    /// Tries until `body` succeeds.
-    @discardableResult
-    mutating func retrying<T>(_ step: String, _ body: () async throws -> T) async throws -> T {
-        while true {
-            do { return try await body() } catch { try await charge(step, failure: Self.passing(error)) }
-        }
-    }
-
-    /// Leaves the time since the last step out of the account.
-    mutating func forgive() { lastEnd = .now }
-
-    private static func passing(_ error: any Error) throws -> String {
-        if error is CommandExit { throw error }
-        return ChartRelease.text(of: error)
-    }
-
-    private mutating func charge(_ step: String, failure: String?) async throws {
-        if let failure, failure != lastLines.failure { Terminal.out("\(step): \(failure). Trying again.\n") }
-        lastLines.failure = failure
-        spent[step, default: .zero] += .now - lastEnd
-        lastEnd = .now
-        if spent[step, default: .zero] > limit {
-            throw CommandExit(ExitCode.error, "this step has taken longer than hooks.stepTimeout: \(step)", cause: failure)
-        }
-        try await Task.sleep(for: Self.pause)
     }
 }

@@ -7,8 +7,8 @@ import EtcdBase
 import EtcdGoCompatibility
 import EtcdHostLookup
 import Glibc
-import NIOCore
-import NIOHTTP1
+package import NIOCore
+package import NIOHTTP1
 import NIOPosix
 import NIOTLS
 
@@ -16,7 +16,7 @@ import NIOTLS
 package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConvertible {
     package let description: String
     /// Whether the peer's machine has answered that nothing listens at the address.
-    private(set) var isRefusal: Bool = false
+    package private(set) var isRefusal: Bool = false
 
     package init(_ description: String) {
         self.description = description
@@ -31,7 +31,7 @@ package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConverti
         isRefusal = (cause as? IOError)?.errnoCode == ECONNREFUSED
     }
 
-    init(_ error: any Error) {
+    package init(_ error: any Error) {
         switch error {
         case let error as PeerRequestError: self = error
         case is ChannelError: self.init(Self.text(error))
@@ -48,14 +48,14 @@ package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConverti
         }
     }
 
-    static let eof = PeerRequestError("EOF")
-    static let unexpectedEnd = PeerRequestError("unexpected EOF")
+    package static let eof = PeerRequestError("EOF")
+    package static let unexpectedEnd = PeerRequestError("unexpected EOF")
     package static let timeout = PeerRequestError("i/o timeout")
     package static let handshakeTimeout = PeerRequestError("net/http: TLS handshake timeout")
-    static let stopped = PeerRequestError("stopped")
+    package static let stopped = PeerRequestError("stopped")
 }
 
-protocol StreamingRequestObserver: AnyObject {
+package protocol StreamingRequestObserver: AnyObject {
     /// The connection is open, and its TLS handshake is complete. The observer now writes the request.
     func requestConnected(_ request: StreamingRequest)
     func requestWritable(_ request: StreamingRequest)
@@ -68,19 +68,19 @@ protocol StreamingRequestObserver: AnyObject {
 }
 
 extension StreamingRequestObserver {
-    func requestWritable(_ request: StreamingRequest) {}
-    func requestReadEnded(_ request: StreamingRequest) {}
+    package func requestWritable(_ request: StreamingRequest) {}
+    package func requestReadEnded(_ request: StreamingRequest) {}
 }
 
-final class StreamingRequest: ChannelInboundHandler {
-    typealias InboundIn = HTTPClientResponsePart
-    typealias OutboundOut = HTTPClientRequestPart
+package final class StreamingRequest: ChannelInboundHandler {
+    package typealias InboundIn = HTTPClientResponsePart
+    package typealias OutboundOut = HTTPClientRequestPart
 
     private weak var observer: (any StreamingRequestObserver)?
     private var isOver = false
     private let url: PeerURL
     private let loop: any EventLoop
-    private(set) var channel: (any Channel)?
+    package private(set) var channel: (any Channel)?
     /// Ends a TLS handshake that takes too long; nil when no handshake is under way.
     private var handshakeTimer: Scheduled<Void>?
 
@@ -91,7 +91,7 @@ final class StreamingRequest: ChannelInboundHandler {
     }
 
     /// Connects to the peer. Must be called on the event loop.
-    static func start(
+    package static func start(
         _ url: PeerURL, on loop: any EventLoop, _ dialOptions: DialOptions, observer: any StreamingRequestObserver
     ) -> StreamingRequest {
         let request = StreamingRequest(url, loop, observer)
@@ -157,7 +157,7 @@ final class StreamingRequest: ChannelInboundHandler {
         observer?.requestConnected(self)
     }
 
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+    package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .handshakeCompleted? = event as? TLSUserEvent, handshakeTimer != nil { connected() }
     }
 
@@ -178,7 +178,7 @@ final class StreamingRequest: ChannelInboundHandler {
     }
 
     /// Ends the request without notifying the observer.
-    func cancel() {
+    package func cancel() {
         isOver = true
         observer = nil
         close()
@@ -192,9 +192,9 @@ final class StreamingRequest: ChannelInboundHandler {
 
     // MARK: The request
 
-    var isWritable: Bool { channel?.isWritable ?? false }
+    package var isWritable: Bool { channel?.isWritable ?? false }
 
-    func writeHead(_ method: String, path: String, _ headers: HTTPHeaders) {
+    package func writeHead(_ method: String, path: String, _ headers: HTTPHeaders) {
         var headers = headers
         // A caller may have signed its own.
         if !headers.contains(name: "Host") { headers.add(name: "Host", value: url.authority) }
@@ -202,18 +202,18 @@ final class StreamingRequest: ChannelInboundHandler {
         channel?.write(HTTPClientRequestPart.head(head), promise: nil)
     }
 
-    func writeBody(_ body: ByteBuffer) {
+    package func writeBody(_ body: ByteBuffer) {
         channel?.write(HTTPClientRequestPart.body(.byteBuffer(body)), promise: nil)
     }
 
-    func writeEnd() {
+    package func writeEnd() {
         channel?.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
     }
 
-    func flush() { channel?.flush() }
+    package func flush() { channel?.flush() }
 
     /// Limits how many unsent bytes the system accepts. Otherwise it would continue to send for a long time after the last write.
-    func limitUnsentBytes(_ count: Int) {
+    package func limitUnsentBytes(_ count: Int) {
         // Sockets of other kinds don't have this option.
         try? channel?.syncOptions?.setOption(
             .tcpOption(NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)), value: SocketOptionValue(count))
@@ -221,7 +221,7 @@ final class StreamingRequest: ChannelInboundHandler {
 
     // MARK: The response
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isOver else { return }
         switch unwrapInboundIn(data) {
         case .head(let head): if head.status.code >= 200 { observer?.request(self, receivedHead: head) }
@@ -230,22 +230,22 @@ final class StreamingRequest: ChannelInboundHandler {
         }
     }
 
-    func channelReadComplete(context: ChannelHandlerContext) {
+    package func channelReadComplete(context: ChannelHandlerContext) {
         if !isOver { observer?.requestReadEnded(self) }
     }
 
-    func channelWritabilityChanged(context: ChannelHandlerContext) {
+    package func channelWritabilityChanged(context: ChannelHandlerContext) {
         if !isOver, channel?.isWritable == true { observer?.requestWritable(self) }
     }
 
-    func channelInactive(context: ChannelHandlerContext) { fail(.eof) }
+    package func channelInactive(context: ChannelHandlerContext) { fail(.eof) }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) {
         fail(error as? HTTPParserError == .invalidEOFState ? .unexpectedEnd : PeerRequestError(error))
         context.close(promise: nil)
     }
 
-    func fail(_ error: PeerRequestError) {
+    package func fail(_ error: PeerRequestError) {
         finish { $0.requestFailed(self, error) }
     }
 

@@ -1,4 +1,4 @@
-// Short HTTP requests to other members, each on a connection of its own.
+// Short HTTP requests, each on a connection of its own.
 
 package import EtcdBase
 package import NIOCore
@@ -34,7 +34,7 @@ package final class PeerHTTPClient {
     }
 
     /// Like the other `request`, with a callback instead of a future.
-    func request(
+    package func request(
         _ method: String, _ url: PeerURL, path: String, headers: HTTPHeaders, body: Bytes, timeout: TimeAmount,
         _ done: @escaping (Result<PeerResponse, any Error>) -> Void
     ) {
@@ -118,25 +118,5 @@ package final class PeerHTTPClient {
         }
 
         func requestFailed(_ request: StreamingRequest, _ error: PeerRequestError) { finish(.failure(error)) }
-    }
-}
-
-extension PeerHTTPClient {
-    /// Gets one page of a member, for programs that are no members. May be called on any thread.
-    /// - Parameter tls: makes the handlers of a secure connection to this host.
-    package static func get(
-        _ path: String, host: String, port: Int, isSecure: Bool, on eventLoop: any EventLoop, timeout: TimeAmount,
-        tls: @escaping @Sendable (String) throws -> [any ChannelHandler]
-    ) async throws -> PeerResponse {
-        let name = host.contains(":") && !host.hasPrefix("[") ? "[\(host)]" : host
-        guard let url = PeerURL("\(isSecure ? "https" : "http")://\(name):\(port)") else {
-            throw PeerRequestError("\(name):\(port) is no address of HTTP")
-        }
-        return try await eventLoop.flatSubmit { () -> EventLoopFuture<PeerResponse> in
-            let client = PeerHTTPClient(eventLoop: eventLoop, dialOptions: DialOptions(tls: PeerTLS(client: tls, server: { _ in })))
-            let response = client.request("GET", url, path: path, headers: ["Connection": "close"], timeout: timeout)
-            response.assumeIsolated().whenComplete { _ in client.stop() }
-            return response
-        }.get()
     }
 }

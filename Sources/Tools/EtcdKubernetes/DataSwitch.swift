@@ -2,7 +2,9 @@
 
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdFileIO
+import EtcdReplica
 
 struct DataSwitch {
     let disk: any FileSystem
@@ -12,6 +14,7 @@ struct DataSwitch {
     let restored: String
     /// The file that records this restore on the volume; empty if the chart asks for none.
     var record: String = ""
+    var requiresAuthentication: Bool = false
 
     private var member: String { DataDirectory(data).member }
 
@@ -23,6 +26,9 @@ struct DataSwitch {
         if token.isEmpty {
             lines += try setAside()
         } else if try disk.exists(new) {
+            // The member replaces this number of voters with that of its list.
+            let gate: Gate = Gate(restoredWith: Gate.healingVoters, needsAuthentication: requiresAuthentication)
+            try MemberFiles(DataDirectory("\(restored)/\(token)"), disk).write(gate: gate)
             lines += try setAside()
             if try !disk.exists(data) { try disk.createDirectory(data, mode: 0o700) }
             try disk.syncDirectory(parentDirectory(of: data))

@@ -1,11 +1,13 @@
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdMessages
+import EtcdReplica
 import EtcdSimulatedDisk
 import SwiftProtobuf
 import Testing
 
-@testable import Etcdctl
+@testable import EtcdKubernetes
 
 extension ReleaseState {
     /// A healthy release, whose values ask for other numbers. The ID of a member is its ordinal plus 1, or plus 101 for a read replica.
@@ -252,7 +254,8 @@ struct RestoreDecisionTests {
         let change = DataSwitch(disk: disk, data: "/v/d", restored: "/v/r")
         #expect(try change.run(token: "t").count == 2)
         #expect(try change.run(token: "t") == [])
-        #expect(try disk.list("/v") == ["d"] && disk.list("/v/d/member") == ["new"] && disk.exists("/v/d/member.aside.10/old"))
+        #expect(try disk.list("/v") == ["d"] && disk.exists("/v/d/member/new") && disk.exists("/v/d/member.aside.10/old"))
+        #expect(try MemberFiles(DataDirectory("/v/d"), disk).gate(otherwise: .ofOpenCluster) == Gate(.restored, voters: 2))
         #expect(try change.run(token: "") == ["Moved /v/d/member to /v/d/member.aside.11."])
         #expect(throws: (any Error).self) { try change.run(token: "t") }
         #expect(try DataDirectory("/v/d").removeOlderCopies(disk) == [])

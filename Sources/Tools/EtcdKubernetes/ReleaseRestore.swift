@@ -93,7 +93,7 @@ struct ReleaseRestore {
             guard record.unfinished == nil else { throw error }
             await startAgain(state)
             if request.survivor == nil { Terminal.out("If the error names a flag such as --history, that is the value restore.history.\n") }
-            throw failed(error).wrapped { "no data were changed: \($0)" }
+            throw CommandExit(error).wrapped { "no data were changed: \($0)" }
         }
         record.unfinished = unfinished
         try await saveRecord()
@@ -121,7 +121,7 @@ struct ReleaseRestore {
                     try await release.scale(group.name, to: replicas)
                 }
             } catch {
-                Terminal.out("\(group.name) stays stopped: \(ChartRelease.text(of: error))\n")
+                Terminal.out("\(group.name) stays stopped: \(CommandExit(error).text)\n")
             }
         }
     }

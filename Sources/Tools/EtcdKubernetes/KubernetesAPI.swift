@@ -1,48 +1,13 @@
-// Requests from inside a pod: to the API of Kubernetes as the pod's service account, and to plain HTTP servers.
+// Requests to the API of Kubernetes, as the pod's service account.
 
 import EtcdBase
 import EtcdCertificates
 import EtcdClient
 import EtcdCommandLineKit
-import EtcdPeerTransport
+import EtcdHTTPClient
 import EtcdThreads
 import FoundationEssentials
-import NIOCore
 import NIOHTTP1
-import NIOPosix
-import NIOSSL
-
-/// A failure that may pass, so that the step is tried again. A `CommandExit` ends the command.
-struct PassingFailure: Error, CustomStringConvertible {
-    let description: String
-}
-
-/// A server of HTTP/1.1. Each request has a connection of its own.
-struct HTTPEndpoint: Sendable {
-    let host: String
-    let port: Int
-    var tls: ClientTLSContext?
-
-    func send(_ method: String, _ path: String, headers: HTTPHeaders = [:], body: JSONValue? = nil, timeout: Duration) async throws
-        -> PeerResponse
-    {
-        let name = host.contains(":") ? "[\(host)]" : host
-        guard let url = PeerURL("\(tls == nil ? "http" : "https")://\(name):\(port)") else {
-            throw badArguments("\(name):\(port) is not an address of HTTP")
-        }
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let bytes = Bytes(body?.encoded ?? [])
-        return try await loop.flatSubmit { () -> EventLoopFuture<PeerResponse> in
-            let security = PeerTLS(client: { name in try tls.map { [try $0.handler(host: name)] } ?? [] }, server: { _ in })
-            let client = PeerHTTPClient(eventLoop: loop, dialOptions: DialOptions(tls: security))
-            var headers = headers
-            headers.add(name: "Connection", value: "close")
-            let response = client.request(method, url, path: path, headers: headers, body: bytes, timeout: TimeAmount(timeout))
-            response.assumeIsolated().whenComplete { _ in client.stop() }
-            return response
-        }.get()
-    }
-}
 
 struct KubernetesAPI: Sendable {
     enum Kind: String {
@@ -69,7 +34,7 @@ struct KubernetesAPI: Sendable {
             let tls = try TransportSecurity(trustedAuthorityFile: Self.accountFolder + "ca.crt").context(protocols: [])
             server = HTTPEndpoint(host: host, port: port, tls: tls)
         } catch {
-            throw failed(error, ExitCode.io)
+            throw CommandExit(ExitCode.io, "\(error)")
         }
     }
 
