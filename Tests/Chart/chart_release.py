@@ -8,6 +8,7 @@ import time
 from chart_cluster import NODE, Namespace, is_ready, run, until
 from chart_tools import CHART, tool
 
+PLAIN = {"enabled": False}
 BUCKET = {"enabled": True, "url": "s3://backups/etcd", "secret": "aws"}
 # A member uploads a write within ten seconds.
 UPLOAD_SECONDS = 10

@@ -5,10 +5,8 @@ import json
 import pytest
 
 from chart_cluster import is_ready, needs_node, run, until
-from chart_release import Release, Writer
+from chart_release import PLAIN, Release, Writer
 from chart_tools import CHART, RELEASED_CHART, tool
-
-PLAIN = {"enabled": False}
 
 
 @pytest.mark.xdist_group("life")

@@ -206,6 +206,7 @@ def test_a_restore_that_may_go_back_looks_for_newer_histories(values, flags):
     ("backup.enabled=true,backup.remote=s3:b/e,backup.secret=a", "backup.secret has no effect"),
     ("restore.id=1,restore.url=s3://b/e,restore.claim=c", "exclude each other"),
     ("restore.id=1,restore.url=s3://b/e,restore.snapshot=a.db", "restore.snapshot requires"),
+    ("restore.id=1,restore.claim=c,restore.abandon=1a", "restore.abandon has no effect"),
     ("restore.id=1,restore.claim=c,recovery.id=1,recovery.survivor=0", "clear the older one"),
     ("tls.users={shop}", "tls.users have no effect"),
     ("commonLabels.app\\.kubernetes\\.io/name=a", "commonLabels must not have"),

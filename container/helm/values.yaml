@@ -1,10 +1,12 @@
-# Documentation/Operations/Helm.md explains these values. values.schema.json refuses all others.
+# Documentation/Operations/Helm.md shows how to use these values. values.schema.json refuses all others.
 
 # The number of voters, from 1 to 9. Three bear the loss of one, and five the loss of two.
 members: 3
-# The number of learners that serve clients through the Service NAME-replicas. It must be below maxLearners.
+# The number of learners that serve clients through the Service NAME-replicas. It must be below maxLearners. Clients must
+# name that Service, because their endpoint sync skips learners.
 readReplicas: 0
-# The --leader-priority of each member, by its ordinal, such as [2, 1, 0]. Members beyond the list have 1.
+# The --leader-priority of each member, by its ordinal, such as [2, 2, 0], which keeps leadership away from NAME-2.
+# Members beyond the list have 1.
 leaderPriorities: []
 # The pause after each pod of a rolling restart. It must be longer than the cluster's DNS keeps a pod's old address.
 minReadySeconds: 35
@@ -30,6 +32,7 @@ extraVolumeMounts: []
 fullnameOverride: ""
 # These three, and the name, cannot change after the installation.
 clusterDomain: cluster.local
+# All members must have the same --max-learners.
 maxLearners: 11
 persistence:
   size: 8Gi
@@ -42,7 +45,7 @@ tls:
   requireClientCertificate: true
   # Who writes the Secrets NAME-server, NAME-peer and NAME-client: "chart", "cert-manager", or you ("secrets").
   source: chart
-  # Further names and addresses in the certificate of the client port.
+  # Further names and addresses in the certificate of the client port, as for a load balancer.
   extraNames: []
   extraAddresses: []
   # Users of etcd that get a client certificate, each in the Secret NAME-user-USER.
@@ -112,12 +115,12 @@ recovery:
 recoverWithout: ""
 
 monitoring:
-  # A ServiceMonitor and a PrometheusRule, which need Prometheus' operator.
+  # A ServiceMonitor and a PrometheusRule with the alerts, which need Prometheus' operator. The job is called NAMESPACE/NAME.
   enabled: false
   # The labels by which your Prometheus selects them.
   labels: {}
   interval: 15s
-  # A ConfigMap with the dashboard, for Grafana's sidecar.
+  # A ConfigMap with the dashboard and the label grafana_dashboard, for Grafana's sidecar.
   dashboard: false
 
 service:
@@ -146,7 +149,8 @@ podSecurityContext:
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
-# Whether members run on different nodes: "preferred" or "required". `affinity` replaces it. Its nodeAffinity also holds for hooks.
+# Whether members run on different nodes: "preferred", so that one node is enough for a trial, or "required".
+# `affinity` replaces it. Its nodeAffinity also holds for hooks.
 antiAffinity: preferred
 affinity: {}
 nodeSelector: {}

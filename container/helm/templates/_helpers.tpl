@@ -68,12 +68,17 @@ Helm 3 cannot roll back to an object that exists and that the present manifest l
 {{ kindIs "string" . | ternary . (int64 .) }}
 {{- end }}
 
+{{/* The data of the hook's ConfigMap of restores, as JSON. */}}
+{{- define "swift-etcd.restores" -}}
+{{ lookup "v1" "ConfigMap" .Release.Namespace (print (include "swift-etcd.name" .) "-restores") | dig "data" dict | toJson }}
+{{- end }}
+
 {{/* "restore" or "recovery"; empty if the values ask for neither. Of the two, one that is done makes way for the other. */}}
 {{- define "swift-etcd.restoreKind" -}}
 {{- if and .Values.restore.id .Values.recovery.id }}
-{{- $record := lookup "v1" "ConfigMap" .Release.Namespace (print (include "swift-etcd.name" .) "-restores") }}
-{{- if dig "data" (print "recovery." (include "swift-etcd.id" .Values.recovery.id)) "" $record }}restore
-{{- else if dig "data" (print "restore." (include "swift-etcd.id" .Values.restore.id)) "" $record }}recovery
+{{- $record := include "swift-etcd.restores" . | fromJson }}
+{{- if eq (get $record (print "recovery." (include "swift-etcd.id" .Values.recovery.id))) "done" }}restore
+{{- else if eq (get $record (print "restore." (include "swift-etcd.id" .Values.restore.id))) "done" }}recovery
 {{- else }}
 {{- fail "restore.id and recovery.id exclude each other: clear the older one, as with --set recovery.id=,recovery.survivor=null" }}
 {{- end }}

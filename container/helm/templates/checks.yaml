@@ -140,7 +140,7 @@
 {{- end }}
 {{- if and (not $installed) (not $restoreID) }}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}
-{{- $record := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-restores") | dig "data" dict }}
+{{- $record := include "swift-etcd.restores" . | fromJson }}
 {{- $wasRestored := has "done" (values $record) }}
 {{- if $record.unfinished }}
 {{- fail (printf "a restore of these volumes was interrupted: set restore.id or recovery.id. The ConfigMap %s-restores names it" $name) }}

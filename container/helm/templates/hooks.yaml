@@ -1,7 +1,7 @@
 {{- $name := include "swift-etcd.name" . }}
 {{- $restoreID := include "swift-etcd.restoreID" . }}
 {{- /* A new installation needs `prepare` only for a restore, or to end one that has failed and holds the automatic restore back. */}}
-{{- $isPending := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-restores") | dig "data" "auto-restore" "" }}
+{{- $isPending := include "swift-etcd.restores" . | fromJson | dig "auto-restore" "" }}
 {{- $before := print (empty (or $restoreID $isPending) | ternary "" "pre-install,") "pre-upgrade,pre-rollback" }}
 {{- $after := "post-install,post-upgrade,post-rollback" }}
 {{- $events := .Values.auth.enabled | ternary (print $before "," $after) $before }}

@@ -12,6 +12,7 @@
 {{- $from := print "/source/" $restore.folder }}
 {{- with $bucket }}{{ $from = printf "%s/%s" (trimSuffix "/" .) $restore.folder | trimSuffix "/" }}{{ end }}
 {{- $ownBackup := and $restore.id $backup.url (ne $from (trimSuffix "/" $backup.url)) }}
+{{- $readsBucket := or $bucket $ownBackup }}
 {{- $hasKey := and $restore.id $backup.keySecret (or $ownBackup (not $restore.snapshot)) }}
 {{- $url := printf "https://$(MEMBER).%s:2380" (include "swift-etcd.domain" .) }}
 {{- if not .Values.serviceAccount.name }}
@@ -87,8 +88,10 @@ template:
           {{- end }}
           {{- if or $ownBackup $restore.at $restore.revision $restore.history }}
           - --abandon={{ $restore.abandon | default "none" }}
+          {{- else if $restore.abandon }}
+          {{- fail "restore.abandon has no effect without restore.at, restore.revision, restore.history or another source than backup.url" }}
           {{- end }}
-          {{- if or $bucket $ownBackup }}
+          {{- if $readsBucket }}
           {{- range .Values.extraArgs }}
           {{- if hasPrefix "--backup-instance-role" . }}
           - {{ quote . }}
@@ -104,7 +107,7 @@ template:
           - --initial-advertise-peer-urls={{ $url }}
           - --initial-cluster-token=$(TOKEN)
         {{- include "swift-etcd.workerEnv" . | nindent 8 }}
-        {{- if or $bucket $ownBackup }}
+        {{- if $readsBucket }}
           {{- include "swift-etcd.items" .Values.extraEnv | indent 10 }}
         {{- with $backup.secret }}
         envFrom: [{secretRef: {name: {{ quote . }}}}]
@@ -117,7 +120,7 @@ template:
           {{- if $hasKey }}
           - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
           {{- end }}
-          {{- if or $bucket $ownBackup }}
+          {{- if $readsBucket }}
           {{- include "swift-etcd.items" .Values.extraVolumeMounts | indent 10 }}
           {{- end }}
     volumes:
@@ -130,12 +133,13 @@ template:
       {{- if $hasKey }}
       - {name: backup-key, secret: {secretName: {{ quote .Values.backup.keySecret }}, defaultMode: 0440}}
       {{- end }}
-      {{- if or $bucket $ownBackup (and $fetches .Values.backup.rclone.volumeMounts) }}
+      {{- if or $readsBucket (and $fetches .Values.backup.rclone.volumeMounts) }}
       {{- include "swift-etcd.items" .Values.extraVolumes | indent 6 }}
       {{- end }}
 {{- /* `check` looks for the volume's record of this restore. `switch` sets the old data aside, writes the record, and moves new data in. */}}
 {{- $record := printf "--record=/var/lib/etcd/done.%s.%s" $kind (include "swift-etcd.restoreID" .) }}
-{{- range $step, $words := dict "check" (list "check-volume") "switch" (list "switch-data" "--restored=/var/lib/etcd/restored" "--token=$(TOKEN)") }}
+{{- $switch := list "switch-data" "--restored=/var/lib/etcd/restored" "--token=$(TOKEN)" (print "--require-auth=" .Values.auth.enabled) }}
+{{- range $step, $words := dict "check" (list "check-volume") "switch" $switch }}
 ---
 apiVersion: v1
 kind: PodTemplate
