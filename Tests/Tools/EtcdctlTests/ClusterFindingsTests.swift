@@ -27,6 +27,18 @@ struct ClusterFindingsTests {
         #expect(finding(failure: "tls: x509: certificate signed by unknown authority")?.code == "status-refused")
     }
 
+    @Test("a member that is cut off from the leader of the others has a critical finding")
+    func cutOff() {
+        let reports = (1...3).map { id in
+            var report = MemberReport(.with { ($0.id, $0.name) = (UInt64(id), "m\(id)") })
+            report.status.leader = id == 2 ? 0 : 1
+            return report
+        }
+        let findings = ClusterFindings(reports)
+        #expect(findings.entries.map(\.report.code) == ["no-leader"] && findings.entries.map(\.members) == [["m2"]])
+        #expect(findings.criticalCount == 1)
+    }
+
     @Test("a learner that has never started is neither named after its ID nor given up")
     func unnamed() {
         #expect(finding(name: "", isLearner: true, failure: "")?.commands == ["etcdctl member list -w table"])

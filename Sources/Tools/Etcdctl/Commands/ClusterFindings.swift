@@ -31,6 +31,9 @@ struct ClusterFindings {
             responding.map { $0.status.leader != 0 } + reports.compactMap { $0.page?.value(of: "etcd_server_has_leader") }.map { $0 == 1 }
         if !leaders.isEmpty, !leaders.contains(true) {
             add(FindingReport(Finding(.noLeader, cause: "no member has a leader, so writes and linearizable reads fail")), nil)
+        } else {
+            let cause: String = "it has no leader, although others have one. Check its network, and its log for refused certificates"
+            for report in responding where report.status.leader == 0 { add(FindingReport(Finding(.noLeader, cause: cause)), report.name) }
         }
         for report in reports { for finding in Self.findings(of: report, among: reports) { add(finding, report.name) } }
         for (alarm, code) in [("NOSPACE", Finding.Code.noSpaceAlarm), ("CORRUPT", .corruptAlarm)] {
