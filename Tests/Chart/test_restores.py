@@ -135,6 +135,16 @@ def test_a_withdrawn_recovery_does_not_count_as_done(release):
     assert "recovery.id=1 has come back with a rollback" in text
 
 
+def test_a_used_id_says_that_it_restores_nothing_and_refuses_another_target(release):
+    release.apply(members=1, tls=PLAIN, minReadySeconds=0)
+    release.create("ConfigMap", "etcd-restores", data={"restore.1": "done"})
+    restore = {"id": 1, "claim": "any", "revision": 1000000005}
+    assert "restore.id=1 had run before" in release.apply(restore=restore)
+    release.helm("upgrade", "etcd", release.chart, "--reuse-values")
+    assert "had run before" not in release.apply(restore={})
+    assert "choose a new ID" in release.apply(succeeds=False, restore=restore | {"revision": 1000000006})
+
+
 def test_a_restore_passes_a_quota_with_the_users_of_openshift(release):
     """OpenShift gives the pods of a namespace one large user ID and the group 0, and refuses pods that ask for others."""
     release.create("ResourceQuota", "quota", spec={"hard": {"requests.cpu": 1, "requests.memory": "2Gi", "limits.memory": "4Gi"}})

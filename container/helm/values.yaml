@@ -73,7 +73,7 @@ backup:
   # In place of url, for other storage than S3: where a sidecar copies the files, in rclone's notation, such as "azure:container/etcd".
   # Without both, the backups stay on the members' volumes.
   remote: ""
-  # The time between full snapshots, and how many of them each member keeps.
+  # The time between full snapshots, in h, m or s, and how many of them each member keeps.
   every: 24h
   keep: 2
   # A Secret whose key "key" encrypts the backups.

@@ -92,6 +92,32 @@ Helm 3 cannot roll back to an object that exists and that the present manifest l
 {{ with include "swift-etcd.restoreKind" . }}{{ include "swift-etcd.id" (get $.Values .).id }}{{ end }}
 {{- end }}
 
+{{/* Not empty if the restore or the recovery of the values has run already. */}}
+{{- define "swift-etcd.isRestoreDone" -}}
+{{- $key := print (include "swift-etcd.restoreKind" .) "." (include "swift-etcd.restoreID" .) }}
+{{- if eq (get (include "swift-etcd.restores" . | fromJson) $key) "done" }}true{{ end }}
+{{- end }}
+
+{{/*
+The ID and the target of the last restore, as JSON. The StatefulSet keeps them when the values are cleared, because the hook would skip
+that ID with another target, and the upgrade would report success.
+*/}}
+{{- define "swift-etcd.lastRestore" -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "swift-etcd.name" .) }}
+{{- $last := dig "metadata" "annotations" "swift-etcd/last-restore" "{}" $installed | fromJson }}
+{{- if eq (include "swift-etcd.restoreKind" .) "restore" }}
+{{- $id := include "swift-etcd.restoreID" . }}
+{{- $target := "" }}
+{{- with .Values.restore }}{{ $target = list .at (int64 .revision) .history .snapshot | compact | join " " }}{{ end }}
+{{- if not (and (eq (get $last "id") $id) (include "swift-etcd.isRestoreDone" .)) }}
+{{- $last = dict "id" $id "target" $target }}
+{{- else if and $target (ne $target $last.target) }}
+{{- fail (printf "restore.id=%s has run already, with another target: choose a new ID to restore again, or clear the values below restore" $id) }}
+{{- end }}
+{{- end }}
+{{- toJson $last }}
+{{- end }}
+
 {{/* The volume with the password of root. It is optional, because a hook runs before Helm creates the Secret. */}}
 {{- define "swift-etcd.rootVolume" -}}
 - name: chart-root

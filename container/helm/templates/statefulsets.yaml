@@ -50,6 +50,7 @@ metadata:
   {{- include "swift-etcd.metadata" (list $ (ternary "" "-replica" $isMember)) | nindent 2 }}
   annotations:
     swift-etcd/fixed: {{ include "swift-etcd.fixed" $ | quote }}
+    swift-etcd/last-restore: {{ include "swift-etcd.lastRestore" $ | quote }}
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ int $count }}
