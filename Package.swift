@@ -400,7 +400,7 @@ let fuzzing: [Target] =
                 "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdWAL", "EtcdBBolt",
                 "EtcdBackend", "EtcdHTTP2", "EtcdServerConfiguration",
                 "EtcdServiceLookup", "EtcdCommandLineKit", "EtcdSimulatedDisk", "EtcdAuth", "EtcdCredentials", "EtcdTransportSecurity",
-                "EtcdGRPCClient", "EtcdBackup", "EtcdPeerTransport", "Etcdctl", "EtcdMVCC", "EtcdServerLog",
+                "EtcdGRPCClient", "EtcdBackup", "EtcdPeerTransport", "Etcdctl", "EtcdMVCC", "EtcdServerLog", "EtcdHTTPClient",
                 nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ],
             path: "Fuzz", swiftSettings: strict)

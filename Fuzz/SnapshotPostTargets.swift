@@ -1,6 +1,7 @@
 // Fuzz target for snapshots that another member posts, also in parts over several connections.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdPeerTransport
 import EtcdRaftMessages
 import NIOCore
