@@ -73,6 +73,9 @@ package struct BackupChain: Sendable {
     /// Whether the chain has ended while its cluster still waited for a first snapshot, so that no client can miss its entries.
     var hasServedNobody: Bool { snapshots.isEmpty && files.allSatisfy(\.start.isBehindGate) }
 
+    /// Whether the first entries after the snapshot are older than all files.
+    fileprivate func beginsAfter(_ snapshot: BackupSnapshot) -> Bool { files[0].start.index > snapshot.mark.index }
+
     /// The last file that has entries. A restarted member compares the last entry with its own log.
     var lastWithEntries: BackupLogFile? { files.last { $0.end.index > $0.start.index } }
 
@@ -170,6 +173,7 @@ package struct BackupCatalog: Sendable {
             }
         }
         for id in Array(logs.keys) { chains.append(chain(logs.removeValue(forKey: id) ?? [])) }
+        forgetPrunedSnapshots()
         chains.sort { ($0.lastTime, $0.end.index) < ($1.lastTime, $1.end.index) }
     }
 
@@ -213,6 +217,19 @@ package struct BackupCatalog: Sendable {
         let named = Set(chain.files.lazy.compactMap(\.start.snapshot)).filter { snapshotFiles[$0.name] != nil }
         chain.snapshots = named.sorted { ($0.mark.index, $0.mark.time) < ($1.mark.index, $1.mark.time) }
         return chain
+    }
+
+    /// The oldest file that pruning keeps may name a pruned snapshot. Equal databases are one file, as those of two empty starts, so that
+    /// snapshot can exist for another history. It is then no sign that this chain has lost the entries after it.
+    private mutating func forgetPrunedSnapshots() {
+        var users: [BackupFileName: Set<UInt64>] = [:]
+        for chain in chains {
+            for snapshot in chain.snapshots where !chain.beginsAfter(snapshot) { users[snapshot.name, default: []].insert(chain.historyID) }
+        }
+        // Pruning keeps at least one snapshot with its log.
+        for (position, chain) in chains.enumerated() where !chain.snapshots.allSatisfy(chain.beginsAfter) {
+            chains[position].snapshots.removeAll { chain.beginsAfter($0) && !users[$0.name, default: []].isSubset(of: [chain.historyID]) }
+        }
     }
 
     /// The catalog with only these chains, which belong to one history.

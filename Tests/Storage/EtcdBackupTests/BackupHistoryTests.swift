@@ -151,6 +151,50 @@ struct BackupHistoryTests {
         #expect(newest.corruptPart == .log(1) && newest.plan.source?.memberID == 2 && newest.plan.lastIndex == 40)
     }
 
+    /// Writes a history whose first snapshot has the name of the one in `writeTwoSnapshots`.
+    private func writeHistoryWithEqualSnapshot() throws {
+        let other = Writer(text: "other", cluster: 8)
+        var log = try directory.beginLog(after: other.open(directory, at: 5))
+        try directory.writeSnapshot(at: 5, of: other.source, in: &log)
+        try log.append(other.log(6...7))
+        _ = try log.finish()
+    }
+
+    /// The file with the entries 11 to 22 continues the second snapshot, but names the first.
+    private func writeTwoSnapshots() throws {
+        var log = try directory.beginLog(after: Writer(text: "entry").open(directory, at: 5))
+        try directory.writeSnapshot(at: 5, in: &log)
+        try log.write(6...10)
+        _ = try log.finish()
+        log = try directory.beginLog(after: log.position)
+        try log.write(11...22)
+        try directory.writeSnapshot(at: 20, in: &log)
+        _ = try log.finish()
+    }
+
+    private func ranges(ofCluster id: ClusterID) throws -> [RestorableRange] {
+        try directory.restorableRanges(of: try #require(try directory.catalog().chains.first { $0.source.clusterID == id }))
+    }
+
+    @Test("pruning leaves no gap if another history has the pruned snapshot, too", arguments: [true, false])
+    func sharedSnapshot(isOtherEarlier: Bool) throws {
+        if isOtherEarlier { try writeHistoryWithEqualSnapshot() }
+        try writeTwoSnapshots()
+        _ = try directory.prune(keeping: 1, of: source)
+        if !isOtherEarlier { try writeHistoryWithEqualSnapshot() }
+        #expect(try ranges(ofCluster: 9).map(\.first.index) == [20] && ranges(ofCluster: 9).allSatisfy { $0.missing == nil })
+        #expect(try ranges(ofCluster: 8).map(\.first.index) == [5])
+    }
+
+    @Test("lost entries after a snapshot are a gap, unless pruning could have left the same files", arguments: [true, false])
+    func lossAfterSnapshot(isShared: Bool) throws {
+        try writeTwoSnapshots()
+        let lost = try #require(try directory.catalog().chains.first).files.filter { $0.end.index == 10 || !isShared && $0.end.index == 5 }
+        try directory.remove(lost.map(\.file)) { _ in }
+        if isShared { try writeHistoryWithEqualSnapshot() }
+        #expect(try ranges(ofCluster: 9).map(\.missing) == [6...10, nil])
+    }
+
     @Test("a time in a pause is reported with the marks on both sides")
     func pause() throws {
         let writer = Writer(text: "same")
