@@ -138,10 +138,10 @@ class Sequence:
             wait_for(lambda member=member: metric(member, "etcd_backup_has_full_snapshot") == 1)
 
     def stop(self):
-        """Stops all members, which completes the backup."""
+        """Stops all members, which completes the backup. A writer stops first, because it needs a majority to record the time."""
         self.check_members()
         leader = self.cluster.leader()
-        for member in sorted(self.members, key=lambda member: member is leader):
+        for member in sorted(self.members, key=lambda member: (member not in self.writers, member is leader)):
             assert member.stop() == -signal.SIGTERM
         self.history.backed_up = (min(self.history.states), self.history.last)
         self.moments.append((time.time() + self.clock, self.history, self.history.last))

@@ -142,6 +142,9 @@ struct BackupOverview {
         var isCorrupt: Bool
         var snapshots: [BackupSnapshot]
         var ranges: [RestorableRange]
+        var lastIndex: LogIndex
+        /// The number of entries after the last mark. A member that lacks a majority cannot tell that they are the newest.
+        var unmarkedEntries: UInt64
         var logCount: Int
         var sizeBytes: UInt64
     }
@@ -155,9 +158,11 @@ struct BackupOverview {
         histories = directory.histories(in: catalog)
         chains = try histories.flatMap { history in history.chains.map { (history.name, $0) } }.map { history, chain in
             let snapshotBytes = chain.snapshots.compactMap { catalog.snapshotFiles[$0.name]?.sizeBytes }.reduce(0, +)
+            let marked: LogIndex = max(chain.end.mark.index, chain.snapshots.last?.mark.index ?? 0)
             return Chain(
                 history: history, source: chain.source, isCorrupt: chain.end.isCorrupt, snapshots: chain.snapshots,
-                ranges: try restorableRanges(of: chain, directory),
+                ranges: try restorableRanges(of: chain, directory), lastIndex: chain.end.index,
+                unmarkedEntries: chain.end.index - min(chain.end.index, marked),
                 logCount: chain.files.count, sizeBytes: chain.files.reduce(snapshotBytes) { $0 + $1.file.sizeBytes })
         }
         separate = catalog.separateSnapshots.map(\.name.description)
@@ -190,6 +195,8 @@ struct BackupOverview {
                     lines.append("  missing: entries \(missing.lowerBound) to \(missing.upperBound) of the log")
                 }
             }
+            let unmarked: String = chain.unmarkedEntries > 0 ? ", entries at the end without a time: \(chain.unmarkedEntries)" : ""
+            lines.append("  last entry of the log: \(chain.lastIndex)" + unmarked)
             for snapshot in chain.snapshots {
                 lines.append(
                     "  full snapshot: \(timeText(snapshot.mark.time)), revision \(snapshot.mark.revision), \(snapshot.name)")
@@ -219,6 +226,7 @@ struct BackupOverview {
                         "snapshots": .array(
                             chain.snapshots.map { .object(["file": .string($0.name.description), "taken": mark($0.mark)]) }),
                         "restorable": .array(chain.ranges.map { .object(["from": mark($0.first), "to": mark($0.last)]) }),
+                        "lastIndex": .unsigned(chain.lastIndex), "entriesWithoutTime": .unsigned(chain.unmarkedEntries),
                         "logFiles": .unsigned(UInt64(chain.logCount)), "sizeBytes": .unsigned(chain.sizeBytes),
                     ])
                 }),

@@ -185,6 +185,7 @@ extension RestorePlan {
         text += "snapshot: \(snapshot.name)\n"
         if !logs.isEmpty { text += "log: up to entry \(lastIndex), number of files: \(logs.count)\n" }
         if let mark { text += "time: \(timeText(mark.time)), revision \(mark.revision)\n" }
+        if let mark, lastIndex > mark.index { text += "later entries, which have no time: \(lastIndex - mark.index)\n" }
         return text
     }
 }
