@@ -51,8 +51,10 @@ def settled(cluster, version):
 
 
 def quiet(cluster):
+    # Go etcd gives no copies, and the only member of ours says so after ten seconds.
+    is_alone = [member.kind for member in cluster.members].count("ours") == 1
     for member in cluster.members:
-        found = complaints(member, LEADERSHIP_MOVES)
+        found = [line for line in complaints(member, LEADERSHIP_MOVES) if not (is_alone and '"finding":"cannot-repair"' in line)]
         assert not found, (member.kind, found)
 
 
