@@ -96,7 +96,7 @@ class History:
 
 
 def microseconds(text):
-    """A time of `etcdutl` since 1970, rounded down."""
+    """A time of `etcdutl` since 1970, which it has rounded up."""
     return round(datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() * 1e6)
 
 
@@ -133,15 +133,15 @@ def test_restores_to_random_moments_equal_the_history(tmp_path):
             revision = history.random.randint(1, history.last)
             run(UTL, "snapshot", "restore", "--from", backup, "--revision", revision, "--data-dir", restored)
         else:
-            wanted = history.random.randint(first + 1, last + 1)
+            wanted = history.random.randint(first, last)
             moment = datetime.fromtimestamp(wanted / 1e6, timezone.utc).isoformat()
             output = run(UTL, "snapshot", "restore", "--from", backup, "--at", moment, "--data-dir", restored)
             mark = re.search(r"time: (\S+), revision (\d+)", output)
             marked, revision = microseconds(mark[1]), int(mark[2])
             assert marked <= wanted
             # The mark includes all changes before its time, and no later ones.
-            assert max(earlier for earlier, (_, _, done) in history.changes.items() if done * 1e6 < marked) <= revision
-            assert history.changes[revision][1] * 1e6 <= marked + 1
+            assert max(earlier for earlier, (_, _, done) in history.changes.items() if done * 1e6 < marked - 1) <= revision
+            assert history.changes[revision][1] * 1e6 <= marked
         assert stored_keys(restored) == history.changes[revision][0], f"revision {revision}"
         shutil.rmtree(restored)
 

@@ -332,7 +332,7 @@ extension BackupDirectory {
         let continued = ContinuedSnapshot(snapshot, chain)
         let isNewest = time == .max
         // The times of lost marks are unknown, so any of them may be the one that is asked for. Users name microseconds.
-        if let missing = continued.missing, time / 1000 > mark.time / 1000, try newestMark(continued) == mark {
+        if let missing = continued.missing, time &- 1000 >= mark.time, try newestMark(continued) == mark {
             throw RestoreObstacle(reason: .missingEntries(missing), newest: mark)
         }
         var reached = mark

@@ -47,7 +47,10 @@ enum BackupRestore {
             do throws(RestoreObstacle) {
                 (plan, warnings, _) = try checkedPlan(for: target, in: history, directory, &catalog)
             } catch {
-                throw failure(error.text + (histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""))
+                let choice: String = histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""
+                let hasLater: Bool = history?.chains.contains { $0.end.index > error.newest?.index ?? .max } ?? false
+                let later: String = ". Later entries have no time: a restore without --revision applies them"
+                throw failure(error.text + (error.reason == .revisionNotReached && hasLater ? later : "") + choice)
             }
             if target == .newest, !call.changed.contains("history"), let doubt = catalog.doubt(about: plan) {
                 throw failure("\(doubt). Restore this file in place of --from, or choose with --history:\n" + HistoryChoice.list(histories))
@@ -151,14 +154,14 @@ extension HistoryPlan {
         }
         if let before = plan.mark, let after = endOfPause {
             warnings.append(
-                "--at lies in a pause of the backup, from \(timeText(before.time)) (revision \(before.revision)) to "
-                    + "\(timeText(after.time)) (revision \(after.revision)): the state before the pause is restored, "
+                "--at lies in a pause of the backup, from \(targetText(before.time)) (revision \(before.revision)) to "
+                    + "\(targetText(after.time)) (revision \(after.revision)): the state before the pause is restored, "
                     + "and --revision chooses a later one")
         }
         if let last = plan.mark, unmarkedEntries > 0 {
             warnings.append(
-                "the backup's last known time is \(timeText(last.time)) (revision \(last.revision)), and \(unmarkedEntries) later entries "
-                    + "have none: they are left out, although they may be from before --at. Without --at, they are restored")
+                "the backup's last known time is \(targetText(last.time)) (revision \(last.revision)), and \(unmarkedEntries) later "
+                    + "entries have none: they are left out, although they may be from before --at. Without --at, they are restored")
         }
         return warnings
     }
@@ -184,12 +187,15 @@ extension RestorePlan {
         var text = source.map { "files of member: \(hexadecimal($0.memberID))\n" } ?? ""
         text += "snapshot: \(snapshot.name)\n"
         if !logs.isEmpty { text += "log: up to entry \(lastIndex), number of files: \(logs.count)\n" }
-        if let mark { text += "time: \(timeText(mark.time)), revision \(mark.revision)\n" }
-        if let mark, lastIndex > mark.index { text += "later entries, which have no time: \(lastIndex - mark.index)\n" }
+        if let mark { text += "time: \(targetText(mark.time)), revision \(mark.revision)\n" }
+        if let mark, lastIndex > mark.index { text += "later entries without a time, restored too: \(lastIndex - mark.index)\n" }
         return text
     }
 }
 
 extension RestoreObstacle {
-    var text: String { text { "\(timeText($0.time)), revision \($0.revision)" } }
+    var text: String { text { "\(targetText($0.time)), revision \($0.revision)" } }
 }
+
+/// The time of a mark, rounded up to the microsecond. Rounded down and pasted into `--at`, it would choose the mark before.
+func targetText(_ nanoseconds: Int64) -> String { timeText(nanoseconds &+ 999) }

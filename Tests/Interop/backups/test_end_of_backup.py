@@ -1,11 +1,11 @@
-"""The writes that a member copies into its backup while it has no majority."""
+"""The end of a backup: the times that are listed, and the writes that a member copies while it has no majority."""
 
 import json
 import math
 from datetime import UTC, datetime
 
+import harness
 from cluster import QUICK_ELECTIONS, Cluster
-from harness import wait_for
 from support.backups import age, restored_keys
 from support.operating import tool
 
@@ -14,14 +14,14 @@ def chain(backup):
     return json.loads(tool("etcdutl", "backup", "list", backup, "-w", "json").stdout)["chains"][-1]
 
 
-def test_they_are_listed_and_restored_and_only_a_time_leaves_them_out(tmp_path):
+def test_entries_without_a_time_are_listed_and_restored_and_only_a_time_leaves_them_out(tmp_path):
     backup = tmp_path / "backup"
     cluster = Cluster(tmp_path, ("ours",) * 3, QUICK_ELECTIONS, ceiling=False)
     writer = cluster.members[0]
     without, writer.extra = writer.extra, [*writer.extra, f"--backup-to={backup}"]
     with cluster:
         writer.put("early", "write")
-        wait_for(lambda: age(writer) < math.inf)
+        harness.wait_for(lambda: age(writer) < math.inf)
         writer.stop()
         complete = chain(backup)
         assert complete["entriesWithoutTime"] == 0 and "without a time" not in tool("etcdutl", "backup", "list", backup).stdout
@@ -34,7 +34,7 @@ def test_they_are_listed_and_restored_and_only_a_time_leaves_them_out(tmp_path):
             member.stop()
         writer.extra = with_backup
         writer.start(wait=False)
-        wait_for(lambda: chain(backup)["lastIndex"] > complete["lastIndex"])
+        harness.wait_for(lambda: chain(backup)["lastIndex"] > complete["lastIndex"])
         writer.stop()
 
     last = chain(backup)["lastIndex"]
@@ -42,9 +42,22 @@ def test_they_are_listed_and_restored_and_only_a_time_leaves_them_out(tmp_path):
     listing = tool("etcdutl", "backup", "list", backup).stdout
     assert f"last entry of the log: {last}, entries at the end without a time: {later}\n" in listing
     words = ["etcdutl", "snapshot", "restore", f"--from={backup}", f"--data-dir={tmp_path / 'unused'}", "--dry-run"]
-    assert f"later entries, which have no time: {later}\n" in tool(*words).stdout
+    assert f"later entries without a time, restored too: {later}\n" in tool(*words).stdout
     assert set(restored_keys(tmp_path, f"--from={backup}")) == {b"early", b"late"}
+    assert "a restore without --revision applies them" in tool(*words, "--revision=1000").stderr
 
     now = f"--at={datetime.now(UTC).isoformat()}"
     assert f"{later} later entries have none" in tool(*words, now).stderr
     assert set(restored_keys(tmp_path, f"--from={backup}", now)) == {b"early"}
+
+
+def test_a_listed_time_restores_the_listed_revision(tmp_path):
+    backup = tmp_path / "backup"
+    with harness.Member(tmp_path / "data", extra=[*QUICK_ELECTIONS, f"--backup-to={backup}"]) as member:
+        harness.wait_for(lambda: age(member) < math.inf)
+        member.put("key", "value")
+        member.stop()
+    period, = chain(backup)["restorable"]
+    for end, keys in [("from", set()), ("to", {b"key"})]:
+        assert period[end]["time"] in tool("etcdutl", "backup", "list", backup).stdout
+        assert set(restored_keys(tmp_path, f"--from={backup}", f"--at={period[end]['time']}")) == keys
