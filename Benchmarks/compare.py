@@ -51,26 +51,25 @@ class Case:
     at_follower: bool = False
     # They write at the leader.
     light_writers: int = 0
-    # Whether the light writers have the address of the load, which makes them one caller with it.
+    # Whether the low-rate writers have the address of the load, which makes them one caller with it.
     shares_address: bool = False
     # Between any two members.
     round_trip_seconds: float = 0
-    is_headline: bool = False
     # For clients and peers. The load generator has no TLS, so h2load puts one key.
     has_tls: bool = False
 
 
 CASES = {
-    "put-1": Case("puts, one at a time", "put", 1, 1, is_headline=True),
+    "put-1": Case("puts, one at a time", "put", 1, 1),
     "get-1": Case("gets, one at a time", "get", 1, 1, keys=500),
-    "put-100x10": Case("puts, 100 × 10", "put", 100, 1000, is_headline=True),
+    "put-100x10": Case("puts, 100 × 10", "put", 100, 1000),
     "put-1000x1": Case("puts, 1,000 × 1", "put", 1000, 1000),
-    "get-100x10": Case("gets, 100 × 10", "get", 100, 1000, is_headline=True),
+    "get-100x10": Case("gets, 100 × 10", "get", 100, 1000),
     "pods": Case("transactions of 15 KB", "txn", 12, 200, keys=5000, value_bytes=15_000),
     "pods-beside-light": Case(
-        "15 KB beside 8 light writers", "txn", 12, 200, keys=5000, value_bytes=15_000, light_writers=8, is_headline=True),
+        "15 KB transactions, with 8 low-rate writers", "txn", 12, 200, keys=5000, value_bytes=15_000, light_writers=8),
     "three-put-1": Case("3 members: puts, one at a time", "put", 1, 1, members=3),
-    "three-put-100x10": Case("3 members: puts, 100 × 10", "put", 100, 1000, members=3, is_headline=True),
+    "three-put-100x10": Case("3 members: puts, 100 × 10", "put", 100, 1000, members=3),
     "three-watch-100": Case("3 members: puts with 100 watchers", "watch", 12, 100, value_bytes=500, members=3, at_follower=True),
     "tls-put-1": Case("TLS, 3 members: puts, one at a time", "put", 1, 1, members=3, has_tls=True),
     "tls-put-100x10": Case("TLS, 3 members: puts, 100 × 10", "put", 100, 1000, members=3, has_tls=True),
@@ -78,13 +77,15 @@ CASES = {
 }
 # These run only if --cases names them. Creating the keys of the nodes takes minutes.
 MORE_CASES = {
-    "pods-beside-own-light": replace(CASES["pods-beside-light"], title="15 KB beside 8 light writers of its address", shares_address=True),
+    "pods-beside-own-light": replace(
+        CASES["pods-beside-light"], title="15 KB transactions, with 8 low-rate writers at the same address", shares_address=True),
     "follower-beside-light": replace(
-        CASES["pods-beside-light"], title="3 members: 15 KB at a follower beside 8 light writers", keys=1000, members=3, at_follower=True),
+        CASES["pods-beside-light"], title="3 members: 15 KB at a follower, with 8 low-rate writers", keys=1000, members=3,
+        at_follower=True),
     "far-put-100x10": replace(CASES["three-put-100x10"], title="30 ms apart: puts, 100 × 10", round_trip_seconds=0.03),
     "far-pods": replace(CASES["pods"], title="30 ms apart: transactions of 15 KB", keys=1000, members=3, round_trip_seconds=0.03),
     "far-pods-beside-light": replace(
-        CASES["pods-beside-light"], title="30 ms apart: 15 KB beside 8 light writers", keys=1000, members=3, round_trip_seconds=0.03),
+        CASES["pods-beside-light"], title="30 ms apart: 15 KB, with 8 low-rate writers", keys=1000, members=3, round_trip_seconds=0.03),
     "nodes-100k": Case("renewals of 100,000 nodes", "txn", 12, 1000, keys=100_000, value_bytes=500),
     "nodes-1m": Case("renewals of 1,000,000 nodes", "txn", 12, 1000, keys=1_000_000, value_bytes=500),
     "three-nodes-100k": Case("3 members: renewals of 100,000 nodes", "txn", 12, 1000, keys=100_000, value_bytes=500, members=3),
@@ -278,7 +279,7 @@ def compare(case: Case, options: argparse.Namespace) -> pages.Row:
     our, their = ({name: statistics.median(figures[name] for figures in side) for name in side[0]} for side in rounds)
     our_failures, their_failures = (int(sum(figures["failed"] for figures in side)) for side in rounds)
     ratios = {name: our[name] / their[name] for name in our if their[name] and name != "failed"}
-    return pages.Row(case.title, case.is_headline, our["rate"], ratios, (our_failures, their_failures))
+    return pages.Row(case.title, our["rate"], ratios, (our_failures, their_failures))
 
 
 def lose_leader(loss: LeaderLoss, program: Path, options: argparse.Namespace) -> pauses.Pause:

@@ -17,7 +17,6 @@ HEAD = "| Work | Requests/s | Throughput ÷ Go | Processor time ÷ Go | p50 ÷ G
 @dataclass(frozen=True)
 class Row:
     title: str
-    is_headline: bool
     rate: float
     # Ours divided by Go's.
     ratios: dict[str, float]
@@ -31,7 +30,7 @@ class Row:
     def notes(self, peer: str = "Go etcd") -> list[str]:
         notes = []
         if "light" in self.ratios:
-            notes.append(f'In "{self.title}", the p95 of the light writers is {self.ratios["light"]:.2f} times that with {peer}.')
+            notes.append(f'In "{self.title}", the p95 of the low-rate writers is {self.ratios["light"]:.2f} times that with {peer}.')
         if any(self.failed_calls):
             notes.append(f'In "{self.title}", {self.failed_calls[0]:,} calls failed here, and {self.failed_calls[1]:,} with {peer}.')
         return notes
@@ -42,11 +41,11 @@ def chart(rows: list[Row], peer: str) -> str:
     top, step, width = 58, 26, 230
     bottom = top + step * len(rows)
     parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="860" height="{bottom + 48}" font-family="sans-serif" font-size="13" fill="#222">',
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="910" height="{bottom + 48}" font-family="sans-serif" font-size="13" fill="#222">',
         f"<title>Requests per second and processor time, as ratios to {escape(peer)}</title>",
         '<rect width="100%" height="100%" fill="#fff"/>']
-    parts += [f'<text x="250" y="{top + step * n + 17}" text-anchor="end">{escape(row.title)}</text>' for n, row in enumerate(rows)]
-    for left, name, heading, better in ((262, "rate", "Requests per second", "more"), (570, "processor", "Processor time", "less")):
+    parts += [f'<text x="300" y="{top + step * n + 17}" text-anchor="end">{escape(row.title)}</text>' for n, row in enumerate(rows)]
+    for left, name, heading, better in ((312, "rate", "Requests per second", "more"), (620, "processor", "Processor time", "less")):
         scale = width / max(1, *(row.ratios[name] for row in rows))
         line = f"{left + scale:.0f}"
         parts += [
@@ -74,11 +73,14 @@ def check_marks() -> None:
 
 def write(rows: list[Row], peer: str, method: str) -> None:
     CHART.write_text(chart(rows, peer), encoding="utf-8")
-    legend = f"Ratios to {peer}: above 1 is better for requests per second, below 1 for the rest. 100 × 10 means 100 connections with"
-    for page, shown in ((BENCHMARKS, rows), (README, [row for row in rows if row.is_headline])):
-        text = " ".join([legend, "ten calls in flight on each.", *(note for row in shown for note in row.notes()), method])
-        region = "\n\n".join([
-            f"![Requests per second and processor time beside {peer}]({CHART.relative_to(page.parent)})",
-            "\n".join([HEAD, *(row.line() for row in shown)]), textwrap.fill(text, 135, break_on_hyphens=False)])
+    legend = "100 × 10 means 100 connections with ten calls in flight on each."
+    ratios = f"Ratios to {peer}: above 1 is better for requests per second, below 1 for the rest."
+    details = " ".join([ratios, legend, *(note for row in rows for note in row.notes()), method])
+    table = "\n".join([HEAD, *(row.line() for row in rows)])
+    below_chart = {
+        BENCHMARKS: f"{table}\n\n{textwrap.fill(details, 135, break_on_hyphens=False)}",
+        README: f"{legend} Members and load share [one machine](Benchmarks/README.md#beside-go-etcd)."}
+    for page, text in below_chart.items():
+        image = f"![Requests per second and processor time beside {peer}]({CHART.relative_to(page.parent)})"
         before, after = REGION.split(page.read_text(encoding="utf-8"))
-        page.write_text(f"{before}\n{region}\n\n{after}", encoding="utf-8")
+        page.write_text(f"{before}\n{image}\n\n{text}\n\n{after}", encoding="utf-8")
