@@ -100,6 +100,9 @@ def cyclonedx(found, image_digest, time):
             "version": part.version, "purl": part.purl,
             "properties": [{"name": "swift-etcd:kind", "value": part.kind}],
         }
+        if part.purl.startswith("pkg:swift/"):
+            # Advisories name a Swift package by its repository, and trivy looks for "group/name".
+            component["group"] = part.purl.removeprefix("pkg:swift/").rpartition("/")[0]
         if upstream := dict(urllib.parse.parse_qsl(part.purl.partition("?")[2])).get("upstream"):
             # Trivy reads the source package from properties of its own.
             source, _, version = upstream.partition("@")
