@@ -38,6 +38,10 @@ def test_the_package_has_service_user_and_manual_pages(unpacked):
         assert (unpacked / f"usr/share/man/man1/{name}.1.gz").is_file()
 
 
+def test_the_package_needs_the_authorities_that_buckets_use(package):
+    assert "ca-certificates" in subprocess.check_output(["dpkg-deb", "-f", package, "Depends"], text=True)
+
+
 def test_programs_run(unpacked):
     for name in recipe.PROGRAMS:
         word = "--version" if name == "etcd" else "version"

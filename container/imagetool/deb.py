@@ -15,7 +15,7 @@ REVISION = "1"
 # The epoch makes this version newer than packages that carry etcd's number. The file's name has etcd's number, as the images do.
 # With a tilde, dpkg sorts a candidate before its release.
 VERSION = f"1:{recipe.PROJECT_VERSION.replace('-', '~')}-{REVISION}"
-OPERATOR_PAGES = ["CONTAINER.md", "MIGRATION.md", "OPERATIONS.md", "PARITY.md", "Operations/*.md", "Reference/*.md"]
+OPERATOR_PAGES = ["CONTAINER.md", "MIGRATION.md", "OPERATIONS.md", "PARITY.md", "UPGRADING.md", "Operations/*.md", "Reference/*.md"]
 MAINTAINER = os.environ.get("DEB_MAINTAINER", "swift-etcd maintainers <maintainers@swift-etcd.invalid>")
 
 CONTROL = """\
@@ -24,7 +24,7 @@ Version: {version}
 Architecture: {architecture}
 Maintainer: {maintainer}
 Installed-Size: {size}
-Depends: libc6 (>= 2.36), libgcc-s1 (>= 3.0), systemd | systemd-standalone-sysusers
+Depends: ca-certificates, libc6 (>= 2.36), libgcc-s1 (>= 3.0), systemd | systemd-standalone-sysusers
 Conflicts: etcd, etcd-server, etcd-client
 Provides: etcd-server, etcd-client
 Replaces: etcd, etcd-server, etcd-client
