@@ -1,6 +1,6 @@
 # The targets that audit and publish a release. The Makefile includes this file.
 
-.PHONY: image-audit image-push release-files release release-index conda-tools test-install test-dependent test-arm \
+.PHONY: image-audit image-scan image-push release-files release release-index conda-tools test-install test-dependent test-arm \
 	test-chart chart-cluster-tools chart-images test-chart-cluster
 
 image-audit: ## Fail if Debian has newer versions of pinned packages, or of those in the built images
@@ -21,7 +21,10 @@ release: ## Build, audit, sign and check a release: KEY=private key (PEM, ECDSA 
 release-index: ## Join the releases of two architectures in INDEX (default .build-image/index): RELEASES=folders, KEY=private key (optional)
 	$(IMAGETOOL) index $(if $(KEY),--key "$(KEY)") $(if $(INDEX),--folder "$(INDEX)") $(RELEASES)
 
-image-push: ## Push the images with their signatures: REPOSITORY=host/name, TAGS=others than the usual ones
+image-scan: ## Scan the images with trivy and a fresh database, and fail for a vulnerability that has a fix
+	$(IMAGETOOL) scan
+
+image-push: ## Scan the images, and push them with their signatures: REPOSITORY=host/name, TAGS=others than the usual ones
 	$(IMAGETOOL) push $(REPOSITORY) $(TAGS)
 
 test-install: ## Run the programs of `make install` outside the checkout
@@ -55,4 +58,4 @@ test-chart-cluster: chart-images ## Run the Helm chart on a real node of Kuberne
 conda-tools:
 	@dev/install-conda-tools.sh
 
-image-test: conda-tools
+image-test image-scan image-push: conda-tools

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs syft, trivy and actionlint from conda-forge into .build-image/conda, where Tests/Image looks for them. Without them, the
-# tests that need them are skipped with a message.
+# Installs syft, trivy and actionlint from conda-forge into .build-image/conda, where Tests/Image and the scan look for them.
+# Without trivy, the scan and its tests fail. The tests that need the others are skipped with a message.
 set -eu
 cd "$(dirname "$0")/.."
 target=$PWD/.build-image/conda

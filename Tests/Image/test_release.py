@@ -8,14 +8,15 @@ import subprocess
 import sys
 import time
 
+import advisories
 import pytest
 from test_run import ports
 from test_signatures import ATTESTATIONS, COSIGN, OFFLINE
 
 from conftest import ROOT
-from imagetool import audit, index, packages, recipe
+from imagetool import audit, index, packages, recipe, sbom
 from imagetool.archive import Archive
-from imagetool.layout import Layout
+from imagetool.layout import REFERENCE, Layout
 
 
 def tool(name):
@@ -86,7 +87,9 @@ def other_machines_image(ours, folder, revision=None):
         config["config"]["Labels"]["org.opencontainers.image.revision"] = revision
     other = Layout(folder / "swift-etcd")
     other.create()
-    other.add_image(bytes(1024), config, {}, recipe.VERSION)
+    image = other.add_image(bytes(1024), config, {}, recipe.VERSION)
+    bill = ours.path.with_suffix(".cyclonedx.json")
+    other.attach(image, sbom.CYCLONEDX_TYPE, bill.read_bytes(), {REFERENCE: bill.name})
     return other
 
 
@@ -125,9 +128,10 @@ def test_a_pushed_image_keeps_signatures_and_attestations(signed, tmp_path):
             assert registry.poll() is None and time.monotonic() < deadline, log.read_text()
             time.sleep(0.05)
         for name, folder in [("etcd", release), ("both", tmp_path / "index")]:
-            output(
+            printed = output(
                 sys.executable, "-B", "-m", "imagetool", "push", f"{address}/{name}",
-                HOME=str(tmp_path), IMAGE_RELEASE=str(folder), PYTHONPATH=str(ROOT / "container"))
+                HOME=str(tmp_path), IMAGE_RELEASE=str(folder), PYTHONPATH=str(ROOT / "container"), **advisories.database(tmp_path))
+            assert printed == f"{address}/{name}@{Layout(folder / 'swift-etcd').image()['digest']}\n"
         for name in [f"etcd:v{recipe.VERSION}", f"both:{recipe.VERSION}-0", f"both@{ours.image()['digest']}"]:
             output(COSIGN, "verify", "--key", public, *OFFLINE, f"{address}/{name}")
         for kind in ATTESTATIONS:
@@ -185,11 +189,18 @@ def test_archive_and_upgraded_package_work_on_a_clean_debian(release, tmp_path):
     # The same package under etcd's number stands for the one to be upgraded.
     script = """
         dpkg-deb -R new.deb old && sed -i 's/^Version: .*/Version: 3.7.1-1/' old/DEBIAN/control && dpkg-deb -Znone -b old old.deb &&
-        apt-get install -y ./old.deb ./sysusers.deb && echo ETCD_NAME=kept >>/etc/default/etcd && apt-get install -y ./new.deb &&
-        id etcd && tail -1 /etc/default/etcd && dpkg-query -W swift-etcd && etcdctl version"""
+        apt-get install -y ./old.deb ./sysusers.deb && echo ETCD_NAME=kept >>/etc/default/etcd &&
+        stat -c 'installed %a %U:%G' /etc/default/etcd && chown root:root /etc/default/etcd && chmod 644 /etc/default/etcd &&
+        apt-get install -y ./new.deb && stat -c 'upgraded %a %U:%G' /etc/default/etcd &&
+        chroot --userspec=etcd / tail -1 /etc/default/etcd && dpkg-query -W swift-etcd && etcdctl version"""
     text = inside(tmp_path, script)
+    assert "installed 640 root:etcd\n" in text and "upgraded 640 root:etcd\n" in text
     assert f"ETCD_NAME=kept\nswift-etcd\t1:{recipe.PROJECT_VERSION.replace('-', '~')}-1\netcdctl version: " in text
     assert serves(tmp_path, "/usr/bin")
+    # What the operator has chosen stays.
+    for choice, left in [("chmod 600", "600"), ("dpkg-statoverride --update --add root root 644", "644"), ("rm", "")]:
+        script = f"{choice} /etc/default/etcd; /var/lib/dpkg/info/swift-etcd.postinst configure; find /etc/default -name etcd -printf %m"
+        assert inside(tmp_path, script) == left
 
 
 def test_the_workflows_are_valid():

@@ -4,7 +4,7 @@ import argparse
 import json
 from pathlib import Path
 
-from . import audit, deb, index, packages, plan, programs, recipe, registry, release, tarball, verify
+from . import audit, deb, index, packages, plan, programs, recipe, registry, release, scan, tarball, verify
 
 
 def main():
@@ -32,6 +32,7 @@ def main():
     decide = commands.add_parser("plan", help="the commit that the release workflow builds, and the tags that it pushes")
     decide.add_argument("ref", help="refs/tags/NAME for a pushed tag, or a branch for the nightly run")
     commands.add_parser("audit", help="published fixes that the pins and the built images lack")
+    commands.add_parser("scan", help="the scan for vulnerabilities that `push` begins with")
     commands.add_parser("update-lock", help="lock files as the archives are today")
     arguments = parser.parse_args()
     if arguments.command == "build":
@@ -64,6 +65,8 @@ def main():
         plan.main(arguments.ref)
     elif arguments.command == "audit":
         audit.main()
+    elif arguments.command == "scan":
+        scan.check(release.images())
     elif arguments.command == "update-lock":
         packages.update_lock()
         programs.update_lock()

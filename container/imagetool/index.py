@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from . import layout, signing, verify
+from . import layout, sbom, signing, verify
 from .layout import REFERENCE, Layout
 from .release import image_name
 
@@ -37,6 +37,9 @@ def join(releases: list[Path], folder: Path, key: Path | None) -> None:
             for entry in part.index():
                 if entry["annotations"][REFERENCE].endswith((".sig", ".att")):
                     target.refer(entry, **{REFERENCE: entry["annotations"][REFERENCE]})
+                elif entry.get("artifactType") == sbom.CYCLONEDX_TYPE:
+                    # The scan before a push reads it.
+                    target.refer(entry, **{REFERENCE: f"{config['architecture']}.cyclonedx.json"})
         index = target.add(layout.encode({"schemaVersion": 2, "mediaType": layout.INDEX, "manifests": images}), layout.INDEX)
         target.refer(index, kind="dev.cosignproject.cosign/imageIndex", **{REFERENCE: parts[0].image()["annotations"][REFERENCE]})
         if key:

@@ -2,15 +2,14 @@
 
 import subprocess
 
-from . import release
+from . import release, scan
 from .layout import REFERENCE
 
 
 def push(repository: str, tags: list[str]) -> None:
     """Pushes each image under `tags`, or under the usual ones. cosign finds signatures by tags, which a copy of the image omits."""
     layouts = release.images()
-    if not layouts:
-        raise SystemExit("there is no image yet: run `make image` first")
+    scan.check(layouts)
     for target in layouts:
         variant = "dev" if target.path.name.endswith("-dev") else "distroless"
         names = [entry["annotations"][REFERENCE] for entry in target.index()]
