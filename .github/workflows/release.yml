@@ -38,7 +38,8 @@ jobs:
     runs-on: ${{ matrix.runner }}
     container:
       image: swift:6.3.1-bookworm
-      options: --privileged
+      # test.yml has the reasons.
+      options: --privileged --cgroupns=host --init
     env:
       IMAGE_SOURCE: ${{ github.server_url }}/${{ github.repository }}
       IMAGE_BUILDER: ${{ github.server_url }}/${{ github.workflow_ref }}
@@ -56,7 +57,8 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: make image-test
+      # The report fails if a test was skipped for want of a tool.
+      - run: make image-test report
       - run: make release-files
       - run: tar -C .build-image -czf "release-$(dpkg --print-architecture).tar.gz" release
       - uses: actions/upload-artifact@v4
@@ -84,9 +86,14 @@ jobs:
         with:
           merge-multiple: true
       - uses: sigstore/cosign-installer@v3
+      # Each push installs trivy with it, and scans all images first.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: for name in amd64 arm64; do mkdir "$name"; tar -C "$name" -xf "release-$name.tar.gz"; done
       - run: make release-index RELEASES="amd64/release arm64/release"
-      - name: Push and sign
+      - name: Scan, push and sign
         env:
           IMAGE_RELEASE: .build-image/index
           DATED: ${{ needs.plan.outputs.dated }}
@@ -96,7 +103,7 @@ jobs:
           cosign login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           repository="ghcr.io/${GITHUB_REPOSITORY,,}"
           # The tags that people follow move only after the signing.
-          make -s image-push REPOSITORY="$repository" TAGS="$DATED" | xargs cosign sign --yes --recursive
+          make -s image-push REPOSITORY="$repository" TAGS="$DATED" | xargs -r cosign sign --yes --recursive
           for statement in ./*/release/*.provenance.json; do
             image="$repository@sha256:$(jq -r '.subject[0].digest.sha256' "$statement")"
             jq .predicate "$statement" >predicate.json

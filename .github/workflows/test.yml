@@ -18,8 +18,9 @@ jobs:
     runs-on: ${{ matrix.runner }}
     container:
       image: swift:6.3.1-bookworm
-      # The tests create namespaces, mounts and containers.
-      options: --privileged
+      # The tests create namespaces, mounts and containers. With cgroup v2, podman gets no controllers below a cgroup that has processes,
+      # so it needs the runner's root cgroup. Without an init, orphans that have ended would stay in the table of processes.
+      options: --privileged --cgroupns=host --init
     env:
       # A runner keeps nothing.
       CHECK_CACHE: ""
@@ -52,10 +53,12 @@ jobs:
       - name: Start a cluster for the chart
         if: github.event_name == 'schedule'
         run: |
-          make chart-images
           micromamba create -qy -p /opt/kind -c conda-forge kubernetes-kind docker-cli
           export PATH="/opt/kind/bin:$PATH"
           kind create cluster --wait 5m
+          # conda-forge has no kubectl for Arm.
+          docker cp --follow-link kind-control-plane:/usr/bin/kubectl /usr/local/bin/kubectl
+          make chart-images
           kind load image-archive .build-image/chart/images.tar
           docker network connect kind "${{ job.container.id }}"
           kind get kubeconfig --internal >/opt/kind/kubeconfig
