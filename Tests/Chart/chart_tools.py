@@ -6,8 +6,9 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "container/helm"
-# The chart of the last release, from `helm package`.
-RELEASED_CHART = ROOT / "Tests/Chart/released/ec34d602.tgz"
+# The chart of each release, from `helm package`.
+RELEASED_CHARTS = sorted(ROOT.glob("Tests/Chart/released/*.tgz"))
+each_released_chart = pytest.mark.parametrize("released", RELEASED_CHARTS, ids=lambda path: path.stem)
 
 
 def tool(package, name):

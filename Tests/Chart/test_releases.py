@@ -6,7 +6,7 @@ import pytest
 
 from chart_cluster import is_ready, needs_node, run, until
 from chart_release import PLAIN, Release, Writer
-from chart_tools import CHART, RELEASED_CHART, tool
+from chart_tools import CHART, each_released_chart, tool
 
 
 @pytest.mark.xdist_group("life")
@@ -96,12 +96,13 @@ class TestLife:
         writer.check()
 
 
-def test_a_release_of_the_last_chart_upgrades_under_writes(release):
+@each_released_chart
+def test_a_release_of_an_earlier_chart_upgrades_under_writes(release, released):
     release.start_bucket()
-    release.chart, release.helm_version = RELEASED_CHART, "helm-3"
+    release.chart, release.helm_version = released, "helm-3"
     release.apply(auth={"enabled": True}, backup={"enabled": True, "remote": "s3:backups/old", "rclone": {"secret": "rclone"}})
     writer = Writer(release)
-    # The first pod that stops still lacks the pause in which the Service forgets it, so single writes may fail.
+    # The first pod that stops may still lack the pause in which the Service forgets it, so single writes may fail.
     release.helm("upgrade", "etcd", CHART, "--reuse-values", "--wait", "--timeout=10m")
     release.settle()
     writer.check()

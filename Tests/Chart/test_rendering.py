@@ -12,7 +12,7 @@ import pytest
 import yaml
 from cryptography import x509
 
-from chart_tools import CHART, RELEASED_CHART, ROOT, tool
+from chart_tools import CHART, ROOT, each_released_chart, tool
 
 ALL = (
     "auth.enabled=true,backup.enabled=true,backup.remote=s3:b/e,backup.keySecret=key,restore.id=1,readReplicas=2,"
@@ -133,11 +133,55 @@ def pods(objects):
     return {name: pod(objects, kind, name) for kind, name in objects if kind in ("StatefulSet", "Job", "PodTemplate")}
 
 
-def test_the_defaults_of_the_last_chart_give_the_same_pods(tmp_path):
+def packaged(chart, name):
+    with tarfile.open(chart) as archive:
+        return archive.extractfile(f"etcd/{name}").read()
+
+
+def command_words(template):
+    container = template["spec"]["containers"][0]
+    return {*container["command"], *container.get("args", [])}
+
+
+def value_names(schema, prefix=""):
+    for name, inner in schema.get("properties", {}).items():
+        yield prefix + name
+        yield from value_names(inner, f"{prefix}{name}.")
+
+
+@each_released_chart
+def test_every_value_of_a_released_chart_is_still_known(released):
+    old = json.loads(packaged(released, "values.schema.json"))
+    new = json.loads((CHART / "values.schema.json").read_text())
+    assert set(value_names(old)) <= set(value_names(new))
+
+
+@each_released_chart
+@pytest.mark.parametrize("values", [
+    ALL,
+    "recovery.id=1,recovery.survivor=1,members=5,persistence.size=3Gi,persistence.storageClass=fast",
+    "restore.id=1,restore.claim=c,restore.snapshot=a.db,fullnameOverride=other,clusterDomain=example.test",
+    "restore.id=1,restore.claim=c,restore.folder=f,restore.history=1a,restore.revision=5",
+], ids=["all", "recovery", "snapshot", "history"])
+def test_the_values_of_a_released_chart_give_its_volumes_and_its_restore(released, values):
+    values = f"tls.source=secrets,{values}"
+    old = parse(helm("template", "etcd", released, "--namespace=ns", f"--set={values}"))
+    new = render(values)
+    for kind, name in old:
+        if kind == "StatefulSet":
+            # Kubernetes refuses an upgrade that changes one of these.
+            for field in ("selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"):
+                assert new[kind, name]["spec"][field] == old[kind, name]["spec"][field]
+        elif kind == "PodTemplate":
+            # The arguments say what is restored, and name the record that keeps a volume from a second restore.
+            assert command_words(pod(old, kind, name)) <= command_words(pod(new, kind, name))
+
+
+@each_released_chart
+def test_the_defaults_of_a_released_chart_give_the_same_pods(tmp_path, released):
     """`helm upgrade --reuse-values` takes them in place of the new ones."""
     chart = shutil.copytree(CHART, tmp_path / "etcd")
-    with tarfile.open(RELEASED_CHART) as archive:
-        (chart / "values.yaml").write_bytes(archive.extractfile("etcd/values.yaml").read())
+    (chart / "values.yaml").write_bytes(packaged(released, "values.yaml"))
     objects = parse(helm("template", "etcd", chart, "--namespace=ns", f"--set={ALL}"))
     assert pods(objects) == pods(render(ALL)) and objects["StatefulSet", "etcd"] == render(ALL)["StatefulSet", "etcd"]
 
