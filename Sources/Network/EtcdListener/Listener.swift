@@ -21,8 +21,8 @@ package final class Listener: Sendable {
     private let descriptor: Int32
     /// Two connected sockets. `close` shuts down the second one and `pause` writes to it, which wakes the thread.
     private let wake: (watched: Int32, closed: Int32)
-    /// The number of the file of a Unix socket.
-    private let fileNumber: ino_t?
+    /// The file of a Unix socket.
+    private let file: stat?
     private let isClosed = Mutex(false)
     private let thread = DispatchGroup()
 
@@ -54,7 +54,7 @@ package final class Listener: Sendable {
         self.address = bound
         self.descriptor = descriptor
         wake = (pair[0], pair[1])
-        fileNumber = address.pathname.flatMap(Self.status)?.st_ino
+        file = address.pathname.flatMap(Self.status)
     }
 
     deinit { close() }
@@ -120,7 +120,9 @@ package final class Listener: Sendable {
         shutdown(wake.closed, Int32(SHUT_WR))
         thread.wait()
         // If the next member has started already, the file is its socket. No other file gets the same number while this one is open.
-        if let path = address.pathname, Self.status(path)?.st_ino == fileNumber { unlink(path) }
+        if let path = address.pathname, let named = Self.status(path), named.st_dev == file?.st_dev, named.st_ino == file?.st_ino {
+            unlink(path)
+        }
         for each in [descriptor, wake.watched, wake.closed] { _ = Glibc.close(each) }
     }
 

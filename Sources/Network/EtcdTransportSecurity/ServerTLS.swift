@@ -107,19 +107,21 @@ package final class ServerTLS {
     }
 }
 
-/// Identifies a version of a file. It changes when the file is replaced.
+/// Identifies a version of a file. It has the time of the inode's last change, because `cp -p` keeps the time of modification.
 struct FileStamp: Sendable, Equatable {
-    private let modifiedSeconds: Int
-    private let modifiedNanoseconds: Int
+    private let changedSeconds: Int
+    private let changedNanoseconds: Int
     private let size: Int
+    private let device: UInt
     private let number: UInt
 
     init?(path: String) {
         var status = stat()
         guard !path.isEmpty, stat(path, &status) == 0 else { return nil }
-        modifiedSeconds = status.st_mtim.tv_sec
-        modifiedNanoseconds = status.st_mtim.tv_nsec
+        changedSeconds = status.st_ctim.tv_sec
+        changedNanoseconds = status.st_ctim.tv_nsec
         size = Int(status.st_size)
+        device = UInt(status.st_dev)
         number = UInt(status.st_ino)
     }
 }

@@ -70,6 +70,17 @@ package struct FileStatus: Sendable, Hashable {
     }
 }
 
+/// Tells a file from all others that exist at the same time. A copy can have the same name, contents and times.
+package struct FileIdentity: Sendable, Hashable {
+    private let device: UInt64
+    private let inode: UInt64
+
+    package init(device: UInt64, inode: UInt64) {
+        self.device = device
+        self.inode = inode
+    }
+}
+
 package protocol FileSystem: Sendable {
     func open(_ path: String, _ options: OpenOptions) throws(FileError) -> any File
     /// Creates the directory and its missing parents.
@@ -104,6 +115,7 @@ package protocol File: AnyObject, Sendable {
     /// because it could then succeed although data is lost.
     func synchronizeData() throws(FileError)
     func size() throws(FileError) -> UInt64
+    func identity() throws(FileError) -> FileIdentity
     /// When the file was last written or truncated, in nanoseconds since 1970. Always 0 if the implementation does not record it.
     func modificationTime() throws(FileError) -> Int64
     /// Shortens or (with zeroes) lengthens the file.

@@ -11,8 +11,7 @@ extension FileSystem {
             }
             let named: any File = try open(path, .read)
             defer { named.close() }
-            let (before, time): (Int64, Int64) = (try file.modificationTime(), try named.modificationTime())
-            return try time != before && file.modificationTime() == before
+            return try named.identity() != file.identity()
         } catch {
             return false
         }

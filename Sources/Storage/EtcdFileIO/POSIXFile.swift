@@ -69,15 +69,21 @@ final class POSIXFile: File {
         throw error
     }
 
-    func size() throws(FileError) -> UInt64 {
+    private func status() throws(FileError) -> stat {
         var information = stat()
         if fstat(open, &information) != 0 { throw systemError("stat", path) }
-        return UInt64(information.st_size)
+        return information
+    }
+
+    func size() throws(FileError) -> UInt64 { UInt64(try status().st_size) }
+
+    func identity() throws(FileError) -> FileIdentity {
+        let information = try status()
+        return FileIdentity(device: UInt64(information.st_dev), inode: UInt64(information.st_ino))
     }
 
     func modificationTime() throws(FileError) -> Int64 {
-        var information = stat()
-        if fstat(open, &information) != 0 { throw systemError("stat", path) }
+        let information = try status()
         return Int64(information.st_mtim.tv_sec) &* 1_000_000_000 &+ Int64(information.st_mtim.tv_nsec)
     }
 

@@ -80,6 +80,12 @@ package final class SimulatedFile: File {
         }
     }
 
+    package func identity() throws(FileError) -> FileIdentity {
+        try disk.state.withLock { (state) throws(FileError) in
+            FileIdentity(device: 0, inode: UInt64(try state.number(of: handle, "stat", path, writing: false)))
+        }
+    }
+
     package func modificationTime() throws(FileError) -> Int64 {
         try disk.state.withLock { (state) throws(FileError) in
             let number = try state.number(of: handle, "stat", path, writing: false)

@@ -56,8 +56,7 @@ def test_a_hole_in_the_log_loses_writes_only_as_the_remedy_says(tmp_path, is_los
 
 
 def replace(path):
-    shutil.copy(path, f"{path}.copy")
-    os.utime(f"{path}.copy", (1, 1))
+    shutil.copy2(path, f"{path}.copy")
     os.rename(f"{path}.copy", path)
 
 

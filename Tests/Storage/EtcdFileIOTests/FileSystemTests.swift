@@ -100,6 +100,22 @@ struct TestFileSystem: CustomTestStringConvertible {
         }
     }
 
+    @Test("a file is lost when a copy takes its place, even one with the same time")
+    func replacement() throws {
+        try onBoth { disk, root in
+            let files = try ["/file", "/copy"].map { try disk.open(root + $0, .createNew) }
+            for file in files {
+                try file.write("abc", at: 0)
+                guard disk is POSIXFileSystem else { continue }
+                try FileManager.default.setAttributes([.modificationDate: Date(timeIntervalSince1970: 1)], ofItemAtPath: file.path)
+            }
+            #expect(!disk.hasLost(files[0], at: root + "/file", sizeMin: 3))
+            try disk.rename(root + "/copy", to: root + "/file")
+            #expect(disk.hasLost(files[0], at: root + "/file", sizeMin: 3))
+            #expect(!disk.hasLost(files[1], at: root + "/file", sizeMin: 3))
+        }
+    }
+
     @Test func directories() throws {
         try onBoth { disk, root in
             try disk.createDirectory(root + "/a/b/c", mode: 0o700)

@@ -71,6 +71,7 @@ private final class FileWithoutDirectWrites: File, @unchecked Sendable {
         contents += buffer
     }
 
+    func identity() throws(FileError) -> FileIdentity { FileIdentity(device: 0, inode: 1) }
     func synchronizeData() throws(FileError) { syncs += 1 }
     func write(_ pieces: [Bytes], at offset: UInt64) throws(FileError) {}
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(FileError) -> Int { 0 }

@@ -145,6 +145,7 @@ private final class MeteredFile: File {
         try base.read(into: buffer, at: offset)
     }
     func size() throws(FileError) -> UInt64 { try base.size() }
+    func identity() throws(FileError) -> FileIdentity { try base.identity() }
     func modificationTime() throws(FileError) -> Int64 { try base.modificationTime() }
     func truncate(to size: UInt64) throws(FileError) { try base.truncate(to: size) }
     func preallocate(to size: UInt64) throws(FileError) { try base.preallocate(to: size) }

@@ -75,6 +75,7 @@ private final class ReservingFile: File {
     }
     func synchronizeData() throws(FileError) { try base.synchronizeData() }
     func size() throws(FileError) -> UInt64 { try base.size() }
+    func identity() throws(FileError) -> FileIdentity { try base.identity() }
     func modificationTime() throws(FileError) -> Int64 { try base.modificationTime() }
     func truncate(to size: UInt64) throws(FileError) { try base.truncate(to: size) }
     func writeZeroes(from start: UInt64, to end: UInt64) throws(FileError) { try base.writeZeroes(from: start, to: end) }
