@@ -73,6 +73,24 @@ struct WatchProgressTests {
         #expect(try responses(client).map(\.watchID) == [0, 1, 1])
     }
 
+    @Test("regular ones keep their interval on average, and a pause causes no burst", arguments: [1, 2, 7])
+    func interval(ticksPerInterval: Int) throws {
+        let host = try HostedMember()
+        let client = RecordingClient()
+        func notifications(ticks: Int, seconds: Int) throws -> Int {
+            let before = client.messages.count
+            for _ in 0..<ticks {
+                host.time += UInt64(seconds) * 1_000_000_000
+                try host.run([.tick(connections: [:])])
+            }
+            return client.messages.count - before
+        }
+        host.watches?.received(.create(WatchCreateRequest(key: "a", progressNotify: true)), CallMetadata(), client)
+        #expect((90...100).contains(try notifications(ticks: 100 * ticksPerInterval, seconds: 600 / ticksPerInterval)))
+        #expect(try notifications(ticks: 1, seconds: 6000) == 1)
+        #expect(try notifications(ticks: 10, seconds: 1) == 0)
+    }
+
     @Test("a stream without watchers gets none, not even when it has some")
     func empty() throws {
         let host = try HostedMember()

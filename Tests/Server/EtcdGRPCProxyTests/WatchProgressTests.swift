@@ -62,7 +62,13 @@ struct WatchProgressTests {
             try? await client.stream(
                 .watch,
                 send: { writer in
-                    for key in ["a", "b"] { try await writer.write(.with { $0.createRequest = .with { $0.key = Data(key.utf8) } }) }
+                    for key in ["a", "b"] {
+                        let create = Etcdserverpb_WatchCreateRequest.with {
+                            $0.key = Data(key.utf8)
+                            $0.startRevision = 10
+                        }
+                        try await writer.write(.with { $0.createRequest = create })
+                    }
                     try await writer.write(.with { $0.progressRequest = .init() })
                     await hasEvent.wait()
                     try await writer.write(.with { $0.progressRequest = .init() })
@@ -80,12 +86,14 @@ struct WatchProgressTests {
     }
 
     /// The member with the watch may be behind the one that the proxy has asked for the current revision.
-    @Test("a notification is never older than the response to a new watch")
-    func creation() async throws {
+    @Test("a notification is never older than the response to a new watch, and needs no write", arguments: [20, 25])
+    func creation(current: Int64) async throws {
+        let revision = SharedValue<Int64>()
         let hasReported = SharedValue<Bool>()
         let member = try await FakeMember { request in
             guard request.path.hasSuffix("/Watch") else {
-                let range = Etcdserverpb_RangeResponse.with { $0.header.revision = 20 }
+                let range = Etcdserverpb_RangeResponse.with { $0.header.revision = revision.value ?? 20 }
+                revision.value = current
                 return .message((try? range.serializedBytes()) ?? [])
             }
             let message = try? Etcdserverpb_WatchRequest(serializedBytes: request.message)
@@ -116,6 +124,6 @@ struct WatchProgressTests {
                 }
             )
         }
-        #expect(notified.value == 25)
+        #expect(notified.value == current)
     }
 }

@@ -52,7 +52,9 @@ final class ProgressNotifier {
         let revision = hub.current
         let due = WatcherSweep.ordered(regular.values.filter { $0.nextProgress <= now })
         for stream in due where !hub.synced.detached.hasWatchers(of: stream) {
-            stream.nextProgress = now + stream.progressInterval
+            // Counting from this tick would round each interval up to whole ticks. Those that a pause has skipped are not made up for.
+            let planned = stream.nextProgress + stream.progressInterval
+            stream.nextProgress = planned > now ? planned : now + stream.progressInterval
             let begun = hub.member.clock()
             defer { hub.recorder.metrics.watchProgress.append(hub.member.clock().nanoseconds &- begun.nanoseconds) }
             for watcher in stream.sortedWatchers where watcher.wantsProgress {

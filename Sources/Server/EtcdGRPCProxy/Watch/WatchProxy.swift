@@ -109,19 +109,10 @@ final class WatchProxy: Sendable {
         if !end.isEmpty, end != Data([0]), !key.lexicographicallyPrecedes(end) {
             return refuse(EtcdError.emptyWatcherRange.message, on: stream)
         }
-        // One read checks that this client may read the range, and returns the current revision.
+        let (from, to) = namespace.prefixed(key: key, end: end)
         let header: Etcdserverpb_ResponseHeader
         do throws(EtcdError) {
-            var probe = Etcdserverpb_RangeRequest.with {
-                $0.key = key
-                $0.rangeEnd = end
-                $0.serializable = true
-                $0.countOnly = true
-                $0.limit = 1
-            }
-            namespace.addPrefix(to: &probe)
-            let response = try await upstream.send(.range, try Upstream.encode(probe), for: caller)
-            header = try Upstream.decode(Etcdserverpb_RangeResponse.self, response).header
+            header = try await probe(key: from, end: to, caller)
         } catch {
             switch error {
             // Go's clients renew their token only if the reason for the cancellation is the complete text of the error ("rpc
@@ -132,7 +123,6 @@ final class WatchProxy: Sendable {
             default: return refuse(error.message, on: stream)
             }
         }
-        let (from, to) = namespace.prefixed(key: key, end: end)
         state.withLock { state in
             // The stream is moved out while it changes. Otherwise each new watch would copy all earlier ones.
             guard var client = state.streams.removeValue(forKey: stream) else { return }
@@ -175,6 +165,19 @@ final class WatchProxy: Sendable {
             // A notification speaks for all watchers of the stream, so one that was requested before must wait for this one, too.
             if !client.awaited.isEmpty { Self.requestProgress(of: stream, &state) }
         }
+    }
+
+    /// Checks that the client may read the range, and returns the current revision.
+    private func probe(key: Data, end: Data, _ caller: Caller) async throws(EtcdError) -> Etcdserverpb_ResponseHeader {
+        let request = Etcdserverpb_RangeRequest.with {
+            $0.key = key
+            $0.rangeEnd = end
+            $0.serializable = true
+            $0.countOnly = true
+            $0.limit = 1
+        }
+        let response = try await upstream.send(.range, try Upstream.encode(request), for: caller)
+        return try Upstream.decode(Etcdserverpb_RangeResponse.self, response).header
     }
 
     private func refuse(_ reason: String, on stream: Int) {
@@ -294,9 +297,18 @@ final class WatchProxy: Sendable {
                 try await Client.$forwardedMetadata.withValue(caller.forWatching) {
                     try await upstream.client.stream(
                         .watch,
-                        send: { writer in
+                        send: { [self] writer in
                             try await writer.write(create)
-                            for await request in requests { try await writer.write(request) }
+                            var current: Int64?
+                            for await request in requests {
+                                if current ?? 0 < next { current = try? await probe(key: key, end: Data(), caller).revision }
+                                // A member reports no progress before a watch's first revision. Until then, no event can be missing.
+                                if current == next - 1 {
+                                    state.withLock { recordProgress(next - 1, from: id, &$0) }
+                                } else {
+                                    try await writer.write(request)
+                                }
+                            }
                             while true { try await Task.sleep(for: .seconds(3600)) }
                         },
                         receive: { [self] response in
