@@ -103,6 +103,13 @@ def test_two_clusters_start_at_once_and_leave_nothing_behind(tmp_path):
     assert list((tmp_path / "tmp").iterdir()) == []
 
 
+def test_a_slow_start_is_announced_only_when_the_members_serve(tmp_path):
+    dev = Dev(tmp_path, port(), "--members=2", f"--data-dir={tmp_path}/kept", "--", "--initial-cluster-state=auto").ready()
+    for name in ("m1", "m2"):
+        assert "ready to serve client requests" in (tmp_path / f"kept/{name}.log").read_text()
+    dev.end()
+
+
 def test_no_member_outlives_a_kill_and_the_next_start_cleans_up(tmp_path):
     dev = Dev(tmp_path, port()).ready()
     left, = (tmp_path / "tmp").iterdir()

@@ -58,7 +58,7 @@ final class DevMember {
         guard log >= 0 else { throw CommandExit(1, "open \(logPath): \(systemReason())") }
         defer { close(log) }
         // The former process may have sent its message just before its end.
-        _ = reservation.takeMessage()
+        _ = reservation.takeReadiness()
         // SAFETY: Both lists end with a null pointer. The child has its own copy of the strings when they are freed here.
         let lists = [arguments, environment].map { texts in texts.map { strdup($0.rawBytes.map { CChar(bitPattern: $0) } + [0]) } + [nil] }
         defer { for pointer in lists.joined() { free(pointer) } }
@@ -71,7 +71,7 @@ final class DevMember {
 
     /// Whether the member has begun to serve clients since the last call.
     func takeReadiness() -> Bool {
-        guard process != nil, !isReady, reservation.takeMessage() else { return false }
+        guard process != nil, !isReady, reservation.takeReadiness() else { return false }
         isReady = true
         return true
     }

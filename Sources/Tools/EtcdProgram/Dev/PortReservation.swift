@@ -44,10 +44,15 @@ final class PortReservation {
 
     deinit { close(descriptor) }
 
-    /// Whether a message has arrived since the last call. Does not wait.
-    func takeMessage() -> Bool {
-        var byte: UInt8 = 0
-        // SAFETY: `recv` writes at most one byte, and drops the rest of the message.
-        return recv(descriptor, &byte, 1, 0) >= 0
+    /// Whether the member has said that it is ready since the last call. A slow start sends its status, too. Does not wait.
+    func takeReadiness() -> Bool {
+        let wanted = Array("READY=1".utf8)
+        var message = wanted
+        var isReady = false
+        // SAFETY: `recv` writes at most as many bytes as the array has, and drops the rest of the message.
+        while case let count = recv(descriptor, &message, wanted.count, 0), count >= 0 {
+            if message.prefix(count).elementsEqual(wanted) { isReady = true }
+        }
+        return isReady
     }
 }
