@@ -105,7 +105,9 @@ struct SurvivalTests {
 
     @Test("writes, a watch and a lock survive a killed member, a new leader and changed endpoints")
     func cluster() async throws {
-        let members = try (0..<3).map { try RealMember(name: "m\($0)") }
+        // The periodic commit of Go etcd 3.5.0 to 3.5.2 can store an entry's index without its write. After a kill, that member stays one
+        // revision behind the others. Without such commits, it applies its log again.
+        let members = try (0..<3).map { try RealMember(name: "m\($0)", arguments: ["--backend-batch-interval=1h"]) }
         defer { for member in members { member.kill() } }
         for member in members { try member.start(cluster: members) }
         // The client begins with one member, and gets the others with `sync`.
