@@ -204,7 +204,7 @@ let modules: [Target] = [
             "EtcdBackupWriter", "EtcdHTTPClient",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
-    module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
+    module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "CEtcdSystem", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
     module(
         "EtcdGRPCProxy", in: "Server",
         [
@@ -300,6 +300,7 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdSimulatedDisk", protobuf, "EtcdAdmission",
             "EtcdCondition", "EtcdBackup",
         ]),
+    tests("EtcdMemberTasksTests", in: "Member", ["EtcdBase", "EtcdMemberTasks"]),
     tests("EtcdHostLookupTests", in: "Network", ["EtcdHostLookup", nioCore, nioPosix]),
     tests("EtcdListenerTests", in: "Network", ["EtcdListener", nioCore, nioPosix]),
     tests("EtcdServiceLookupTests", in: "Network", ["EtcdServiceLookup"]),

@@ -476,7 +476,9 @@ package final class AutomaticStart {
             + (alone.map { ". It has no other member. \($0.remedy.text)" } ?? "")
         answers.explain(advised)
         if repeats.admits(advised, now: host.now) {
-            host.report(.waitsToJoin(reason: blocked == nil ? reason : advised, finding: alone ?? blocked))
+            let finding = alone ?? blocked
+            let isWarning = finding != nil || damage != nil || repeats.isOverdue(now: host.now)
+            host.report(.waitsToJoin(reason: blocked == nil ? reason : advised, finding: finding, isWarning: isWarning))
         }
         return .pause(host.now - begun < Self.pauses.after ? Self.pauses.first : Self.pauses.later)
     }

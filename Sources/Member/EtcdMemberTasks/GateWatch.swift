@@ -23,6 +23,7 @@ final class GateWatch {
     private var replicas: Set<ListedMember> = []
     private var hasAsked: Bool = false
     private var busyUntil: Instant?
+    private var rootIsDueSince: Instant?
     private var passwordHash: Result<Bytes, RootPasswordProblem>?
     private var repeats: RepeatFilter = RepeatFilter()
     var whenOpen: () -> Void = {}
@@ -35,6 +36,8 @@ final class GateWatch {
         }
         noted = try files.gate(
             otherwise: Gate(.joined, voters: Gate.healingVoters, needsRoot: flags.rootPassword != nil, needsBackup: flags.restoresItself))
+        // Hashing takes so long that a leader would miss its heartbeats, so it comes before the member runs.
+        if noted != nil { passwordHash = flags.rootPassword?() }
     }
 
     /// Nil if the member may serve clients.
@@ -66,7 +69,7 @@ final class GateWatch {
             if membership.local?.isStarted != true { answers?.explain("catching up with the cluster \(member.identity) as a learner") }
             return
         }
-        if membership.voters.count < gate.voters { return wait(shortage(gate, member), host) }
+        if membership.voters.count < gate.voters { return wait(shortage(gate, member), host, isFault: member.otherCluster != nil) }
         if gate.needsBackup, !host.isBackedUp {
             return wait("the restored cluster serves clients when a member's --backup-to has its first full snapshot", host)
         }
@@ -102,12 +105,15 @@ final class GateWatch {
 
     private func createRoot(_ host: any TaskHost) {
         let reason: String = "the new cluster serves clients when authentication is enabled"
-        passwordHash = passwordHash ?? flags.rootPassword?()
         switch passwordHash {
         case nil: wait("\(reason); waiting for a voter with --initial-root-password-file", host)
-        case .failure(let problem): wait("\(reason), but \(problem)", host)
+        case .failure(let problem): wait("\(reason), but \(problem)", host, isFault: true)
         case .success(let hash):
             answers?.explain(reason)
+            // All members would warn of a second request for the same user. So the leader goes first, but it may lack the password.
+            let since = rootIsDueSince ?? host.now
+            rootIsDueSince = since
+            guard host.state.raftStatus.lead == host.localID || host.now - since >= Self.patience else { return }
             busyUntil = host.now + Self.patience
             // A member that lags may not know yet that the cluster has opened, and that its clients have chosen otherwise.
             host.catchUp { [self] error in
@@ -136,8 +142,9 @@ final class GateWatch {
         whenOpen()
     }
 
-    private func wait(_ reason: String, _ host: any TaskHost) {
+    private func wait(_ reason: String, _ host: any TaskHost, isFault: Bool = false) {
         answers?.explain(reason)
-        if repeats.admits(reason, now: host.now) { host.report(.gateStaysClosed(reason: reason)) }
+        guard repeats.admits(reason, now: host.now) else { return }
+        host.report(.gateStaysClosed(reason: reason, isWarning: isFault || repeats.isOverdue(now: host.now)))
     }
 }

@@ -280,7 +280,8 @@ package final class MembershipKeeper {
 
     private func waitForPromotion(_ reason: String) {
         if isGateClosed { answers?.explain("waiting to be promoted: \(reason)") }
-        report(.waitsForPromotion(reason: reason), once: reason)
+        guard let host else { return }
+        report(.waitsForPromotion(reason: reason, isWarning: progress.repeats.isOverdue(now: host.now)), once: reason)
     }
 
     private func removeNote() -> Bool {

@@ -20,7 +20,7 @@ package enum StartNotice: Sendable {
     case logDamaged(String)
     case setAside(copy: String, damage: String)
     /// - Parameter finding: nil unless the wait needs an operator.
-    case waitsToJoin(reason: String, finding: Finding?)
+    case waitsToJoin(reason: String, finding: Finding?, isWarning: Bool)
     case founds(votersAwaited: Int)
     /// An attempt of `--auto-restore` begins.
     case restores
@@ -43,13 +43,13 @@ package enum KeeperNotice: Sendable {
     case noteNotWritten(FileError)
     case noteNotRemoved(FileError)
     case flagsNotNoted(FileError)
-    case gateStaysClosed(reason: String)
+    case gateStaysClosed(reason: String, isWarning: Bool)
     case gateOpens
     case waitsToMove(reason: String)
     case moved(to: [String])
     /// For the first time.
     case asksForPromotion
-    case waitsForPromotion(reason: String)
+    case waitsForPromotion(reason: String, isWarning: Bool)
     case promoted
     case nobodyElected(Finding)
     /// The other one of two voters does not answer, or answers without its data.

@@ -28,7 +28,7 @@ struct Authenticator: CredentialOperations {
         switch options.kind {
         case .none: (kind, signed) = (.none, nil)
         case .simple:
-            logger.warn("simple token is not cryptographically signed")
+            logger.info("simple token is not cryptographically signed")
             (kind, signed) = (.simple, nil)
         case .jwt:
             if !options.unknown.isEmpty { logger.warn("unknown JWT options", [.strings("keys", options.unknown)]) }

@@ -7,6 +7,7 @@ struct ConfigurationChecks {
     struct Warning {
         let message: String
         var fields: [LogField] = []
+        var level: LogLevel = .warn
     }
 
     /// Lines to log whether or not the checks pass.
@@ -64,11 +65,9 @@ struct ConfigurationChecks {
         try Self.checkBindable(listen.clientURLs)
         try Self.checkBindable(listen.clientHTTPURLs)
         if listen.clientHTTPURLs.isEmpty {
+            // Scripts know the line. Only Go's server is slower on a shared port.
             warnings.append(
-                Warning(
-                    message: "Running http and grpc server on single port. This is not recommended for production."
-                )
-            )
+                Warning(message: "Running http and grpc server on single port. This is not recommended for production.", level: .info))
         }
         try Self.checkBindable(listen.metricsURLs)
         if let problem = Self.missingHost(listen.advertisePeerURLs) {

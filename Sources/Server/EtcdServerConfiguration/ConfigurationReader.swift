@@ -349,7 +349,7 @@ struct ConfigurationReader {
             problem = error
         }
         loggingIsReady = checks.loggingPassed
-        for warning in checks.warnings { log(.warn, warning.message, warning.fields) }
+        for warning in checks.warnings { log(warning.level, warning.message, warning.fields) }
         if let problem { throw .rejected(problem) }
     }
 

@@ -4,6 +4,7 @@ The package, the owners of files and systemd need root, so functions of the shel
 """
 
 import contextlib
+import json
 import os
 import re
 import signal
@@ -19,7 +20,7 @@ ROOT = Path(__file__).parents[3]
 PROGRAMS = {"etcd": harness.OURS, "etcdctl": os.environ.get("CTL_UNDER_TEST"), "etcdutl": os.environ.get("UTL_UNDER_TEST")}
 BLOCK = re.compile(r"^<!-- tested on (each member|your machine) -->\n```\n(.*?)^```$", re.M | re.S)
 STAND_INS = """
-apt-get() { mkdir -p "$machine"/{etc/default,var/lib/etcd,backup}; }
+apt-get() { mkdir -p "$machine"/{etc/default,backup}; mkdir -p -m 700 "$machine/var/lib/etcd"; }
 chown() { ls -d "${@:3}"; }
 scp() { cp -r "$2" "$machines/$(echo "$3" | sed -E 's/root@127.0.0.1(.):/\\1/')"; }
 systemctl() {
@@ -36,6 +37,8 @@ etcdctl --user="root:$(cat root.password)" get /app/greeting | grep hello
 export ETCDCTL_CERT=certificates/app/client.crt ETCDCTL_KEY=certificates/app/client.key
 (etcdctl put /other value 2>&1 || true) | grep 'permission denied'
 """
+# Other tests keep this machine busy, which is worth a warning.
+SLOWNESS = ("slow fdatasync", "apply request took too long", "request stats", "leader failed to send out heartbeat on time")
 
 
 def script(page: str) -> str:
@@ -75,6 +78,10 @@ def test_the_page_leads_from_empty_machines_to_production(tmp_path):
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{target}/metrics", timeout=30) as response:
                 metrics = response.read().decode().splitlines()
             assert "etcd_server_has_leader 1" in metrics and "etcd_backup_has_full_snapshot 1" in metrics
+        lines = [json.loads(line) for name in "123" for line in (tmp_path / name / "log").read_text().split("\n")[:-1]]
+        warnings = [line for line in lines if line["level"] != "info" and not line["msg"].startswith(SLOWNESS)]
+        # The last of the promises is a write without permission.
+        assert [line for line in warnings if "permission denied" not in line.get("error", "")] == []
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(shell.pid, signal.SIGKILL)

@@ -132,7 +132,8 @@ extension ServerLogger {
         case .staysOut(let reason): warn("this member was removed, and stays out", [.string("reason", reason)])
         case .logDamaged(let damage): error("the log is damaged; it is set aside when the others have a quorum", [.error(damage)])
         case .setAside(let path, let damage): warn("set the damaged data aside", [.string("path", path), .error(damage)])
-        case .waitsToJoin(let reason, let finding): warn("waiting to join a cluster", [.string("reason", reason)] + (finding?.fields ?? []))
+        case .waitsToJoin(let reason, let finding, let isWarning):
+            log(isWarning ? .warn : .info, "waiting to join a cluster", [.string("reason", reason)] + (finding?.fields ?? []))
         case .founds(let voters): info("founding a new cluster", [.int("voters-awaited", voters)])
         case .restores: info("restoring the cluster from the backup")
         case .restored(let history, let revision, let raised):

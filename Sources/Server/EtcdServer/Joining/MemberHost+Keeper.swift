@@ -87,10 +87,12 @@ extension MemberHost: TaskHost {
         case .noteNotWritten(let error): logger.error("failed to note why this member stops", [.error(error)])
         case .noteNotRemoved(let error): logger.warn("failed to remove the note of this member's standing", [.error(error)])
         case .flagsNotNoted(let error): logger.warn("failed to note the peer URLs and the limits of learners", [.error(error)])
-        case .gateStaysClosed(let reason): logger.warn("waiting for more voters", [.string("reason", reason)])
+        case .gateStaysClosed(let reason, let isWarning):
+            logger.log(isWarning ? .warn : .info, "waiting for more voters", [.string("reason", reason)])
         case .waitsToMove(let reason): logger.warn("waiting to move to the new peer URLs", [.string("reason", reason)])
         case .moved(let urls): logger.info("moved to the new peer URLs", [.strings("peer-urls", urls)])
-        case .waitsForPromotion(let reason): logger.warn("waiting to be promoted", [.string("reason", reason)])
+        case .waitsForPromotion(let reason, let isWarning):
+            logger.log(isWarning ? .warn : .info, "waiting to be promoted", [.string("reason", reason)])
         case .promoted: logger.info("promoted to a voter")
         case .nobodyElected(let finding): logger.warn(finding.cause, finding.fields)
         case .otherVoterMissing(let voter, let id, let isLost):

@@ -102,7 +102,7 @@ extension Simulation {
             counts.restores += 1
             member.marks.isRestoredAlone = true
             reached("has restored the cluster", by: member)
-        case .waitsToJoin(_, let finding): if member.slot == 0 { restores.blockage = finding?.cause }
+        case .waitsToJoin(_, let finding, _): if member.slot == 0 { restores.blockage = finding?.cause }
         case .waitsForVoters, .forceIgnored, .removalWithdrawn: break
         }
     }
