@@ -123,7 +123,7 @@ def test_status_and_hashes_have_all_output_formats(work):
 
 # The arguments. FILE is a snapshot, DIR the directory of a stopped member, and NEW a path that does not exist.
 SAME = [
-    "bogus", "snapshot bogus", "defrag", "defrag --bogus", "defrag --data-dir", "snapshot status", "snapshot status FILE FILE",
+    "bogus", "defrag", "defrag --bogus", "defrag --data-dir", "snapshot status", "snapshot status FILE FILE",
     "snapshot status nofile", "snapshot status FILE -w nothing", "snapshot status FILE -w protobuf",
     "snapshot restore nofile --data-dir NEW", "snapshot restore FILE --data-dir DIR", "snapshot restore FILE --data-dir NEW --name x",
     "snapshot restore FILE --data-dir NEW --initial-cluster foo", "snapshot restore FILE --data-dir NEW --initial-advertise-peer-urls bogus",

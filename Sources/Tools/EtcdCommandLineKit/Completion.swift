@@ -5,6 +5,14 @@ package enum Completion {
 
     /// The possible completions of the last word, given the words before it.
     package static func candidates(_ root: Command, _ words: [String]) -> [String] {
+        // Bash splits `--flag=value` into three words, and replaces only the value.
+        if let sign = words.indices.dropFirst().first(where: { words[$0] == "=" && words[$0 - 1].hasPrefix("--") }) {
+            let parts = words[(sign - 1)...].prefix(3)
+            var joined = words
+            joined.replaceSubrange(parts.indices, with: [parts.joined()])
+            let kept = parts.endIndex == words.endIndex ? words[sign - 1] + "=" : ""
+            return candidates(root, joined).map { String($0.dropFirst(kept.count)) }
+        }
         var path = [root]
         for word in words.dropLast() {
             if let next = path[path.count - 1].child(word) { path.append(next) }

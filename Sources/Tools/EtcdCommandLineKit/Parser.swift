@@ -134,9 +134,7 @@ package enum Parser {
         }
         guard command.run != nil else {
             // Go's tools print the help and succeed, which a script would take for a check that has passed.
-            guard let word = arguments.first, isAddition(path) || command.additions.contains(where: { isNear(word, $0) }) else {
-                return .help(path: path)
-            }
+            guard let word = arguments.first else { return .help(path: path) }
             return .failure(message: unknownCommand(word, path), path: nil)
         }
         return .run(Invocation(command: command, arguments: arguments, values: values, changed: changed, raw: raw))

@@ -102,7 +102,9 @@ enum Settings {
                         [("environment-variable", jsonText(name))]
                     )
                 )
-                throw CommandExit(ExitCode.error)
+                let clash = contradicted.filter { ProcessEnvironment.variables[$0] != nil }.sorted()
+                let remedy = "env" + clash.map { " -u \($0)" }.joined()
+                throw CommandExit(ExitCode.error, "\(name) and its flag are both set: to use the flag, put `\(remedy)` before the command")
             }
             if !known.contains(name) {
                 Terminal.error(

@@ -10,7 +10,9 @@ package enum Etcdutl {
     package static let root: Command = {
         var root = Command(name, "", "An administrative command line tool for etcd3.")
         root.persistentFlags = [
-            Flag("write-out", "w", .string, "simple", "set the output format (fields, json, protobuf, simple, table)"),
+            Flag(
+                "write-out", "w", .string, "simple", "set the output format (fields, json, protobuf, simple, table)",
+                choices: ["fields", "json", "protobuf", "simple", "table"]),
             Flag(
                 "timeout",
                 nil,

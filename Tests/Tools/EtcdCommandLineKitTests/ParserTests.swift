@@ -124,6 +124,7 @@ import Testing
                 "unknown command \"gte\" for \"tool\"\n\nDid you mean this?\n\tget\n\nRun 'tool --help' for usage."
             ),
             ("--prefix get zzzzzz", "unknown command \"zzzzzz\" for \"tool\"\nRun 'tool --help' for usage."),
+            ("lease bogus", "unknown command \"bogus\" for \"tool lease\"\nRun 'tool lease --help' for usage."),
             ("zzzzzz", "unknown command \"zzzzzz\" for \"tool\"\nRun 'tool --help' for usage."),
         ]
     )
@@ -131,7 +132,7 @@ import Testing
 
     @Test(
         "help is shown for --help, -h and commands that only group others",
-        arguments: [("get --help", 2), ("get -h a", 2), ("lease", 2), ("lease bogus", 2), ("", 1)]
+        arguments: [("get --help", 2), ("get -h a", 2), ("lease", 2), ("", 1)]
     )
     func help(line: String, depth: Int) {
         guard case .help(let path) = Parser.parse(Self.root, line.split(separator: " ").map(String.init)) else {
@@ -164,6 +165,8 @@ import Testing
             (["get", "-w", "j"], ["json"]),
             (["get", "--write-out=f"], ["--write-out=fields"]), (["get", "--li"], ["--limit"]),
             (["put", "--limit", ""], []),
+            (["get", "--write-out", "=", "f"], ["fields"]), (["get", "--write-out", "="], ["json", "fields"]),
+            (["--endpoints", "=", "lease", "g"], ["get"]), (["--wait", "=", "1s", "--write-out", "=", "j"], ["json"]),
         ]
     )
     func completion(words: [String], offered: [String]) { #expect(Completion.candidates(Self.root, words) == offered) }

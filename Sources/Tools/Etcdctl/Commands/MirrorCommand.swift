@@ -1,5 +1,6 @@
 // The command make-mirror: copies the keys with a prefix to another cluster, then follows their changes.
 
+import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
 import EtcdMessages
@@ -78,7 +79,13 @@ enum MirrorCommand {
         let prefix = Data(word: call.string("prefix")), other = Data(word: call.string("dest-prefix"))
         let revision = call.int("rev")
         // As in Go's etcdctl, the prefix is only kept by default if the existing keys are copied first.
-        let keepsPrefix = other.isEmpty && !call.bool("no-dest-prefix") && !Mirror.skipsCopy(revision)
+        let usesDefault = other.isEmpty && !call.bool("no-dest-prefix")
+        let keepsPrefix = usesDefault && !Mirror.skipsCopy(revision)
+        if usesDefault, !keepsPrefix, !prefix.isEmpty {
+            Terminal.error(
+                "Warning: with --rev, the keys are written without their prefix. To keep it, add "
+                    + "--dest-prefix=\(call.string("prefix").shellWord); to drop it without this warning, add --no-dest-prefix.\n")
+        }
         let operationsMax = call.unsigned("max-txn-ops")
         let copied = Counter()
         let mirror = Mirror(

@@ -1,5 +1,6 @@
 // The command snapshot save: saves a member's database to a file. The file only appears under its name when it is complete.
 
+import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
 import EtcdGoCompatibility
@@ -28,9 +29,7 @@ enum SnapshotCommand {
         return command
     }()
 
-    /// Commands that etcdctl had until 3.5, with their flags. They only print an error that names the new command. If they were
-    /// missing, a call from an old script would print the help of `snapshot` and succeed, and the script would continue without
-    /// having restored anything.
+    /// Commands that etcdctl had until 3.5, with their flags. They only print an error that names the new command.
     private static let removedCommands: [Command] = ["restore", "status"].map { name in
         let options = [
             "bump-revision", "data-dir", "initial-advertise-peer-urls", "initial-cluster", "initial-cluster-token",
@@ -83,7 +82,8 @@ enum SnapshotCommand {
         guard targets.count == 1 else {
             throw CommandExit(
                 ExitCode.interrupted,
-                "snapshot must be requested to one selected node, not multiple [\(targets.joined(separator: " "))]"
+                "snapshot must be requested to one selected node, not multiple [\(targets.joined(separator: " "))]",
+                cause: targets.first.map { choice(of: $0, call) }
             )
         }
         // A snapshot is needed most when the cluster is in trouble, so this asks no other member, and a failure stops nothing.
@@ -106,6 +106,14 @@ enum SnapshotCommand {
         }
         if let damage { Terminal.error("Warning: the snapshot may have wrong data: \(damage)\n") }
         if status == nil { Terminal.error("Warning: the member has sent no status, so it may know of damage.\n") }
+    }
+
+    /// How to ask only this member. The flag is refused while its variable is set.
+    private static func choice(of endpoint: String, _ call: Invocation) -> String {
+        let flag = "--endpoints=\(endpoint.shellWord)"
+        if Settings.isSet("discovery-srv", call) { return "use `\(flag)` instead of --discovery-srv" }
+        if call.changed.contains("endpoints") { return "choose one, such as `\(flag)`" }
+        return "to choose one, put `\(Settings.variable("endpoints"))=\(endpoint.shellWord)` before the command"
     }
 
     /// A client whose failed requests are not logged, for a request that Go's etcdctl does not send.

@@ -1,0 +1,54 @@
+"""A command line that would do nothing, or something unexpected, fails or warns, and its advice works."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+import harness
+from support.members import value
+from support.operating import tool
+
+
+def groups(*path):
+    """This command and all below it that have subcommands."""
+    name, *words = path
+    if "Commands:" not in tool(*path, "--help").stdout.title():
+        return []
+    return [path] + [group for word in tool(name, "__complete", *words, "").stdout.split() for group in groups(*path, word)]
+
+
+def test_an_unknown_subcommand_fails_in_every_group():
+    paths = [*groups("etcdctl"), *groups("etcdutl"), ("etcd", "gateway"), ("etcd", "grpc-proxy")]
+    assert {("etcdctl", "auth"), ("etcdutl", "bbolt", "surgery")} < set(paths)
+    for path in paths:
+        done = tool(*path, "zzz")
+        assert (done.returncode, done.stdout) == (1, "") and 'unknown command "zzz"' in done.stderr, path
+
+
+@pytest.mark.parametrize("flags, warns", [(["--rev=2"], True), (["--rev=2", "--no-dest-prefix"], False)])
+def test_a_mirror_warns_if_it_drops_the_prefix_unasked(member, flags, warns):
+    member.put("my shop/k", "v")
+    command = [Path(harness.OURS).with_name("etcdctl"), f"--endpoints={member.endpoint}", "make-mirror", "--prefix=my shop/"]
+    with subprocess.Popen([*command, *flags, member.endpoint], stderr=subprocess.PIPE, text=True) as mirror:
+        try:
+            harness.wait_for(lambda: value(member) == "v")
+        finally:
+            mirror.kill()
+        assert ("--dest-prefix='my shop/'" in mirror.stderr.read()) == warns
+
+
+@pytest.mark.parametrize("flags", ["", "--endpoints={} --hex"])
+def test_a_command_that_the_variables_hinder_says_how_it_works(member, tmp_path, flags):
+    program = Path(harness.OURS).with_name("etcdctl")
+    variables = {**harness.clean_environment(), "ETCDCTL_ENDPOINTS": f"{member.endpoint},localhost:{member.client}", "ETCDCTL_HEX": "true"}
+
+    def run(prefix):
+        command = f"{prefix} '{program}' {flags.format(member.endpoint)} snapshot save s.db"
+        return subprocess.run(["sh", "-c", command], env=variables, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
+
+    refused = run("")
+    advice = re.search(r"put `(.*)` before the command\n$", refused.stderr)
+    assert refused.returncode != 0 and advice, refused.stderr
+    assert run(advice[1]).returncode == 0 and (tmp_path / "s.db").exists()
