@@ -114,8 +114,8 @@ jobs:
           make image-push REPOSITORY="$repository" TAGS="$FOLLOWED"
       - if: github.event_name == 'push'
         run: |
-          cp ./*/release/*.deb ./*/release/*.tar.gz .
-          sha256sum ./*.deb ./*.tar.gz >SHA256SUMS
+          cp ./*/release/*.deb ./*/release/*.gz .
+          sha256sum ./*.deb ./*.gz >SHA256SUMS
           cosign sign-blob --yes --bundle SHA256SUMS.bundle SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --generate-notes \
-            --latest=${{ needs.plan.outputs.latest }} --prerelease=${{ needs.plan.outputs.prerelease }} ./*.deb ./*.tar.gz SHA256SUMS*
+            --latest=${{ needs.plan.outputs.latest }} --prerelease=${{ needs.plan.outputs.prerelease }} ./*.deb ./*.gz SHA256SUMS*

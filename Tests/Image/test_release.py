@@ -157,6 +157,13 @@ def test_the_programs_of_the_tar_archive_run(release, tmp_path):
     assert output(tmp_path / "etcdutl", "version").startswith("etcdutl version: ")
 
 
+def test_the_release_has_the_symbols_that_its_programs_lack(release):
+    (symbols,) = release.glob("*.symbols.gz")
+    assert symbols.name in (release / "SHA256SUMS").read_text()
+    assert b"crash_handler" in gzip.decompress(symbols.read_bytes())
+    assert b"crash_handler" not in gzip.decompress(next(release.glob("*.tar.gz")).read_bytes())
+
+
 def inside(root, script):
     """Runs a script in `root`, with a network of its own. All its processes end with it."""
     return output(

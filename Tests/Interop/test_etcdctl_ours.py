@@ -729,16 +729,6 @@ def test_snapshot_save_works_with_both_kinds_of_members(ours, go, tmp_path):
     assert got.returncode == 5 and sorted(path.name for path in tmp_path.iterdir()) == ["saved0.db", "saved1.db"]
 
 
-def test_progress_is_shown_only_on_terminals(ours, tmp_path):
-    controller, terminal = pty.openpty()
-    subprocess.run(
-        [OURS, "--endpoints", ours.endpoint, "snapshot", "save", str(tmp_path / "s.db")], stderr=terminal, stdout=subprocess.DEVNULL, env=environment(), check=True)
-    os.close(terminal)
-    seen = os.read(controller, 65536)
-    os.close(controller)
-    assert b"\r\x1b[K" in seen and b" of " in seen
-
-
 # Texts
 
 

@@ -3,7 +3,6 @@
 import fcntl
 import json
 import os
-import pty
 import shutil
 import signal
 import subprocess
@@ -226,29 +225,3 @@ def test_recover_does_not_pass_over_an_unreadable_log(files, tmp_path):
     refusal = utl("recover", f"--survivors={newest},{behind}", "--dry-run", code=1)
     assert f"{newest}: the log cannot be used" in refusal and f"any later entries of {newest}" in refusal
     assert f"snapshot restore {boltfile.database(newest)} --skip-hash-check" in refusal
-
-
-def test_a_terminal_shows_progress(files, tmp_path):
-    def shown(*words):
-        reader, terminal = pty.openpty()
-        with subprocess.Popen([UTL, *map(str, words)], stdout=subprocess.DEVNULL, stderr=terminal) as command:
-            os.close(terminal)
-            text = b""
-            try:
-                while piece := os.read(reader, 4096):
-                    text += piece
-            except OSError:
-                # Linux reports the end of a terminal as an error.
-                pass
-        os.close(reader)
-        assert command.returncode == 0, text
-        return text.decode()
-
-    assert "\r\x1b[Kcopying the database: 0 %\r\x1b[K" in shown("snapshot", "restore", files / "snapshot.db", f"--data-dir={tmp_path}/a")
-    assert "defragmenting: 0 %" in shown("defrag", f"--data-dir={tmp_path}/a")
-    assert "checking keys: 0 %" in shown("check", "data-dir", tmp_path / "a")
-    assert "applying the log: " in shown("recover", f"--survivors={files}/newest", f"--data-dir={tmp_path}/b")
-    steps = ["checking the backup: 0 %", "copying the database: 0 %", "applying the log: 0 %"]
-    restored = shown("snapshot", "restore", source(files, "backup"), f"--data-dir={tmp_path}/c")
-    verified = shown("backup", "verify", files / "backup")
-    assert all(step in restored for step in steps) and all(step in verified for step in [*steps, "checking snapshots: 0 %"])

@@ -13,6 +13,8 @@ from .recipe import BUILD, ROOT, WORK
 SOURCES = BUILD / "source"
 SCRATCH = BUILD / "swift"
 PROGRAMS = WORK / "programs"
+# The names of the functions, for reading the stack of a crash.
+SYMBOLS = PROGRAMS / "etcd.symbols"
 ARCHIVES = BUILD / "archives"
 
 LOCK = recipe.CONTAINER / "swift-packages.lock.json"
@@ -81,10 +83,8 @@ def flags():
         # Removes unused functions, merges identical ones, and exports no symbols.
         *swiftc("-Xfrontend", "-function-sections"), *clang("-ffunction-sections", "-fdata-sections"),
         *swiftc("-use-ld=lld"),
-        *each("-Xlinker", "--gc-sections", "--icf=all", "--no-export-dynamic", "-z", "pack-relative-relocs", "-s"),
+        *each("-Xlinker", "--gc-sections", "--icf=all", "--no-export-dynamic", "-z", "pack-relative-relocs"),
         *each("-Xlinker", "--build-id=none", "-z", "relro", "-z", "now"),
-        # Leaves out the index of .eh_frame: the programs never unwind a stack, and debuggers read .eh_frame itself.
-        *each("-Xlinker", "--no-eh-frame-hdr"),
         # The linker finds the archives here before the shared libraries of the same names.
         *swiftc(f"-L{ARCHIVES}"),
     ]
@@ -172,8 +172,10 @@ def take_archives(debian):
 def strip(source, target):
     # The toolchain's own objcopy: GNU's loses the linker's data for read-only relocations.
     tool = toolchain() / "bin/llvm-objcopy"
-    subprocess.run([str(tool), f"--remove-section={UNSTABLE_SECTION}", str(source), str(target)], check=True)
+    for flag, output in [("--strip-all", target), ("--only-keep-debug", SYMBOLS)]:
+        subprocess.run([str(tool), flag, f"--remove-section={UNSTABLE_SECTION}", str(source), str(output)], check=True)
     target.chmod(0o755)
+    SYMBOLS.chmod(0o644)
 
 
 def checkout(identity):

@@ -1,4 +1,4 @@
-"""Builds the tar archive with the programs and their licences. A commit always gives the same bytes."""
+"""Builds the tar archive with the programs and their licences, and the file of their symbols. A commit always gives the same bytes."""
 
 from pathlib import Path
 
@@ -17,4 +17,5 @@ def build() -> Path:
     tree.file(f"{folder}/copyright", (deb.TREE / "usr/share/doc/swift-etcd/copyright").read_bytes())
     target = recipe.RELEASE / f"{folder}.tar.gz"
     target.write_bytes(layout.compress(tree.tar(programs.source_date())))
+    (recipe.RELEASE / f"{folder}.symbols.gz").write_bytes(layout.compress(programs.SYMBOLS.read_bytes()))
     return target

@@ -1,6 +1,8 @@
-// Ends a crashed process at once. Swift's runtime would first print the stacks of all threads for many seconds, while the ports stay open.
+// Prints the stack of a crashed thread, and ends the process at once. Swift's runtime prints nothing without its toolchain. With it, it
+// would print the stacks of all threads for many seconds, while the ports stay open.
 #include <fcntl.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 #ifdef __GLIBC__
@@ -15,9 +17,11 @@ static inline const char **crash_mark_path(void) {
 
 // SAFETY: The handler allocates nothing, and the path is set before it is installed.
 static inline void crash_handler(int number) {
-    if (number == SIGBUS) close(open(*crash_mark_path(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
-    const char *text = number == SIGBUS ? "SIGBUS: a mapped file cannot be read; the next start checks the database\n"
-                                        : "the member has crashed; SWIFT_BACKTRACE=enable=yes prints more\n";
+    const char *text = "the program has crashed; Troubleshooting.md, \"Crashes\", shows how to read its stack:\n";
+    if (number == SIGBUS && *crash_mark_path()) {
+        close(open(*crash_mark_path(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+        text = "SIGBUS: a mapped file cannot be read; the next start checks the database\n";
+    }
     // Nobody may be reading the output.
     signal(SIGALRM, SIG_DFL);
     alarm(1);
@@ -30,15 +34,28 @@ static inline void crash_handler(int number) {
     raise(number);
 }
 
-/// To be called once, before other threads exist. SIGBUS creates the file `mark_path`, and is handled even if `keeps_others` is set.
-static inline void crash_install(const char *mark_path, int keeps_others) {
-    *crash_mark_path() = strdup(mark_path);
+static inline void crash_handle(int number) {
+    struct sigaction action = {.sa_handler = crash_handler, .sa_flags = SA_RESETHAND | SA_NODEFER | SA_ONSTACK};
+    sigaction(number, &action, 0);
+}
+
+/// If SWIFT_BACKTRACE is set, Swift's runtime keeps the handlers that it has been able to install.
+static inline void crash_install(void) {
 #ifdef __GLIBC__
     // The first call loads a library.
     void *frame;
     backtrace(&frame, 1);
 #endif
     const int numbers[] = {SIGBUS, SIGSEGV, SIGILL, SIGTRAP, SIGFPE, SIGABRT};
-    struct sigaction action = {.sa_handler = crash_handler, .sa_flags = SA_RESETHAND | SA_NODEFER | SA_ONSTACK};
-    for (size_t i = 0; i < (keeps_others ? 1 : sizeof numbers / sizeof *numbers); i++) sigaction(numbers[i], &action, 0);
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+        struct sigaction present;
+        sigaction(numbers[i], 0, &present);
+        if (present.sa_handler == SIG_DFL || !getenv("SWIFT_BACKTRACE")) crash_handle(numbers[i]);
+    }
+}
+
+/// Lets SIGBUS create the file `path`. To be called once, after `crash_install` and before other threads exist.
+static inline void crash_mark_read_failures(const char *path) {
+    *crash_mark_path() = strdup(path);
+    crash_handle(SIGBUS);
 }

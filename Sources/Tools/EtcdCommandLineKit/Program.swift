@@ -1,6 +1,7 @@
 // Runs a program that consists of commands: parses the command line, runs the command, prints errors and returns the exit code.
 
 import CEtcdArguments
+import CEtcdSystem
 import EtcdGoCompatibility
 
 #if canImport(Glibc)
@@ -40,10 +41,14 @@ package enum Program {
         words.count == 2 && words[0] == "__manual" ? words[1] : nil
     }
 
+    /// - Parameter format: returns the output format of a call.
     /// - Returns: the process's exit code.
-    package static func run(_ root: Command, _ words: [String], helpFooter: String = "") async -> Int32 {
+    package static func run(
+        _ root: Command, _ words: [String], helpFooter: String = "", format: (Invocation) -> String = { $0.string("write-out") }
+    ) async -> Int32 {
+        crash_install()
         do {
-            try await execute(root, words, helpFooter: helpFooter)
+            try await execute(root, words, helpFooter: helpFooter, format: format)
             return finish(CommandExit(0))
         } catch {
             return finish(error as? CommandExit ?? CommandExit(1, "\(error)"))
@@ -59,7 +64,7 @@ package enum Program {
         return exit.code == 0 ? 1 : exit.code
     }
 
-    private static func execute(_ root: Command, _ words: [String], helpFooter: String) async throws {
+    private static func execute(_ root: Command, _ words: [String], helpFooter: String, format: (Invocation) -> String) async throws {
         if words.first == "__complete" {
             for line in Completion.candidates(root, Array(words.dropFirst())) { Terminal.out(line + "\n") }
             return
@@ -73,6 +78,7 @@ package enum Program {
             throw CommandExit(1)
         case .run(let invocation):
             handleSignalsInContainer()
+            ProgressLine.enable(forFormat: format(invocation))
             if invocation.command.changesData, !invocation.bool("dry-run") { Terminal.outlastReaders() }
             try await invocation.command.run?(invocation)
         }

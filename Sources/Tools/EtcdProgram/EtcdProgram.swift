@@ -22,6 +22,7 @@ package enum EtcdProgram {
     ///   - arguments: the arguments of the process, the program's name first.
     ///   - usesPeerDefaults: whether an image's defaults may open the peer port.
     package static func main(_ arguments: [String], usesPeerDefaults: Bool = true) -> Never {
+        crash_install()
         signal(SIGPIPE, SIG_IGN)
         if ProxyProgram.isRequested(by: arguments) { ProxyProgram.main(arguments) }
         if arguments.dropFirst().first == DevCommand.name { exit(DevCommand.run(Array(arguments.dropFirst()))) }
@@ -61,7 +62,7 @@ package enum EtcdProgram {
     }
 
     private static func runMember(_ configuration: ServerConfiguration, _ logger: ServerLogger) -> Never {
-        crash_install(configuration.layout.readFailureMark, ProcessInfo.processInfo.environment["SWIFT_BACKTRACE"] == nil ? 0 : 1)
+        crash_mark_read_failures(configuration.layout.readFailureMark)
         // Blocks the signals in this thread and in all threads that it creates. A separate thread waits for the signals.
         var signals = sigset_t()
         sigemptyset(&signals)

@@ -107,7 +107,7 @@ package enum Etcdctl {
     package static func main(_ words: [String]) async -> Int32 {
         ProcessSignals.install()
         if let folder = Program.manualFolder(words) { return writeManual(into: folder) }
-        return await Program.run(root, words, helpFooter: footer)
+        return await Program.run(root, words, helpFooter: footer, format: { Settings.text("write-out", $0) })
     }
 
     // MARK: The manual

@@ -100,26 +100,13 @@ final class Signals: Sendable {
     }
 }
 
-/// A progress line on standard error that is updated during long work. Nothing is printed if standard error is not a terminal.
+/// Shows a `ProgressLine` during long work.
 enum Progress {
-    private static let interval = Duration.milliseconds(200)
-    /// Returns to the start of the line and clears it.
-    private static let clearLine = "\r\u{1B}[K"
-
     static func showing<T>(_ text: @escaping @Sendable () -> String, during body: () async throws -> T) async rethrows
         -> T
     {
-        guard Terminal.isErrorTerminal else { return try await body() }
-        let line = Task {
-            while !Task.isCancelled {
-                Terminal.error(clearLine + text())
-                try? await Task.sleep(for: interval)
-            }
-        }
-        defer {
-            line.cancel()
-            Terminal.error(clearLine)
-        }
+        let line = ProgressLine(text)
+        defer { line.end() }
         return try await body()
     }
 

@@ -1,16 +1,10 @@
-// Shows how far a long step is, and the time left, on one line of standard error. Prints nothing unless that is a terminal.
+// Counts the work of a long step, and estimates the time left.
 
-import Dispatch
 import EtcdCommandLineKit
 import Synchronization
 
 final class Progress: Sendable {
-    /// The time between two updates of the line.
-    private static let interval = DispatchTimeInterval.milliseconds(200)
-    /// Returns to the start of the line, and erases it.
-    private static let erase = "\r\u{1B}[K"
-
-    private let state = Mutex((done: UInt64(0), isFinished: false))
+    private let done: Atomic<UInt64> = Atomic(0)
 
     /// Runs a step that prints nothing itself, and erases the line afterwards.
     /// - Parameters:
@@ -21,30 +15,16 @@ final class Progress: Sendable {
         _ label: String, total: UInt64 = 0, measure: (@Sendable () -> UInt64)? = nil, _ step: (Progress) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         let progress = Progress()
-        guard Terminal.isErrorTerminal else { return try step(progress) }
         let start = ContinuousClock.now
-        Terminal.error(erase + line(label, done: 0, total: total, elapsed: .zero))
-        let timer = DispatchSource.makeTimerSource(queue: DispatchQueue(label: "progress"))
-        timer.schedule(deadline: .now() + interval, repeating: interval)
-        timer.setEventHandler { @Sendable in
-            let measured = measure?()
-            // Printing under the lock keeps a late update from following the end of the step.
-            progress.state.withLock { state in
-                if state.isFinished { return }
-                state.done = max(state.done, measured ?? 0)
-                Terminal.error(erase + line(label, done: state.done, total: total, elapsed: .now - start))
-            }
+        let shown = ProgressLine {
+            let done = progress.done.max(measure?() ?? 0, ordering: .relaxed).newValue
+            return line(label, done: done, total: total, elapsed: .now - start)
         }
-        timer.resume()
-        defer {
-            timer.cancel()
-            progress.state.withLock { $0.isFinished = true }
-            Terminal.error(erase)
-        }
+        defer { shown.end() }
         return try step(progress)
     }
 
-    func advance(by amount: Int) { state.withLock { $0.done += UInt64(amount) } }
+    func advance(by amount: Int) { done.add(UInt64(amount), ordering: .relaxed) }
 
     static func line(_ label: String, done: UInt64, total: UInt64, elapsed: Duration) -> String {
         let seconds = elapsed / .seconds(1)

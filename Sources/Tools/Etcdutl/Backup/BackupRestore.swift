@@ -111,7 +111,7 @@ enum BackupRestore {
     static func checkedPlan(
         for target: RestoreTarget, in history: BackupHistory?, _ directory: BackupDirectory, _ catalog: inout BackupCatalog
     ) throws(RestoreObstacle) -> (plan: RestorePlan, warnings: [String], corruptPart: HistoryPlan.CorruptPart?) {
-        let total = Terminal.isErrorTerminal ? directory.sizeBytes(for: target, in: history, catalog) : 0
+        let total = ProgressLine.isEnabled ? directory.sizeBytes(for: target, in: history, catalog) : 0
         return try Progress.show("checking the backup", total: total) { (progress) throws(RestoreObstacle) in
             let directory = directory.reporting(to: progress.advance)
             guard let history else { return (try directory.checkedPlan(for: target, &catalog), [], nil) }
