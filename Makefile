@@ -28,28 +28,29 @@ IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 	auto-members crash power faults simulate simulation-suite planted-bugs model bench microbench load \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
 
+##@ Everyday
+
 help: ## Show this list
-	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
-
-tools: ## Look for the C libraries that the build needs; install missing ones with apt, or name their packages
-	@dev/install-tools.sh build
-	@command -v $(firstword $(SWIFT)) >/dev/null || { echo "$(firstword $(SWIFT)) is missing: install Swift 6.3 from swift.org." >&2; exit 1; }
-
-build: tools ## Build the optimised programs
-	@# The first product has the modules of the three others, so that all compile side by side.
-	for name in etcd-programs etcd etcdctl etcdutl; do $(SWIFT) build $(OPTIMISED) --product $$name || exit; done
+	@awk -F':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-19s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 run: tools ## Build the programs, and start a member with etcd's defaults
 	@test -x $(RELEASE)/etcd || echo "The first build takes ten minutes or more on two cores. SwiftPM shows how far it is."
 	@$(MAKE) --no-print-directory build
 	exec $(RELEASE)/etcd
 
+test: ## Check the format, and run the tests of the libraries and programs, with one debug build
+	@MAKE="$(MAKE)" dev/steps.sh lint test-tooling debug-build unit interfaces interop-debug
+
+build: tools ## Build the optimised programs
+	@# The first product has the modules of the three others, so that all compile side by side.
+	for name in etcd-programs etcd etcdctl etcdutl; do $(SWIFT) build $(OPTIMISED) --product $$name || exit; done
+
 install: build ## Copy etcd, etcdctl and etcdutl to PREFIX/bin (default /usr/local); INSTALL="sudo install" copies as root
 	$(INSTALL) -D -m 755 -t "$(DESTDIR)$(PREFIX)/bin" $(RELEASE)/etcd $(RELEASE)/etcdctl $(RELEASE)/etcdutl
 
-debug-build: tools ## Build the programs and the Swift tests without optimisation, in .build/debug
-	SWIFT_ETCD_LOAD=1 $(SWIFT) build $(DEBUG_FLAGS) --build-tests
-	@mkdir -p $(REPORTS)
+test-quick: lint debug-build interop-tools ## Run what a change most likely breaks, before a commit: under five minutes once everything is built
+	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests
+	ETCD_UNDER_TEST=$(CURDIR)/.build/debug/etcd .venv/bin/python -m pytest -q --timeout 120 Tests/Interop/test_cluster.py -k "leadership_moves or promoted_learners"
 
 unit: debug-build ## Run unit, scenario and property tests: FILTER=a part of the name of a module, suite or function
 ifdef FILTER
@@ -62,14 +63,41 @@ else
 	$(SWIFT_TEST) --parallel --filter EtcdSimulationTests --xunit-output $(REPORTS)/swift-simulation.xml
 endif
 
+format: ## Format the sources
+	$(SWIFT) format -i -p -r $(FORMATTED)
+
+clean: ## Remove everything that was built in this checkout, and the Python environment
+	rm -rf .build .build-image .venv
+
+##@ Steps of the tests
+
+test-release: ## Test the optimised programs, simulator, images, package, chart and status page, compile the fuzz targets and benchmarks, and report the audit
+	@MAKE="$(MAKE)" dev/steps.sh programs interop-release image-test+simulation-suite+extra-builds test-chart test-page
+	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
+
+report: ## Print the times of `make test test-release`, and fail if they have skipped a test that Tests/skips.txt does not list
+	@dev/report.py
+
+tools: ## Look for the C libraries that the build needs; install missing ones with apt, or name their packages
+	@dev/install-tools.sh build
+	@command -v $(firstword $(SWIFT)) >/dev/null || { echo "$(firstword $(SWIFT)) is missing: install Swift 6.3 from swift.org." >&2; exit 1; }
+
+lint: ## Check the format, new Python files, and that the planted bugs still match the sources
+	@dev/install-tools.sh lint
+	dev/test-environment.sh lint
+	dev/lint-python.sh
+	dev/planted-bugs.py --check
+	$(SWIFT) format lint -s -p -r $(FORMATTED)
+
+test-tooling: interop-tools ## Test the scripts in dev that run and judge the other tests
+	$(PYTEST) -q Tests/Tooling
+
+debug-build: tools ## Build the programs and the Swift tests without optimisation, in .build/debug
+	SWIFT_ETCD_LOAD=1 $(SWIFT) build $(DEBUG_FLAGS) --build-tests
+	@mkdir -p $(REPORTS)
+
 interfaces: ## Compare the public interfaces of the libraries that `make unit` has built with the recorded ones
 	dev/library-interfaces.py check
-
-extra-builds: export SWIFT_ETCD_FUZZ = 1
-extra-builds: export SWIFT_ETCD_MICROBENCH = 1
-extra-builds: tools ## Compile the fuzz targets and the microbenchmarks
-	$(SWIFT) build $(DEBUG_FLAGS) --target EtcdFuzz
-	$(SWIFT) build $(DEBUG_FLAGS) --target EtcdMicrobenchmarks
 
 programs: tools ## Build the programs for images, packages and interop tests, and the simulator, in .build-image/programs
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) programs simulate
@@ -93,51 +121,40 @@ interop-debug: interop-tools ## Run those of them that need no optimisation, on 
 interop-release: MARKS = "not unoptimised"
 interop-release: interop ## Run the others, on optimised programs
 
-record-release: programs ## Record what this commit stores and offers, in Tests/Released
-	Tests/Released/released.py record $(PROGRAMS) Tests/Released/$$(git rev-parse --short=8 HEAD)
+simulation-suite: programs ## Run the simulator's tests that need many seeds, optimised
+	$(PROGRAMS)/simulate --suite
 
-test-quick: lint debug-build interop-tools ## Run what a change most likely breaks, before a commit: under five minutes once everything is built
-	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests
-	ETCD_UNDER_TEST=$(CURDIR)/.build/debug/etcd .venv/bin/python -m pytest -q --timeout 120 Tests/Interop/test_cluster.py -k "leadership_moves or promoted_learners"
-
-test-tooling: interop-tools ## Test the scripts in dev that run and judge the other tests
-	$(PYTEST) -q Tests/Tooling
-
-test: ## Check the format, and run the tests of the libraries and programs, with one debug build
-	@MAKE="$(MAKE)" dev/steps.sh lint test-tooling debug-build unit interfaces interop-debug
-
-test-release: ## Test the optimised programs, simulator, images, package, chart and status page, compile the fuzz targets and benchmarks, and report the audit
-	@MAKE="$(MAKE)" dev/steps.sh programs interop-release image-test+simulation-suite+extra-builds test-chart test-page
-	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
-
-report: ## Print the times of `make test test-release`, and fail if they have skipped a test that Tests/skips.txt does not list
-	@dev/report.py
-
-test-long: ## Run a share of each long test: MINUTES=for all together (default 240), SEED=that of an earlier run (default: a new one)
-	@SWIFT="$(SWIFT)" dev/in-cache.sh dev/long_tests.py $(if $(MINUTES),--minutes="$(MINUTES)") $(if $(SEED),--seed="$(SEED)") \
-		$(if $(SEEDS),--simulations="$(SEEDS)")
+extra-builds: export SWIFT_ETCD_FUZZ = 1
+extra-builds: export SWIFT_ETCD_MICROBENCH = 1
+extra-builds: tools ## Compile the fuzz targets and the microbenchmarks
+	$(SWIFT) build $(DEBUG_FLAGS) --target EtcdFuzz
+	$(SWIFT) build $(DEBUG_FLAGS) --target EtcdMicrobenchmarks
 
 test-page: programs ## Test the status page in Chromium, and save screenshots in .build/status-page
 	@dev/install-tools.sh page
 	dev/test-environment.sh page
 	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PAGE_SCREENSHOTS=.build/status-page $(PYTEST) -q Tests/Page
 
-crash: build interop-tools ## Kill a member with SIGKILL, 200 times at random and 210 times at named steps
-	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_CRASH_ROUNDS=200 ETCD_CRASH_POINT_ROUNDS=15 .venv/bin/python -m pytest Tests/Interop/test_disk.py Tests/Interop/test_crash_points.py -k 'kill_rounds or every_step'
+image-test: programs image-tools ## Build and test the images and the Debian package
+	@dev/install-tools.sh test
+	dev/test-environment.sh image
+	dev/install-cosign.sh
+	dev/unpack-program.sh podman podman
+	dev/unpack-program.sh docker-registry docker-registry
+	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) build $(VARIANTS)
+	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) deb
+	IMAGE_ALLOW_NEWER=1 $(PYTEST) -q Tests/Image
 
-auto-members: build interop-tools ## Interrupt and damage clusters that run with --initial-cluster-state=auto
-	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_LONG_TESTS=1 .venv/bin/python -m pytest Tests/Interop/test_auto.py
+##@ Long tests
 
-power: build interop-tools ## Simulate 50 power failures on a loop-mounted file system; needs root
-	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_POWER_ROUNDS=50 .venv/bin/python -m pytest Tests/Interop/test_faults.py -k power
+test-long: ## Run a share of each long test: MINUTES=for all together (default 240), SEED=that of an earlier run (default: a new one)
+	@SWIFT="$(SWIFT)" dev/in-cache.sh dev/long_tests.py $(if $(MINUTES),--minutes="$(MINUTES)") $(if $(SEED),--seed="$(SEED)") \
+		$(if $(SEEDS),--simulations="$(SEEDS)")
 
 simulate: ## Simulate clusters under faults: SEEDS=number of runs (default 100)
 	$(SWIFT) build $(OPTIMISED) --product simulate
 	$(RELEASE)/simulate --seed 1 --seeds $(or $(SEEDS),100)
 	$(RELEASE)/simulate --joining random --seed 1 --seeds $(or $(SEEDS),100)
-
-simulation-suite: programs ## Run the simulator's tests that need many seeds, optimised
-	$(PROGRAMS)/simulate --suite
 
 planted-bugs: ## Plant bugs in a copy of the services, and check that the simulator finds each
 	SWIFT="$(SWIFT)" dev/planted-bugs.py
@@ -145,6 +162,24 @@ planted-bugs: ## Plant bugs in a copy of the services, and check that the simula
 model: ## Search all states of the model of --initial-cluster-state=auto with spin, also with planted errors
 	@dev/install-tools.sh model
 	dev/check-model.sh
+
+fuzz: ## Run every fuzz target for a time: SECONDS=time for each (default 600); needs libFuzzer, which is part of Swift's toolchain
+	dev/fuzz.sh $(or $(SECONDS),600)
+
+crash: build interop-tools ## Kill a member with SIGKILL, 200 times at random and 210 times at named steps
+	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_CRASH_ROUNDS=200 ETCD_CRASH_POINT_ROUNDS=15 .venv/bin/python -m pytest Tests/Interop/test_disk.py Tests/Interop/test_crash_points.py -k 'kill_rounds or every_step'
+
+power: build interop-tools ## Simulate 50 power failures on a loop-mounted file system; needs root
+	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_POWER_ROUNDS=50 .venv/bin/python -m pytest Tests/Interop/test_faults.py -k power
+
+auto-members: build interop-tools ## Interrupt and damage clusters that run with --initial-cluster-state=auto
+	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_LONG_TESTS=1 .venv/bin/python -m pytest Tests/Interop/test_auto.py
+
+examples: tools ## Build and run the packages in Examples
+	@dev/install-tools.sh test
+	SWIFT="$(SWIFT)" DEBUG_FLAGS="$(DEBUG_FLAGS)" dev/run-examples.sh
+
+##@ Benchmarks
 
 bench: ## Compare with Go etcd 3.5.1 from PyPI; or with 3.7 in the folder ETCD_GO_PROGRAMS, and write the figures into the pages
 ifeq ($(ETCD_GO_PROGRAMS),)
@@ -163,28 +198,23 @@ microbench: tools ## Measure the time and allocations of single frequent operati
 load: tools ## Build the load generator, .build/release/load
 	SWIFT_ETCD_LOAD=1 $(SWIFT) build $(OPTIMISED) --product load
 
-examples: tools ## Build and run the packages in Examples
-	@dev/install-tools.sh test
-	SWIFT="$(SWIFT)" DEBUG_FLAGS="$(DEBUG_FLAGS)" dev/run-examples.sh
-
-format: ## Format the sources
-	$(SWIFT) format -i -p -r $(FORMATTED)
-
-lint: ## Check the format, new Python files, and that the planted bugs still match the sources
-	@dev/install-tools.sh lint
-	dev/test-environment.sh lint
-	dev/lint-python.sh
-	dev/planted-bugs.py --check
-	$(SWIFT) format lint -s -p -r $(FORMATTED)
+##@ Generated files
 
 protos: ## Regenerate the Swift code from Protos/
 	dev/generate-protos.sh
 
-clean: ## Remove everything that was built in this checkout, and the Python environment
-	rm -rf .build .build-image .venv
+record-release: COMMIT = $$(git rev-parse --short=8 HEAD)
+record-release: programs interop-tools ## Record what this commit stores and offers, in Tests/Released, and its chart
+	Tests/Released/released.py record $(PROGRAMS) Tests/Released/$(COMMIT)
+	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PYTHONPATH=Tests:Tests/Interop .venv/bin/python Tests/Interop/released/record_scenes.py Tests/Released/$(COMMIT)
+	@dev/install-chart-tools.sh helm-4
+	.build-image/chart/helm-4/bin/helm package container/helm --destination .build-image/chart/package
+	mv .build-image/chart/package/*.tgz Tests/Chart/released/$(COMMIT).tgz
 
-fuzz: ## Run every fuzz target for a time: SECONDS=time for each (default 600); needs libFuzzer, which is part of Swift's toolchain
-	dev/fuzz.sh $(or $(SECONDS),600)
+image-update-lock: image-tools ## Pin the current versions of the Debian and Swift packages
+	$(IMAGETOOL) update-lock
+
+##@ Images and packages
 
 image-tools: tools
 	@dev/install-tools.sh image
@@ -203,18 +233,5 @@ image-sign: ## Sign images, attestations and files: KEY=private key (PEM, ECDSA 
 
 image-check: ## Check all hashes and signatures of a release: PUBLIC=public key
 	$(IMAGETOOL) check $(PUBLIC) $(DIRECTORY)
-
-image-update-lock: image-tools ## Pin the current versions of the Debian and Swift packages
-	$(IMAGETOOL) update-lock
-
-image-test: programs image-tools ## Build and test the images and the Debian package
-	@dev/install-tools.sh test
-	dev/test-environment.sh image
-	dev/install-cosign.sh
-	dev/unpack-program.sh podman podman
-	dev/unpack-program.sh docker-registry docker-registry
-	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) build $(VARIANTS)
-	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) deb
-	IMAGE_ALLOW_NEWER=1 $(PYTEST) -q Tests/Image
 
 include container/release.mk

@@ -3,6 +3,8 @@
 .PHONY: image-audit image-scan image-push release-files release release-index conda-tools test-install test-dependent test-arm \
 	test-chart chart-cluster-tools chart-images test-chart-cluster
 
+##@ Releases
+
 image-audit: ## Fail if Debian has newer versions of pinned packages, or of those in the built images
 	$(IMAGETOOL) audit
 
@@ -26,6 +28,8 @@ image-scan: ## Scan the images with trivy and a fresh database, and fail for a v
 
 image-push: ## Scan the images, and push them with their signatures: REPOSITORY=host/name, TAGS=others than the usual ones
 	$(IMAGETOOL) push $(REPOSITORY) $(TAGS)
+
+##@ Tests of installations and of the chart
 
 test-install: ## Run the programs of `make install` outside the checkout
 	MAKE="$(MAKE)" Tests/Image/outside.sh install

@@ -107,8 +107,7 @@ struct DocumentTests {
     @Test("files and folders that documents name exist")
     func names() throws {
         let names = Set(Self.files.map { String($0.split(separator: "/").last ?? "") })
-        // The changelog names files of earlier versions.
-        for document in try Self.documents() where document.path != "CHANGELOG.md" {
+        for document in try Self.documents() {
             for text in document.codeSpans where text.wholeMatch(of: /[\w+.\/-]+/) != nil {
                 let isPath = Self.folders.contains { text.hasPrefix($0 + "/") }
                 let path = text.hasSuffix("/") ? String(text.dropLast()) : text
