@@ -9,8 +9,8 @@ cd "$(dirname "$0")/.." || exit
 again=$(mktemp)
 trap 'rm -f "$again"' EXIT
 status=0
-# Debug programs keep the cores busy sooner. harness.py has ports for four processes.
-if [ "$2" = unoptimised ]; then processes=2; else processes=4; fi
+# Debug programs keep the cores busy sooner. On two cores, ten processes starve the threads that hash passwords.
+if [ "$2" = unoptimised ]; then processes=2; else processes=6; fi
 report=.build/reports/interop-$(basename "${1:-programs}")
 run() { "${PYTHON:-.venv/bin/python}" -m pytest -q --timeout 600 "$@" Tests/Interop || status=1; }
 

@@ -57,8 +57,9 @@ def ceiling(version=None):
 
 # Ports below those that the system gives to outgoing connections, in random order. Tests in several processes use different ones,
 # because a member that is killed and started again needs its port in between.
-_PORTS_PER_PROCESS = 5000
-_first_port = 10_000 + int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]) % 4 * _PORTS_PER_PROCESS
+_PROCESSES = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+_PORTS_PER_PROCESS = 20_000 // _PROCESSES
+_first_port = 10_000 + int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]) % _PROCESSES * _PORTS_PER_PROCESS
 _ports = itertools.cycle(random.sample(range(_first_port, _first_port + _PORTS_PER_PROCESS), _PORTS_PER_PROCESS))
 
 
