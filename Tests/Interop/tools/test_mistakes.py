@@ -14,7 +14,7 @@ from support.operating import tool
 def groups(*path):
     """This command and all below it that have subcommands."""
     name, *words = path
-    if "Commands:" not in tool(*path, "--help").stdout.title():
+    if "[command] --help" not in tool(*path, "--help").stdout:
         return []
     return [path] + [group for word in tool(name, "__complete", *words, "").stdout.split() for group in groups(*path, word)]
 
