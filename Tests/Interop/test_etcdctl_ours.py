@@ -590,7 +590,7 @@ def test_make_mirror_copies_changes(source, destination, request):
     ctl(source, "del", prefix + copy + "x")
     # The command ends if the history that it needs is compacted.
     ctl(source, "compaction", str(revision + 2))
-    got = call(OURS, source, "make-mirror", "--prefix", prefix, "--rev", "2", destination.endpoint)
+    got = call(OURS, source, "make-mirror", "--prefix", prefix, "--no-dest-prefix", "--rev", "2", destination.endpoint)
     assert got.returncode == 1 and got.stderr == "Error: etcdserver: mvcc: required revision has been compacted\n"
     got = call(OURS, source, "make-mirror", "--dest-prefix", "a", "--no-dest-prefix", destination.endpoint)
     assert got.returncode == 128

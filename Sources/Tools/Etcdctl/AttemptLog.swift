@@ -26,6 +26,8 @@ final class AttemptLog: Sendable {
 
     /// Prints each failure once in a period, and only one of those from the later attempts of calls.
     func record(_ attempt: ClientConfiguration.FailedAttempt) {
+        // A command that asks several members cancels the calls that it no longer needs.
+        if Task.isCancelled, attempt.error.code == .cancelled, !printsAll { return }
         let isNew = state.withLock { state in
             if .now - state.begun >= Self.period { state = State() }
             if attempt.attempt > 0, state.hasPrintedRepetition { return false }

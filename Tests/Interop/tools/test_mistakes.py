@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 import harness
+from cluster import Cluster
+from processes import Process
 from support.members import value
 from support.operating import tool
 
@@ -52,3 +54,19 @@ def test_a_command_that_the_variables_hinder_says_how_it_works(member, tmp_path,
     advice = re.search(r"put `(.*)` before the command\n$", refused.stderr)
     assert refused.returncode != 0 and advice, refused.stderr
     assert run(advice[1]).returncode == 0 and (tmp_path / "s.db").exists()
+
+
+def test_a_mirror_says_why_it_waits_for_its_destination(member, tmp_path):
+    command = [Path(harness.OURS).with_name("etcdctl"), f"--endpoints={member.endpoint}", "make-mirror", f"127.0.0.1:{harness.free_port()}"]
+    mirror = Process(command, tmp_path / "log")
+    harness.wait_for(lambda: re.search("waiting for the destination .*refused", mirror.log_path.read_text()), 30)
+    assert mirror.is_running()
+
+
+def test_calls_that_a_command_has_cancelled_are_no_warnings(tmp_path):
+    with Cluster(tmp_path) as cluster:
+        leader = cluster.leader()
+        successor, frozen = [member for member in cluster.members if member is not leader]
+        frozen.freeze()
+        done = tool("etcdctl", f"--endpoints={leader.endpoint},{frozen.endpoint}", "move-leader", f"{cluster.id(successor):x}")
+        assert (done.returncode, done.stderr) == (0, "")

@@ -76,6 +76,12 @@ enum MirrorCommand {
             throw failed(error, ExitCode.badConnection)
         }
         let context = try await connect(call)
+        // Writes wait for the destination without a limit, so a wrong address or certificate would look like an idle mirror.
+        do throws(ClientError) {
+            _ = try await destination.call(.status, .init(), timeout: Settings.duration("command-timeout", call))
+        } catch {
+            if error.stage != .responded { Terminal.error("Warning: waiting for the destination \(failed(error).parenthesized)\n") }
+        }
         let prefix = Data(word: call.string("prefix")), other = Data(word: call.string("dest-prefix"))
         let revision = call.int("rev")
         // As in Go's etcdctl, the prefix is only kept by default if the existing keys are copied first.
