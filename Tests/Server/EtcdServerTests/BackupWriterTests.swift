@@ -207,6 +207,38 @@ struct BackupWriterTests {
         #expect(try directory.catalog().chains.last?.end.mark.index == 4)
     }
 
+    @Test("a running member finds a cluster that continues its history, until that one's files are removed")
+    func rival() throws {
+        var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
+        try append(1...4, to: &log)
+        let watch = RivalWatch(countsSiblings: false)
+        let own = BackupWriter(member.backedUp(wal: "wal"), directory, in: disk, snapshotsKept: 0, rivals: watch)
+        _ = try own.open()
+        member.applied(4)
+        _ = try own.copyLog()
+        try own.close()
+        let ownNames = Set(try directory.files().map(\.name))
+
+        let histories = directory.histories(in: try directory.catalog())
+        let note = HistoryNote(continuing: try #require(histories.first))
+        let (source, mark) = (BackupSource(clusterID: 9, memberID: 10), BackupMark(time: 100_000_000_000, index: 2, revision: 1000))
+        var start = BackupPosition.newChain(source, term: 2, mark: mark)
+        start.lineage = directory.lineage(at: start, note: note, among: histories) { _ in nil }
+        var other = try directory.beginLog(after: start)
+        var snapshot = try directory.beginSnapshot(of: source, at: mark)
+        try snapshot.append(Bytes("a database"))
+        try snapshot.endDatabase()
+        while try !snapshot.checkNext() {}
+        _ = try snapshot.publish(in: &other)
+        _ = try other.finish()
+        try watch.look(in: directory)
+        #expect(watch.rival != nil)
+
+        for file in try directory.files() where !ownNames.contains(file.name) { try disk.remove(file.path) }
+        try watch.look(in: directory)
+        #expect(watch.rival == nil)
+    }
+
     @Test("a corrupt member gets no full snapshot, even if it finds out during the copy")
     func corruptMember() throws {
         var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")

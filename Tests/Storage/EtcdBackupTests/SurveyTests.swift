@@ -109,6 +109,24 @@ struct SurveyTests {
         #expect(end.isBehindGate && end.index == 3)
     }
 
+    @Test("a cluster that was given up before its first write is passed over", arguments: [0, 200] as [Int64])
+    func unusedCluster(clock: Int64) throws {
+        try Writer(text: "unused", clock: clock, writesKeys: false).run(directory, 2, 8)
+        try Writer(text: "used", clock: 100).run(directory, 5, 40)
+        let histories = directory.histories(in: try directory.catalog())
+        let used = try #require(histories.first { $0.lastRevision == 40 })
+        #expect(try directory.survey().onlyUsedHistory == used.name)
+        #expect(try outcome() == "40")
+    }
+
+    @Test("of clusters without keys, the last one is chosen, because it may have users")
+    func clustersWithoutKeys() throws {
+        try Writer(text: "first", writesKeys: false).run(directory, 5, 40)
+        try Writer(text: "last", clock: 100, writesKeys: false).run(directory, 2, 8)
+        #expect(try !directory.survey().isOfUsedCluster)
+        #expect(try outcome() == "8")
+    }
+
     @Test func twoHistoriesNeedAPerson() throws {
         try Writer(text: "one").run(directory, 5, 40)
         try Writer(text: "other", clock: 100).run(directory, 2, 8)

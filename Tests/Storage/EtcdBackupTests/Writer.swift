@@ -20,13 +20,15 @@ struct Writer {
     var restored = HistoryNote()
     /// The index from which on its requests differ from those of other writers with the same text.
     var branch = LogIndex.max
+    /// If false, its store stays at revision 1.
+    var writesKeys = true
 
     func log(_ range: ClosedRange<LogIndex>) -> [Entry] { range.flatMap { entries($0...$0, $0 < branch ? text : "branch") } }
 
     var source: BackupSource { BackupSource(clusterID: cluster, memberID: member) }
 
     func mark(_ index: LogIndex) -> BackupMark {
-        BackupMark(time: (clock + Int64(index)) * second, index: index, revision: revision + Int64(index))
+        BackupMark(time: (clock + Int64(index)) * second, index: index, revision: writesKeys ? revision + Int64(index) : 1)
     }
 
     /// The start of a member that has applied `index`.
