@@ -38,6 +38,13 @@ BUILDS = {
     "test-dependent": "make test-dependent",
 }
 
+# Files whose long tests repeat, with real waits, what a unit test and a shorter test of processes show.
+REPETITIONS = [
+    "Tests/Interop/buckets/test_lost_machines.py",
+    "Tests/Interop/buckets/test_real_servers.py",
+    "Tests/Interop/test_slow_requests.py",
+]
+
 # Yields commands for the shell, given a seed and the seconds that the part has.
 Commands = Callable[[int, float], Iterator[str]]
 
@@ -145,6 +152,7 @@ def main() -> None:
         Part("chart-cluster", 3, chart),
         Part("auto-members", 2, some_tests("Tests/Interop/test_auto.py -m long")),
         Part("lost-machines", 2, some_tests("Tests/Interop/buckets/test_lost_machines.py -k themselves")),
+        Part("repetitions", 1, some_tests(f"-m long -k 'not themselves' {shlex.join(REPETITIONS)}")),
         Part("silent-bucket", 1, some_tests("Tests/Interop/buckets/test_auto_restore.py -m long")),
         Part("leader-kills", 1, some_tests("Tests/Interop/test_leader_loss.py -m long")),
         Part("damage-sequences", 2, damage_sequences),

@@ -212,7 +212,7 @@ def test_steps_of_slow_requests_are_logged_as_by_go(tmp_path):
             assert re.fullmatch(r"\{key:foo; req_size:10; response_revision:\d+; \}", detail)
 
 
-@pytest.mark.parametrize("timeout", [30, 2])
+@pytest.mark.parametrize("timeout", [pytest.param(30, marks=pytest.mark.long), 2])
 @NO_OTHER_DELAY
 def test_failed_reads_are_logged_as_by_go(tmp_path, timeout):
     """The read times out because the follower is paused, or its client does not wait that long. The log lines have the reason, as

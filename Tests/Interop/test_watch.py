@@ -7,6 +7,7 @@ import re
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import harness
@@ -188,13 +189,15 @@ def script(seed, channel, member):
 
 
 def test_generated_requests_match_go(tmp_path):
+    def run(seed, member):
+        with grpc.insecure_channel(member.endpoint) as channel:
+            return script(seed, channel, member)
+
     for seed in range(SEED, SEED + int(os.environ.get("ETCD_WATCH_SCRIPTS", "6"))):
-        told = []
-        for name, program in (("ours", None), ("go", harness.go_program("etcd"))):
-            with harness.Member(tmp_path / f"{name}{seed}", program=program) as member:
-                with grpc.insecure_channel(member.endpoint) as channel:
-                    told.append(script(seed, channel, member))
-        ours, theirs = told
+        # A script mostly waits for silence, so the two run side by side.
+        with harness.Member(tmp_path / f"ours{seed}") as member, harness.Member(tmp_path / f"go{seed}", harness.go_program("etcd")) as go:
+            with ThreadPoolExecutor() as pool:
+                ours, theirs = pool.map(run, [seed, seed], [member, go])
         assert set(ours) == set(theirs), f"seed {seed}"
         for watch_id in theirs:
             assert ours[watch_id] == theirs[watch_id], f"seed {seed}, watcher {watch_id}"

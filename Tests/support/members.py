@@ -22,16 +22,16 @@ def automatic(folder, *flags):
     return cluster
 
 
-def start(cluster):
-    for member in cluster.members:
+def start(*members):
+    for member in members:
         member.start(wait=False)
 
 
-def lose(cluster):
-    """All machines at once."""
-    for member in cluster.members:
+def lose(*members):
+    """Their machines and disks, all at once."""
+    for member in members:
         member.kill()
-    for member in cluster.members:
+    for member in members:
         shutil.rmtree(member.directory)
 
 

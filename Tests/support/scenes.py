@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import shutil
 import socket
 
 from cluster import QUICK_ELECTIONS, Cluster, ClusterMember
@@ -73,17 +72,6 @@ class Site(Cluster):
         """Gives the server the recorded objects. They are new to it, however old the scene is."""
         for path in (self.folder / "bucket").iterdir():
             server.client.put_object(Bucket=BUCKET, Key=f"etcd/{path.name}", Body=path.read_bytes())
-
-
-def launch(*members):
-    for member in members:
-        member.start(wait=False)
-
-
-def lose_disks(*members):
-    for member in members:
-        member.kill()
-        shutil.rmtree(member.directory)
 
 
 def wait_reason(member, words):

@@ -41,8 +41,8 @@ def test_the_two_minutes_pass_by_the_clock_of_a_real_server(tmp_path, server):
         wait_backed_up(cluster.members[0])
         cluster.members[0].stop()
         stopped = time.monotonic()
-        lose(cluster)
-        start(cluster)
+        lose(*cluster.members)
+        start(*cluster.members)
         wait_for(lambda: all(value(member) == RIGHT for member in cluster.members), 240)
         assert time.monotonic() - stopped > 110
 
@@ -53,11 +53,11 @@ def test_members_wait_for_silence_for_each_other_and_for_their_first_snapshot(tm
         first.put("k", RIGHT)
         assert call(first, "lease/grant", TTL=15, ID=7) and call(first, "kv/put", key=harness.b64("expires"), lease=7)
         wait_backed_up(*cluster.members)
-        lose(cluster)
-        start(cluster)
+        lose(*cluster.members)
+        start(*cluster.members)
         wait_for(lambda: "no new file for two minutes" in reason(first) and "to restore the cluster" in reason(second))
 
-        lose(cluster)
+        lose(*cluster.members)
         proxy.interfere = proxy.forward_aged
         first.start(wait=False)
         second.start(wait=False)
@@ -71,9 +71,9 @@ def test_members_wait_for_silence_for_each_other_and_for_their_first_snapshot(tm
         wait_for(lambda: re.search(r"revisions (\d+) to (?!\1)\d+, no full snapshot", tool("etcdutl", "backup", "list", URL).stdout), 90)
         assert value(first) is None
 
-        lose(cluster)
+        lose(*cluster.members)
         proxy.interfere = proxy.forward_aged
-        start(cluster)
+        start(*cluster.members)
         wait_served(*cluster.members)
         assert revision(first) > 2_000_000_000 and len(voters(first)) == 3
         assert count(cluster, "restored the cluster") == 2 and count(cluster, "founding a new cluster") == 1
@@ -98,7 +98,7 @@ def test_a_damaged_snapshot_and_a_closed_peer_port_are_findings_and_leave_no_dat
         harness.etcdctl(first, "auth", "enable")
         for member in cluster.members:
             member.stop()
-        lose(cluster)
+        lose(*cluster.members)
 
         def damage(request):
             response = proxy.forward_aged(request)
@@ -107,16 +107,16 @@ def test_a_damaged_snapshot_and_a_closed_peer_port_are_findings_and_leave_no_dat
             return response
 
         proxy.interfere = damage
-        start(cluster)
+        start(*cluster.members)
         wait_for(lambda: re.search("restore-blocked.*SHA-256", reason(first)))
         proxy.interfere = proxy.forward_aged
         wait_for(lambda: re.search("restore-blocked.*--allow-unverified-join", reason(first)))
         assert "member" not in os.listdir(first.directory) and "etcdutl snapshot restore" not in reason(first)
 
-        lose(cluster)
+        lose(*cluster.members)
         for member in cluster.members:
             member.extra = [*member.extra, "--allow-unverified-join"]
-        start(cluster)
+        start(*cluster.members)
         cluster.wait_ready_all()
         assert value(first) is None and RIGHT in harness.etcdctl(first, "--user=root:password", "get", "k").stdout
 
@@ -126,16 +126,16 @@ def test_a_cluster_without_keys_comes_back_if_it_has_users(tmp_path, proxy):
     with automatic(tmp_path, *FLAGS, "--allow-unverified-join") as cluster:
         first = cluster.members[0]
         wait_backed_up(*cluster.members)
-        lose(cluster)
-        start(cluster)
+        lose(*cluster.members)
+        start(*cluster.members)
         cluster.wait_ready_all()
         assert count(cluster, "founding a new cluster") == 2 and revision(first) == 1
         wait_backed_up(*cluster.members)
         harness.etcdctl(first, "user", "add", "root:password")
         harness.etcdctl(first, "auth", "enable")
         first.stop()
-        lose(cluster)
-        start(cluster)
+        lose(*cluster.members)
+        start(*cluster.members)
         cluster.wait_ready_all()
         assert not call(first, "kv/put", key=harness.b64("k"))
         harness.etcdctl(first, "--user=root:password", "put", "k", RIGHT)

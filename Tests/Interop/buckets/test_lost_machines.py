@@ -34,7 +34,7 @@ def test_founding_waits_until_the_bucket_is_known_to_be_empty_and_joining_does_n
     proxy.interfere = lambda _: error(403, "AccessDenied")
     cluster = automatic(tmp_path, f"--backup-to={URL}")
     try:
-        start(cluster)
+        start(*cluster.members)
         wait_for(lambda: all("cannot read its bucket" in member.log() for member in cluster.members))
         # This takes longer than a founder listens.
         wait_for(lambda: len(proxy.requests) >= 15)
@@ -50,19 +50,20 @@ def test_founding_waits_until_the_bucket_is_known_to_be_empty_and_joining_does_n
         cluster.__exit__()
 
 
+@pytest.mark.long
 def test_the_command_passes_over_a_cluster_that_was_given_up_before_its_first_write(tmp_path, proxy):
     with automatic(tmp_path, f"--backup-to={URL}") as cluster:
         # All entries have a mark by then, so none of them can be a write.
         founded = time.time()
         wait_for(lambda: all(time.time() - age(member) > founded + 3 for member in cluster.members))
-        lose(cluster)
-        start(cluster)
+        lose(*cluster.members)
+        start(*cluster.members)
         cluster.wait_ready_all()
         cluster.members[0].put("k", RIGHT)
         written = time.time()
         wait_for(lambda: time.time() - age(cluster.members[0]) > written + 1)
-        lose(cluster)
-        start(cluster)
+        lose(*cluster.members)
+        start(*cluster.members)
         member, command = wait_command(cluster)
         finish(paste(command, member))
         wait_served(*cluster.members)
@@ -76,7 +77,7 @@ MOMENTS = {
 
 
 @pytest.mark.timeout(3000)
-@pytest.mark.parametrize("is_automatic", [True, False], ids=["by-themselves", "by-the-command"])
+@pytest.mark.parametrize("is_automatic", [pytest.param(True, marks=pytest.mark.long), False], ids=["by-themselves", "by-the-command"])
 def test_all_machines_are_lost_again_and_again_under_writes(tmp_path, proxy, is_automatic):
     """The cluster must come back with its users and leases, and with every write that the age of a backup has vouched for."""
     cluster = automatic(tmp_path, f"--backup-to={URL}", "--backup-every=4s", "--backup-keep=2", f"--auto-restore={is_automatic}".lower())
@@ -112,22 +113,22 @@ def test_all_machines_are_lost_again_and_again_under_writes(tmp_path, proxy, is_
             finally:
                 is_lost.set()
                 thread.join()
-            lose(cluster)
+            lose(*cluster.members)
             vouched |= {key for at, key in written if at < restorable}
 
             # The machine of the restore is lost, too.
             is_reading = threading.Event()
             proxy.interfere = lambda r, event=is_reading: event.set() if r.name.startswith("snapshot-") else proxy.forward_aged(r)
-            start(cluster)
+            start(*cluster.members)
             interrupted = None if is_automatic else paste(*reversed(wait_command(cluster)))
             assert is_reading.wait(60)
             if interrupted:
                 interrupted.terminate()
                 interrupted.communicate()
-            lose(cluster)
+            lose(*cluster.members)
 
             proxy.interfere = proxy.forward_aged
-            start(cluster)
+            start(*cluster.members)
             if not is_automatic:
                 finish(paste(*reversed(wait_command(cluster))))
             cluster.wait_ready_all()

@@ -6,6 +6,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
+
 import harness
 from harness import wait_for
 from support.backups import age, histories, restored_keys, snapshots_saved
@@ -72,6 +74,7 @@ def test_backups_of_earlier_formats_restore_from_a_copy_in_a_bucket(tmp_path, se
         assert listings[0] == listings[1]
 
 
+@pytest.mark.parametrize("server", ["rclone", pytest.param("seaweedfs", marks=pytest.mark.long)], indirect=True)
 def test_an_object_that_the_bucket_loses_brings_a_new_snapshot(tmp_path, server):
     with writer(tmp_path) as member:
         wait_for(lambda: age(member) < math.inf)

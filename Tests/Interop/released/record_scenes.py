@@ -21,9 +21,9 @@ from boltfile import database
 from harness import wait_for
 from support.backups import age
 from support.buckets import BUCKET, URL, Proxy, Server, error
-from support.members import RIGHT, call, damage_log, overwrite, wait_served
+from support.members import RIGHT, call, damage_log, lose, overwrite, start, wait_served
 from support.operating import save
-from support.scenes import BACKUP, Site, contents, launch, lose_disks, own_settings, place, succeed, switch_command, wait_reason
+from support.scenes import BACKUP, Site, contents, own_settings, place, succeed, switch_command, wait_reason
 
 
 @contextlib.contextmanager
@@ -51,7 +51,7 @@ def killer(calls, path, count=1):
 
 def interrupt(member, calls, file, count=1):
     member.wrapper = killer(calls, member.directory / file, count)
-    launch(member)
+    start(member)
     assert member.process.wait(90) == -signal.SIGKILL, member.log_tail()
     member.wrapper = []
 
@@ -63,7 +63,7 @@ def interrupt_tool(calls, path, name, *words):
 
 
 def serve(*members):
-    launch(*members)
+    start(*members)
     wait_served(*members)
 
 
@@ -83,7 +83,7 @@ def add_learner(member, port):
 
 def record_joining():
     with scene("cluster", after=None) as (site, first, second, third):
-        launch(*site.members)
+        start(*site.members)
         site.wait_ready_all()
         first.put("k", "older")
         save(first, "older.db")
@@ -101,10 +101,10 @@ def record_joining():
     with scene("founding", after=None) as (site, first, second, third):
         site.add_flags(site.password_flag())
         third.extra.append("--initial-cluster-token=other")
-        launch(*site.members)
+        start(*site.members)
         wait_reason(second, "when it has 3 voters")
     with scene("learner", after=None) as (site, first, second, third):
-        launch(*site.members)
+        start(*site.members)
         site.replica.start()
     with scene("replica") as (site, first, second, third):
         serve(*site.members, site.replica)
@@ -119,10 +119,10 @@ def record_joining():
         accepted = add_learner(third, site.replica.peer)
         add_learner(third, site.replica.peer + 1)
         ctl(first, f"member remove {int(accepted['ID']):x}")
-        lose_disks(third)
+        lose(third)
         interrupt(third, "%file", "member/flags")
     with scene("forced") as (site, first, second, third):
-        lose_disks(second, third)
+        lose(second, third)
         first.extra.append("--force-new-cluster")
         serve(*site.members)
 
@@ -136,12 +136,12 @@ def record_leaving():
     with scene("said-to-be-removed") as (site, first, second, third):
         serve(first, second)
         ctl(first, f"member remove {site.recall('ids')[2]:x}")
-        launch(third)
+        start(third)
         wait_reason(third, "was removed according to")
     with scene("evicted") as (site, first, second, third):
         third.directory.rename("unmounted")
         serve(*site.members)
-        lose_disks(third)
+        lose(third)
         Path("unmounted").rename(third.directory)
         interrupt(third, "/^rename", "member")
 
@@ -152,7 +152,7 @@ def record_damage():
         serve(first, second)
         serve(third)
         write(site, third, "later")
-        lose_disks(third)
+        lose(third)
         Path("earlier").rename(third.directory)
         interrupt(third, "/^rename", "member")
     with scene("half-aside") as (site, first, second, third):
@@ -172,7 +172,7 @@ def record_damage():
             page = file.read(1 << 20).index(b"x" * 9000) // 4096 + 1
             os.pwrite(file.fileno(), bytes(4096), page * 4096)
         first.extra.append("--election-timeout=50000")
-        launch(first, second)
+        start(first, second)
         interrupt(third, "%file", "member/flags")
     with scene("above-floor", after="below-floor") as (site, first, second, third):
         serve(*site.members)
@@ -180,7 +180,7 @@ def record_damage():
         for member in (first, third):
             overwrite(database(member.directory))
             (member.directory / "member/key-index").unlink()
-        launch(*site.members)
+        start(*site.members)
         wait_for(Path("m1/member/corrupt").exists)
         second.stop()
     with scene("half-repaired") as (site, first, second, third):
@@ -197,7 +197,7 @@ def record_damage():
 
 def record_restores():
     with scene("two-origins") as (site, first, second, third):
-        lose_disks(*site.members)
+        lose(*site.members)
         for member, file in [(first, "snapshot.db"), (second, "snapshot.db"), (third, "older.db")]:
             succeed("etcdutl", "snapshot", "restore", file, f"--data-dir={member.directory}", *place(member, member.initial))
     for name, calls, path in [
@@ -207,15 +207,15 @@ def record_restores():
         ("restore-moved", "/^(rmdir|unlink)", "m0/restore.tmp"),
     ]:
         with scene(name) as (site, first, second, third):
-            lose_disks(*site.members)
+            lose(*site.members)
             interrupt_tool(calls, path, "etcdutl", "snapshot", "restore", "snapshot.db", own_settings(first, "wal-dir" in name))
     for name, path in [("recover-staged", "m0/member"), ("recover-aside", "m0/restore.tmp/member")]:
         with scene(name) as (site, first, second, third):
-            lose_disks(second, third)
+            lose(second, third)
             interrupt_tool("/^rename", path, "etcdutl", "recover", own_settings(first))
     with scene("copies") as (site, first, second, third):
         # A recovery leaves the first copy, and each loss of the log leaves another.
-        lose_disks(second, third)
+        lose(second, third)
         Path("m0/member/wal").rename("wal")
         succeed("etcdutl", "recover", own_settings(first, has_wal_dir=True))
         serve(*site.members)
@@ -231,7 +231,7 @@ def record_restores():
         ("switch-moved", "recovery", "/^(rmdir|unlink)", "restored"),
     ]:
         with scene(name) as (site, first, second, third):
-            lose_disks(second, third)
+            lose(second, third)
             source = ["snapshot", "restore", "snapshot.db"] if kind == "restore" else ["recover", "--survivors=m0"]
             succeed("etcdutl", *source, "--data-dir=restored/new", "--initial-cluster-token=new", *place(first))
             interrupt_tool(calls, path, *switch_command(first, kind))
@@ -266,7 +266,7 @@ def record_buckets():
         wait_backed_up(*site.members)
         first.put("left-out", "written")
         wait_backed_up(*site.members)
-        lose_disks(*site.members)
+        lose(*site.members)
         succeed("etcdutl", "snapshot", "restore", f"--from={URL}", f"--revision={revision}", own_settings(first))
     with bucket_scene("two-histories", after="forking") as (site, proxy, first, second, third):
         serve(*site.members)
@@ -275,10 +275,10 @@ def record_buckets():
         wait_backed_up(*site.members)
     for name, calls, file in [("superseded", "/^unlink", "member/standing"), ("restored-itself", "%file", "member/flags")]:
         with bucket_scene(name, after="two-histories") as (site, proxy, first, second, third):
-            lose_disks(*site.members)
+            lose(*site.members)
             proxy.interfere = proxy.forward_aged
             site.add_flags("--auto-restore")
-            launch(second, third)
+            start(second, third)
             interrupt(first, calls, file)
     with bucket_scene("spool", after="two-histories") as (site, proxy, first, second, third):
         serve(*site.members)
@@ -287,7 +287,7 @@ def record_buckets():
         write(site, first, "spooled")
         first.stop()
     with bucket_scene("earlier-spool", after="spool") as (site, proxy, first, second, third):
-        lose_disks(second, third)
+        lose(second, third)
         shutil.rmtree("m0/member")
         succeed("etcdutl", "snapshot", "restore", f"--from={URL}", own_settings(first))
         serve(*site.members)

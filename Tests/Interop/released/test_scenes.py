@@ -17,9 +17,9 @@ from harness import wait_for
 from support import ROOT
 from support.backups import histories, restored_keys
 from support.buckets import URL, error
-from support.members import RIGHT, WRONG, call, findings, overwrite, value, voters, wait_remedy, wait_served
+from support.members import RIGHT, WRONG, call, findings, lose, overwrite, start, value, voters, wait_remedy, wait_served
 from support.operating import refusal, tool
-from support.scenes import BACKUP, Site, contents, launch, lose_disks, own_settings, succeed, switch_command, wait_reason
+from support.scenes import BACKUP, Site, contents, own_settings, succeed, switch_command, wait_reason
 
 pytest_plugins = ["support.bucket_fixtures"]
 
@@ -51,7 +51,7 @@ def unpack(archive, site):
 
 def assert_whole(site, *members):
     """Starts those of the members that do not run yet. Each must serve all that the release has served."""
-    launch(*(member for member in members if not (member.process and member.process.is_running())))
+    start(*(member for member in members if not (member.process and member.process.is_running())))
     wait_served(*members)
     for member in members:
         assert contents(member) == site.recall("contents")
@@ -94,20 +94,20 @@ def test_the_checksums_in_the_key_index_show_a_changed_value(unpack):
 
 def test_a_new_cluster_waits_for_its_voters_and_for_root(site, unpack):
     first, second, _ = unpack("founding")
-    launch(first, second)
+    start(first, second)
     wait_reason(first, "when it has 3 voters")
     wait_reason(second, "when it has 3 voters")
     # A shorter list is quicker than a third voter.
     first.kill()
     first.initial = first.initial.rsplit(",", 1)[0]
     first.extra.append(site.password_flag())
-    launch(first)
+    start(first)
     wait_closed_to_strangers(first)
 
 
 def test_a_learner_without_a_write_counts_as_empty(site, unpack):
     unpack("learner")
-    launch(*site.members)
+    start(*site.members)
     site.replica.start()
     with urllib.request.urlopen(f"{site.replica.peer_url}/members/standing", timeout=30) as response:
         assert json.load(response)["holds"] == "nothing"
@@ -115,7 +115,7 @@ def test_a_learner_without_a_write_counts_as_empty(site, unpack):
 
 def test_the_noted_limit_of_an_absent_replica_leaves_room_for_healing(site, unpack):
     _, _, third = unpack("replica")
-    lose_disks(third)
+    lose(third)
     assert_whole(site, *site.members)
     assert_whole(site, site.replica)
 
@@ -131,7 +131,7 @@ def test_a_joining_member_refuses_the_learner_that_its_cluster_has_refused(site,
 def test_a_member_is_not_forced_twice(site, unpack):
     first, _, _ = unpack("forced")
     first.extra.append("--force-new-cluster")
-    launch(first)
+    start(first)
     wait_for(lambda: "--force-new-cluster is ignored" in first.log())
     assert_whole(site, *site.members)
     assert len(voters(first)) == 3
@@ -144,7 +144,7 @@ def test_a_removed_member_stays_out(site, unpack):
     first, second, third = unpack("removed")
     # The log has the removal, too.
     shutil.rmtree(third.directory / "member/wal")
-    launch(third)
+    start(third)
     wait_reason(third, "was removed, and stays out")
     assert_whole(site, first, second)
     assert len(peer_urls(first)) == 2
@@ -152,9 +152,9 @@ def test_a_removed_member_stays_out(site, unpack):
 
 def test_a_member_stays_out_until_the_noted_voters_take_their_word_back(site, unpack):
     first, second, third = unpack("said-to-be-removed")
-    launch(third)
+    start(third)
     wait_reason(third, "was removed according to")
-    lose_disks(first, second)
+    lose(first, second)
     unpack("cluster/m0")
     assert_whole(site, first, third)
     assert site.id(third) in site.recall("ids")
@@ -163,7 +163,7 @@ def test_a_member_stays_out_until_the_noted_voters_take_their_word_back(site, un
 def test_an_evicted_member_sets_its_data_aside_and_looks_for_its_cluster(site, unpack):
     _, _, third = unpack("evicted")
     before = database(third.directory).read_bytes()
-    launch(third)
+    start(third)
     wait_reason(third, "waiting for an answer from")
     assert (third.directory / "member.aside.1/snap/db").read_bytes() == before
 
@@ -174,7 +174,7 @@ def test_an_evicted_member_sets_its_data_aside_and_looks_for_its_cluster(site, u
 @pytest.mark.parametrize(("scene", "cause"), [("rolled-back", "is out of range"), ("half-aside", ".wal")])
 def test_a_log_that_is_noted_as_damaged_is_kept_but_never_used(site, unpack, scene, cause):
     _, _, third = unpack(scene)
-    launch(third)
+    start(third)
     wait_reason(third, cause)
     assert_whole(site, *site.members)
     assert site.id(third) not in site.recall("ids")
@@ -184,7 +184,7 @@ def test_a_log_that_is_noted_as_damaged_is_kept_but_never_used(site, unpack, sce
 
 def test_a_log_below_its_vote_floor_waits_for_the_voter_with_the_lost_writes(site, unpack):
     first, second, third = unpack("below-floor")
-    launch(second, third)
+    start(second, third)
     wait_reason(third, "the log may lack entries")
     assert_whole(site, *site.members)
     assert voters(first) == set(site.recall("ids"))
@@ -200,7 +200,7 @@ def test_a_log_that_has_reached_its_vote_floor_needs_only_a_quorum(site, unpack)
 
 def test_an_outvoted_member_remembers_the_dispute_and_serves_when_the_others_agree(site, unpack):
     first, second, third = unpack("outvoted")
-    launch(second)
+    start(second)
     wait_remedy(second, "the only right ones")
     for member in (first, third):
         overwrite(database(member.directory), WRONG, RIGHT)
@@ -232,7 +232,7 @@ def test_a_readable_database_ends_the_mark_of_a_failed_read(site, unpack):
 
 def test_a_member_of_another_origin_stays_apart(site, unpack):
     first, second, third = unpack("two-origins")
-    launch(third)
+    start(third)
     assert_whole(site, first, second)
     wait_for(lambda: "two-clusters" in findings(first))
     assert not call(third, "kv/range", key=harness.b64("k"))
@@ -255,7 +255,7 @@ def test_an_unfinished_restore_prevents_a_start_and_can_be_repeated(site, unpack
 
 def test_a_restore_that_has_moved_its_files_in_waits_for_a_majority(site, unpack):
     first, second, _ = unpack("restore-moved")
-    launch(first)
+    start(first)
     wait_reason(first, "the restored cluster serves clients when it has 2 voters")
     assert_whole(site, first, second)
 
@@ -298,7 +298,7 @@ def test_the_charts_switch_is_completed_and_opens_only_with_a_password(site, unp
     assert (first.directory / "member.aside.1/keep").exists()
     first.initial = f"{first.name}={first.peer_url}"
     first.extra.append(site.password_flag())
-    launch(first)
+    start(first)
     wait_closed_to_strangers(first)
     succeed("etcdctl", f"--endpoints={first.endpoint}", "--user=root:secret", "auth", "disable")
     assert_whole(site, first)
@@ -358,7 +358,7 @@ def test_a_cluster_that_has_restored_itself_waits_for_its_first_snapshot(proxy, 
     proxy.interfere = lambda request: error(403, "AccessDenied") if request.method == "PUT" else proxy.forward(request)
     first.initial = f"{first.name}={first.peer_url}"
     first.extra.append(BACKUP)
-    launch(first)
+    start(first)
     wait_reason(first, "has its first full snapshot")
     assert value(first) is None
     proxy.interfere = None
