@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -21,7 +22,8 @@ from logbook import complaints
 OURS = os.environ.get("UTL_UNDER_TEST", "")
 # The learner never starts, which causes these log lines.
 UNREACHED = ("failed to get version", "failed to reach the peer URL", "prober detected unhealthy status")
-SEVERAL_SNAPSHOTS = ["--snapshot-count", "40"]
+SNAPSHOT_COUNT = 40
+SEVERAL_SNAPSHOTS = ["--snapshot-count", str(SNAPSHOT_COUNT)]
 
 
 def ask(member, path, body):
@@ -137,6 +139,18 @@ def member(kind, path, ports=None, extra=()):
     return one
 
 
+def reported(member):
+    """The codes of the findings in the member's log, and the lines of all other complaints."""
+    return {code[1] if (code := re.search(r'"finding":"([^"]+)"', line)) else line for line in complaints(member, UNREACHED)}
+
+
+def wait_for_due_snapshot(member):
+    """Go etcd 3.5 begins a snapshot after its response to the request that made it due, and warns if a stop comes in between."""
+    index = int(ask(member, "/v3/maintenance/status", {})["raftIndex"])
+    folder = member.directory / "member/snap"
+    harness.wait_for(lambda: any(index - int(path.stem[-16:], 16) <= SNAPSHOT_COUNT for path in folder.glob("*.snap")))
+
+
 def other(kind):
     return "ours" if kind == "go" else "go"
 
@@ -153,14 +167,22 @@ def test_data_survives_moves_between_go_and_ours(tmp_path, first, how):
         with one:
             if expected:
                 assert state(one, low) == expected
+            else:
+                change(one, "add", {"peerURLs": [f"http://127.0.0.1:{harness.free_port()}"], "isLearner": True})
+            # Each turn begins with a learner that never starts. Ours reports that within ten seconds, so without this wait its log would
+            # depend on the length of the turn.
+            findings = {"cannot-repair"} if kind == "ours" else set()
+            harness.wait_for(lambda: findings <= reported(one))
             clear(one)
             fill(one, turn + 1)
             low = compacted(one)
             expected = state(one, low)
             assert len(expected) > 12
+            if (kind, how) == ("go", "stop") and harness.go_version() < (3, 6):
+                wait_for_due_snapshot(one)
             # After a kill under load, Go 3.5.1 would skip entries. Here no write is under way.
             getattr(one, how)()
-        assert not complaints(one, UNREACHED), complaints(one, UNREACHED)
+        assert reported(one) == findings
         kind = other(kind)
 
 
