@@ -164,7 +164,7 @@ let modules: [Target] = [
         ]),
     module("EtcdCredentials", in: "Server", ["CEtcdCrypt", "EtcdBase", "EtcdAuth", "EtcdCertificates", crypto, cryptoExtras]),
     module("EtcdTraceExport", in: "Server", ["EtcdBase", "EtcdTracing", "EtcdGRPCClient", nioCore, nioPosix]),
-    module("EtcdServerLog", in: "Server", ["CEtcdArguments", "CEtcdZlib", "EtcdBase", "EtcdGoCompatibility"]),
+    module("EtcdServerLog", in: "Server", ["CEtcdArguments", "CEtcdZlib", "EtcdBase", "EtcdGoCompatibility", "EtcdThreads"]),
     module(
         "EtcdServerConfiguration", in: "Server",
         ["CEtcdYAML", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdAdmission", "EtcdFileIO", "EtcdBackup"]),

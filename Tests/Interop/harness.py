@@ -17,7 +17,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from processes import Faults, Process
+from processes import Faults, Process, await_log
 
 OURS = os.environ.get("ETCD_UNDER_TEST", "")
 GOLDEN = os.environ.get("ETCD_GOLDEN", "")
@@ -142,6 +142,7 @@ class Member:
         raise AssertionError(f"the member did not become ready:\n{self.log_tail()}")
 
     def log(self):
+        await_log(self.process)
         return self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
 
     def log_tail(self):
@@ -149,6 +150,7 @@ class Member:
 
     def kill(self):
         if self.process and self.process.is_running():
+            await_log(self.process)
             self.process.send_signal(signal.SIGKILL)
             self.process.wait(60)
 

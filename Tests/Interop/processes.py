@@ -1,7 +1,10 @@
 """Starts the programs under test so that none can crash unnoticed. conftest.py asks for the crashes after each test."""
 
+import contextlib
+import glob
 import signal
 import subprocess
+import time
 from pathlib import Path
 
 CRASH_SIGNALS = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP}
@@ -56,6 +59,18 @@ class Process(subprocess.Popen):
             return None
         lines = self.log_path.read_text(errors="replace").splitlines() if self.log_path.exists() else []
         return "\n".join([f"the process with the log {self.log_path} {how}:", *lines[-40:]])
+
+
+def await_log(process):
+    """Threads of their own write the log, so a line can follow the response. They sleep when they have written all lines so far."""
+    if process is None or process.returncode is not None:
+        return
+    end = time.monotonic() + 10
+    for stat in map(Path, glob.glob(f"/proc/{process.pid}/task/*/stat")):
+        # A thread may just have ended.
+        with contextlib.suppress(OSError):
+            while stat.read_bytes().partition(b"(etcd-logger) ")[2][:1] in (b"R", b"D") and time.monotonic() < end:
+                time.sleep(0.001)
 
 
 def take_crashes():

@@ -52,6 +52,7 @@ class Proxy:
         raise AssertionError(f"the proxy did not listen:\n{self.log()}")
 
     def log(self):
+        harness.await_log(self.process)
         return self.log_path.read_text(errors="replace")
 
     def kill(self):

@@ -16,6 +16,7 @@ import EtcdMetrics
 import EtcdRaft
 import EtcdReplica
 import EtcdServerConfiguration
+import EtcdServerLog
 import EtcdStateMachine
 import FoundationEssentials
 
@@ -33,6 +34,9 @@ extension MemberMetrics {
         disk(&page, member)
         member.backup?.add(to: &page, now: Date().timeIntervalSince1970)
         clients.accessLog?.add(to: &page)
+        let outputs = member.logOutputs.map { (MetricPage.label("output", $0.name), $0) }
+        page.family("etcd_log_blocked_seconds", "gauge", outputs.map { ($0, Double($1.blockedSeconds)) })
+        page.family("etcd_log_lost_lines_total", "counter", outputs.map { ($0, Double($1.lostLines)) })
         store(&page, member)
         calls(&page, member, clients)
         queues(&page, member, clients)

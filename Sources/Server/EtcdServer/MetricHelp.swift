@@ -77,6 +77,8 @@ enum MetricHelp {
         "etcd_grpc_proxy_cache_misses_total": "Total number of cache misses",
         "etcd_grpc_proxy_events_coalescing_total": "Total number of events coalescing",
         "etcd_grpc_proxy_watchers_coalescing_total": "Total number of current watchers coalescing",
+        "etcd_log_blocked_seconds": "For how many whole seconds an output of the log has not taken a line; 0 while it does.",
+        "etcd_log_lost_lines_total": "Total number of lines that an output of the log has lost, because it is blocked, full or broken.",
         "etcd_mvcc_db_open_read_transactions": "The number of currently open read transactions",
         "etcd_mvcc_db_total_size_in_bytes": "Total size of the underlying database physically allocated in bytes.",
         "etcd_mvcc_db_total_size_in_use_in_bytes": "Total size of the underlying database logically in use in bytes.",

@@ -12,6 +12,7 @@ import EtcdPeerTransport
 import EtcdRaft
 import EtcdReplica
 import EtcdServerConfiguration
+import EtcdServerLog
 import EtcdStateMachine
 
 /// A copy of all values on the `/metrics` page. The member's thread only copies them, which is quick; another thread writes the
@@ -35,6 +36,7 @@ struct MetricsPageData: Sendable {
     let authRevision: UInt64
     let walDirectory: String
     let stalledFor: Duration
+    let logOutputs: [LogOutputStatus]
     let disk: DiskMeter
     /// Nil if the member writes no backups.
     let backup: BackupMeter.Measurements?
@@ -75,6 +77,7 @@ struct MetricsPageData: Sendable {
         authRevision = member.state.authRevision
         walDirectory = member.configuration.effectiveWALDirectory
         stalledFor = member.stalledFor
+        logOutputs = member.logger.outputs
         disk = member.threads.diskMeter
         backup = member.backup?.meter.all
         statistics = member.statistics

@@ -35,17 +35,18 @@ struct JournalWriter: Sendable {
 
     /// Sends a line to the journal. Writes it to standard error instead if the journal was stopped or the line is larger than a
     /// datagram.
-    func write(_ line: [UInt8]) {
+    @discardableResult
+    func write(_ line: [UInt8]) -> LogWriteFailure? {
         let message = Self.message(line, identifier: identifier)
         let sent = message.withUnsafeBytes { send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
-        if sent == message.count { return }
+        if sent == message.count { return nil }
         // After a restart, the journal listens on a new socket.
         if withAddress({ Glibc.connect(descriptor, $0, $1) }) == 0,
             message.withUnsafeBytes({ send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }) == message.count
         {
-            return
+            return nil
         }
-        LogFile.standardError.write(line)
+        return LogFile.standardError.write(line)
     }
 
     func close() { _ = Glibc.close(descriptor) }

@@ -1,20 +1,16 @@
 // The state that a logger shares with all loggers derived from it: the level, the sampler and the open destinations.
-import EtcdGoCompatibility
 import Synchronization
 
 final class LogCore: Sendable {
     private struct State {
-        var sinks: [LogSink]
+        var outputs: [LogOutput] = []
+        /// They promise not to block, and so need no thread.
+        var functions: [@Sendable ([UInt8]) -> Void] = []
         var sampler: LogSampler?
-        /// The encoded line. The buffer is reused for each line, so that steady logging does not allocate.
-        var buffer: [UInt8] = []
         /// The time zone's offset, and the quarter hour for which it was looked up. Offsets only change at the start of a
         /// quarter hour, so it is looked up once in each.
         var offsetSeconds: Int64 = 0
         var offsetQuarter: Int64 = .min
-        var reserve = LogReserve()
-        /// The positions of the sinks that leave out lines because of the reserve.
-        var fullSinks: Set<Int> = []
     }
 
     private static let quarterHourNanoseconds: Int64 = 900 * 1_000_000_000
@@ -24,12 +20,30 @@ final class LogCore: Sendable {
     private let clock: LogClock
     private let state: Mutex<State>
 
-    init(level: LogLevel, format: LogFormat, sinks: [LogSink], sampling: Bool, clock: LogClock) {
+    init(level: LogLevel, format: LogFormat, sampling: Bool, clock: LogClock) {
         threshold = Atomic(level.rawValue)
         self.format = format
         self.clock = clock
-        state = Mutex(State(sinks: sinks, sampler: sampling ? LogSampler() : nil))
+        state = Mutex(State(sampler: sampling ? LogSampler() : nil))
     }
+
+    func open(_ destination: LogDestination) throws(LogSetupError) {
+        switch destination {
+        case .standardError: add("stderr", .file(.standardError))
+        case .standardOutput: add("stdout", .file(.standardOutput))
+        case .journal: add(LogDestination.journalOutput, .journal(try JournalWriter.open()))
+        case .file(let path): add(path, try LogSink(path: path))
+        case .rotatingFile(let path, let rotation): add(path, .rotating(RotatingLogFile(path: path, rotation: rotation)))
+        case .custom(let function): state.withLock { $0.functions.append(function) }
+        }
+    }
+
+    func add(_ name: String, _ sink: LogSink) {
+        let output = LogOutput(name, sink, format: format, clock: clock)
+        state.withLock { $0.outputs.append(output) }
+    }
+
+    var outputs: [LogOutput] { state.withLock { $0.outputs } }
 
     var level: LogLevel {
         get { LogLevel(rawValue: threshold.load(ordering: .relaxed)) ?? .info }
@@ -55,88 +69,24 @@ final class LogCore: Sendable {
                 message: message,
                 fields: fields
             )
-            state.buffer.removeAll(keepingCapacity: true)
-            LogEncoder.append(line, format: format, to: &state.buffer)
-            for index in state.sinks.indices { write(line, toSink: index, &state) }
+            var bytes: [UInt8] = []
+            LogEncoder.append(line, format: format, to: &bytes)
+            for function in state.functions { function(bytes) }
+            for output in state.outputs { output.add(LogOutput.Line(bytes: bytes, isError: level >= .error, time: now)) }
         }
+        // The process is about to end.
+        if level >= .panic { LogOutput.flush(outputs) }
     }
-
-    /// Writes the encoded line, unless the sink's disk is nearly full. The first line that is left out is replaced by a warning.
-    private func write(_ line: LogLine, toSink index: Int, _ state: inout State) {
-        // Errors are rare, and may tell why the member ends.
-        let isError = line.level >= .error
-        if state.sinks[index].write(state.buffer, clock: clock, leaving: isError ? LogReserve() : state.reserve) {
-            if !isError { state.fullSinks.remove(index) }
-        } else if state.fullSinks.insert(index).inserted {
-            var (warning, encoded) = (line, [UInt8]())
-            (warning.level, warning.caller) = (.warn, "\(#fileID):\(#line)")
-            (warning.message, warning.fields) = ("logging only errors until the disk has space", [.error(LogReserve.reason)])
-            LogEncoder.append(warning, format: format, to: &encoded)
-            _ = state.sinks[index].write(encoded, clock: clock, leaving: LogReserve())
-        }
-    }
-
-    func keepFree(_ reserve: LogReserve) { state.withLock { $0.reserve = reserve } }
 
     func close() {
-        state.withLock { state in
-            for index in state.sinks.indices { state.sinks[index].close() }
-            state.sinks = []
+        let closed: [LogOutput] = state.withLock { state in
+            state.functions = []
+            return exchange(&state.outputs, with: [])
         }
+        LogOutput.flush(closed, closing: true)
     }
 
     deinit {
         close()
-    }
-}
-
-/// An open destination of log lines.
-enum LogSink: Sendable {
-    case file(LogFile)
-    case rotating(RotatingLogFile)
-    case journal(JournalWriter)
-    case custom(@Sendable ([UInt8]) -> Void)
-
-    init(_ destination: LogDestination) throws(LogSetupError) {
-        switch destination {
-        case .standardError: self = .file(.standardError)
-        case .standardOutput: self = .file(.standardOutput)
-        case .journal: self = .journal(try JournalWriter.open())
-        case .file(let path):
-            do throws(LogSetupError) {
-                self = .file(try LogFile.open(path: path, mode: LogFile.creationMode))
-            } catch {
-                throw LogSetupError("open sink \(goQuoted(path)): \(error.description)")
-            }
-        case .rotatingFile(let path, let rotation):
-            self = .rotating(RotatingLogFile(path: path, rotation: rotation))
-        case .custom(let body): self = .custom(body)
-        }
-    }
-
-    /// - Returns: false if the line is left out because of the reserve.
-    mutating func write(_ bytes: [UInt8], clock: LogClock, leaving reserve: LogReserve) -> Bool {
-        switch self {
-        case .file(let file):
-            guard reserve.allows(bytes.count, in: file) else { return false }
-            file.write(bytes)
-        case .custom(let body): body(bytes)
-        case .journal(let journal): journal.write(bytes)
-        case .rotating(var file):
-            defer { self = .rotating(file) }
-            return file.write(bytes, clock: clock, leaving: reserve)?.reason != LogReserve.reason
-        }
-        return true
-    }
-
-    mutating func close() {
-        switch self {
-        case .file(let file): file.close()
-        case .custom: break
-        case .journal(let journal): journal.close()
-        case .rotating(var file):
-            file.close()
-            self = .rotating(file)
-        }
     }
 }

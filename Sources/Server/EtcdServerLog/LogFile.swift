@@ -30,8 +30,7 @@ struct LogFile: Sendable {
     func inheritOwner(_ previous: stat) { _ = fchown(descriptor, previous.st_uid, previous.st_gid) }
 
     /// Writes all of `bytes`.
-    /// - Returns: nil if all were written. The member's own log ignores a failure: a member must not stop because its log cannot be
-    ///   written.
+    /// - Returns: nil if all were written.
     @discardableResult
     func write(_ bytes: [UInt8]) -> LogWriteFailure? {
         bytes.withUnsafeBytes { buffer in
@@ -42,6 +41,10 @@ struct LogFile: Sendable {
                     offset += written
                 } else if written < 0, errno == EINTR {
                     continue
+                } else if written < 0, errno == EAGAIN {
+                    // Another process that shares the stream has made it non-blocking.
+                    var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+                    _ = poll(&request, 1, -1)
                 } else {
                     return LogWriteFailure(writtenBytes: offset, reason: systemErrorText(errno))
                 }

@@ -1,7 +1,8 @@
-// The member's logger for structured lines. It is thread-safe: writing a line takes one lock, and a line of a suppressed level
-// takes none. People and tools parse the lines, so they are encoded by hand in exactly zap's format.
+// The member's logger for structured lines. It is thread-safe, and queues lines for the threads of its outputs. People and tools parse
+// the lines, so they are encoded by hand in exactly zap's format.
 //
-// The levels panic and fatal only write a line. The caller decides whether to end the process.
+// The levels panic and fatal only write a line, and flush. The caller decides whether to end the process. Whoever ends it without such a
+// line must call `flush` or `close` first.
 import Synchronization
 
 package final class ServerLogger: Sendable {
@@ -20,13 +21,9 @@ package final class ServerLogger: Sendable {
         sampling: Bool = true,
         clock: LogClock = .system
     ) throws(LogSetupError) {
-        var sinks: [LogSink] = []
-        for destination in destinations { sinks.append(try LogSink(destination)) }
-        self.init(
-            core: LogCore(level: level, format: format, sinks: sinks, sampling: sampling, clock: clock),
-            name: "",
-            context: []
-        )
+        let core = LogCore(level: level, format: format, sampling: sampling, clock: clock)
+        for destination in destinations { try core.open(destination) }
+        self.init(core: core, name: "", context: [])
     }
 
     private init(core: LogCore, name: String, context: [LogField]) {
@@ -37,11 +34,9 @@ package final class ServerLogger: Sendable {
 
     /// The logger before any configuration is known: JSON to standard error from level info.
     package static func standard(clock: LogClock = .system) -> ServerLogger {
-        ServerLogger(
-            core: LogCore(level: .info, format: .json, sinks: [.file(.standardError)], sampling: true, clock: clock),
-            name: "",
-            context: []
-        )
+        let core = LogCore(level: .info, format: .json, sampling: true, clock: clock)
+        core.add("stderr", .file(.standardError))
+        return ServerLogger(core: core, name: "", context: [])
     }
 
     /// Returns a logger that writes `name` in the field `logger` of its lines. Nested names are joined by dots.
@@ -63,9 +58,14 @@ package final class ServerLogger: Sendable {
     package func isEnabled(_ level: LogLevel) -> Bool { level >= core.level }
 
     /// Lets files take only errors while their disk has less free space than the reserve.
-    package func keepFree(_ reserve: LogReserve) { core.keepFree(reserve) }
+    package func keepFree(_ reserve: LogReserve) { for output in core.outputs { output.keepFree(reserve) } }
 
-    /// Closes all destinations. Lines that are written later are lost.
+    package var outputs: [LogOutputStatus] { core.outputs.map(\.status) }
+
+    /// Waits until the lines so far are written, for two seconds at most.
+    package func flush() { LogOutput.flush(core.outputs) }
+
+    /// Flushes and closes all destinations. Lines that are written later are lost.
     package func close() { core.close() }
 }
 

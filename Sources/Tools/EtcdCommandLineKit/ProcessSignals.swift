@@ -20,6 +20,9 @@ package enum ProcessSignals {
         for number in ignored { signal(number) { _ in } }
         // Swift's runtime would stop all threads for many seconds to print their stacks, while the ports stay open.
         signal(SIGQUIT) { _ in
+            // Nobody may be reading the output.
+            signal(SIGALRM) { _ in _exit(2) }
+            alarm(1)
             let text: StaticString = "SIGQUIT: quit\n"
             _ = write(STDERR_FILENO, text.utf8Start, text.utf8CodeUnitCount)
             _exit(2)

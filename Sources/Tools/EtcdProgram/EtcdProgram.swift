@@ -43,25 +43,34 @@ package enum EtcdProgram {
             exit(0)
         case .failure(let failure):
             Terminal.error(failure.standardErrorText)
-            let configured = try? failure.logging?.openLogger()
-            for line in failure.logLines {
-                line.write(to: line.logger == .configured ? configured ?? .standard() : .standard())
-            }
+            write(failure.logLines, configured: try? failure.logging?.openLogger())
             exit(failure.exitCode)
-        case .run(let configuration, let lines):
-            let logger: ServerLogger
-            do {
-                logger = try configuration.logging.openLogger()
-            } catch {
-                ServerLogger.standard().warn("failed to verify flags", [.error(error)])
-                exit(1)
-            }
-            for line in lines { line.write(to: line.logger == .configured ? logger : .standard()) }
-            runMember(configuration, logger)
+        case .run(let configuration, let lines): runMember(configuration, lines)
         }
     }
 
-    private static func runMember(_ configuration: ServerConfiguration, _ logger: ServerLogger) -> Never {
+    private static func write(_ lines: [ConfigurationLogLine], configured: ServerLogger?) {
+        let standard = ServerLogger.standard()
+        for line in lines {
+            let logger = line.logger == .configured ? configured ?? standard : standard
+            line.write(to: logger)
+            // Both loggers may write to standard error, where the lines must keep their order.
+            logger.flush()
+        }
+    }
+
+    private static func openLogger(_ settings: LoggingConfiguration) -> ServerLogger {
+        do {
+            return try settings.openLogger()
+        } catch {
+            let logger = ServerLogger.standard()
+            logger.warn("failed to verify flags", [.error(error)])
+            logger.close()
+            exit(1)
+        }
+    }
+
+    private static func runMember(_ configuration: ServerConfiguration, _ lines: [ConfigurationLogLine]) -> Never {
         crash_mark_read_failures(configuration.layout.readFailureMark)
         // Blocks the signals in this thread and in all threads that it creates. A separate thread waits for the signals.
         var signals = sigset_t()
@@ -72,6 +81,8 @@ package enum EtcdProgram {
 
         let termination = Termination()
         termination.watch(signals)
+        let logger = openLogger(configuration.logging)
+        write(lines, configured: logger)
         while true { runServer(configuration, logger, termination) }
     }
 

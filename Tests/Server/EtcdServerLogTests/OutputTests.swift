@@ -97,6 +97,7 @@ import Testing
                 sampling: false
             )
             logger.write(.info, "one", caller: "", fields: [])
+            logger.flush()
             // This file gets the mode that the umask leaves of 0666.
             let probe = open(folder + "/probe", O_CREAT | O_WRONLY, 0o666)
             close(probe)
@@ -128,6 +129,34 @@ import Testing
         #expect(throws: LogSetupError("open sink \"/nowhere/at/all\": open /nowhere/at/all: no such file or directory")) {
             try ServerLogger(destinations: [.file("/nowhere/at/all")])
         }
+    }
+
+    @Test func aBlockedOutputCountsAndReportsItsLostLines() throws {
+        try withFolder { folder in
+            let path = folder + "/pipe"
+            try #require(mkfifo(path, 0o600) == 0)
+            let reader = FileHandle(fileDescriptor: open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC), closeOnDealloc: true)
+            let logger = try ServerLogger(destinations: [.file(path)], sampling: false)
+            let (count, text) = (150, String(repeating: "x", count: LogOutput.queueBytesMax / 50))
+            for _ in 0..<count { logger.info(text) }
+            logger.error("the last words")
+            let lost = Int(logger.outputs[0].lostLines)
+            #expect(lost >= 50 && lost <= 100)
+
+            _ = fcntl(reader.fileDescriptor, F_SETFL, 0)
+            Thread.detachNewThread { logger.close() }
+            let lines = try #require(try reader.readToEnd()).split(separator: UInt8(ascii: "\n"))
+            let short = try lines.filter { $0.count < 1000 }.map { try JSONSerialization.jsonObject(with: $0) as? [String: Any] }
+            #expect(lines.count - short.count == count - lost)
+            #expect(short.contains { $0?["msg"] as? String == "the last words" })
+            #expect(short.compactMap { $0?["lines"] as? Int }.reduce(0, +) == lost)
+        }
+    }
+
+    @Test func failedWritesAreCounted() throws {
+        let logger = try ServerLogger(destinations: [.file("/dev/full")])
+        logger.fatal("flushed at once")
+        #expect(logger.outputs.map(\.lostLines) == [1])
     }
 
     @Test func fileIsRotatedAtItsLimit() throws {

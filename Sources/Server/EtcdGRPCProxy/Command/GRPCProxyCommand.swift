@@ -28,6 +28,7 @@ enum GRPCProxyCommand {
     private static func run(_ call: Invocation) async throws {
         try check(call)
         let logger = ServerLogger.standard()
+        defer { logger.close() }
         if call.bool("debug") { logger.level = .debug }
         warnOfUnsupported(call, logger)
         let clientTLS = try listeningTLS(call, logger)

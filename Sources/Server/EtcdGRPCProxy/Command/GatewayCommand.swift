@@ -41,6 +41,7 @@ enum GatewayCommand {
 
     private static func run(_ call: Invocation) async throws {
         let logger = ServerLogger.standard()
+        defer { logger.close() }
         logger.info("Running: ", [.strings("args", Program.commandLine)])
         let found = try await EndpointDiscovery(call, caFlag: "trusted-ca-file", logger).endpoints()
         let remotes: [RemoteTable.Remote]
