@@ -32,6 +32,7 @@ extension RaftNode {
     }
 
     private mutating func tickLeader() {
+        for position in tracker.progress.indices { tracker.progress[position: position].isProbedInTick = false }
         timers.heartbeat += 1
         timers.election += 1
         if timers.election >= configuration.electionTicks {

@@ -157,6 +157,11 @@ extension RaftNode {
             tracker.progress[position: position].state == .probe
             && tracker.progress[position: position].match == message.index
         guard isUpdated || endsProbing else { return }
+        if !isUpdated, exchange(&tracker.progress[position: position].isProbeRepeated, with: false) {
+            // Only the repetition has arrived. A follower that drops entries must not get a whole window of them.
+            tracker.progress[position: position].isFlowPaused = false
+            if sendAppend(to: position, evenIfEmpty: false) { return }
+        }
 
         switch tracker.progress[position: position].state {
         case .probe: tracker.progress[position: position].becomeReplicate()
@@ -197,18 +202,26 @@ extension RaftNode {
 
     mutating func handleHeartbeatResponse(_ message: Message, from position: Int) {
         tracker.progress[position: position].isRecentlyActive = true
-        tracker.progress[position: position].isFlowPaused = false
-        // The follower is reachable. It gets another append if its log is behind, or if the leader is still probing up
-        // to where the logs match.
-        if tracker.progress[position: position].match < log.lastIndex
-            || tracker.progress[position: position].state == .probe
-        {
-            sendAppend(to: position)
-        }
+        if !tracker.progress[position: position].isProbedInTick { probe(position) }
         if configuration.readOnlyOption == .safe && !message.context.isEmpty {
             reads.acknowledge(message.from, context: message.context)
             respondToConfirmedReads()
         }
+    }
+
+    /// A reachable follower gets another append if its log is behind, or if the leader is still probing up to where the logs match.
+    private mutating func probe(_ position: Int) {
+        let isProbing = tracker.progress[position: position].state == .probe
+        let wasPaused = exchange(&tracker.progress[position: position].isFlowPaused, with: false)
+        guard isProbing || tracker.progress[position: position].match < log.lastIndex else { return }
+        tracker.progress[position: position].isProbedInTick = configuration.pacesProbes
+        let previous = tracker.progress[position: position].next - 1
+        guard configuration.pacesProbes, isProbing, wasPaused, let term = log.term(at: previous) else { return sendAppend(to: position) }
+        // With a newer commit index, the append might get no response; see `acknowledgesCommits`.
+        let commit = min(tracker.progress[position: position].match, log.committed)
+        send(Message(type: .append, to: tracker.progress.id(at: position), logTerm: term, index: previous, commit: commit))
+        tracker.progress[position: position].isFlowPaused = true
+        tracker.progress[position: position].isProbeRepeated = true
     }
 
     mutating func handleSnapshotStatus(_ message: Message, from position: Int) {

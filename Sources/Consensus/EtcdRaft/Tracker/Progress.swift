@@ -38,6 +38,10 @@ package struct Progress: Sendable, Hashable {
     package internal(set) var isRecentlyActive: Bool
     /// Whether sending waits for the next response, because a probe is unacknowledged or the window is full.
     package internal(set) var isFlowPaused = false
+    /// With `pacesProbes`: whether a response to a heartbeat has caused an append since the last tick.
+    var isProbedInTick: Bool = false
+    /// With `pacesProbes`: whether the probe was repeated without its entries.
+    var isProbeRepeated: Bool = false
     package internal(set) var inflights: Inflights
     package internal(set) var isLearner: Bool
 
@@ -60,6 +64,7 @@ package struct Progress: Sendable, Hashable {
     private mutating func enter(_ state: ProgressState) {
         self.state = state
         isFlowPaused = false
+        (isProbedInTick, isProbeRepeated) = (false, false)
         pendingSnapshot = 0
         inflights.reset()
     }

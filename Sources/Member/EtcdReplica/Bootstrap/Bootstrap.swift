@@ -350,6 +350,7 @@ package struct Bootstrap {
             id: localID, electionTicks: settings.electionTicks, preVote: settings.preVote, seed: settings.seed, applied: applied,
             logsStaleAcknowledgements: false)
         configuration.acknowledgesCommits = false
+        configuration.pacesProbes = true
         if let voteFloor { configuration.logFloor = voteFloor.logEnd }
         do throws(RaftError) {
             return try RaftNode(configuration, storage: storage)

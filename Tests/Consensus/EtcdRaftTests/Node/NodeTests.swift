@@ -416,6 +416,31 @@ struct NodeTests {
         }
         #expect(responses == [1, 1, 0, 1, 1])
     }
+
+    @Test("an unanswered probe is repeated once a tick without entries, which are sent again only if they turn out to be lost")
+    func pacedProbes() throws {
+        var settings = configuration()
+        (settings.pacesProbes, settings.maxSizePerMessage) = (true, 1)
+        var node = try RaftNode(settings, storage: storage(voters: [1, 2]))
+        try node.campaign()
+        try carryOut(&node)
+        /// The numbers of entries in the appends that a message of the follower causes.
+        func appends(_ node: inout RaftNode, after type: MessageType, index: LogIndex = 0) throws -> [Int] {
+            try node.step(Message(type: type, to: 1, from: 2, term: 1, index: index))
+            let ready = node.ready()
+            try node.storage.append(ready.entries)
+            node.advance(ready)
+            return ready.messages.filter { $0.type == .append }.map(\.entries.count)
+        }
+        var sent = [try appends(&node, after: .voteResponse)]
+        try node.propose([Entry(), Entry()])
+        for _ in 0..<2 {
+            node.tick()
+            for _ in 0..<2 { sent.append(try appends(&node, after: .heartbeatResponse)) }
+        }
+        for index: LogIndex in [0, 1] { sent.append(try appends(&node, after: .appendResponse, index: index)) }
+        #expect(sent == [[1], [0], [], [0], [], [1], [1, 1]])
+    }
 }
 
 @Suite("Text")
