@@ -32,8 +32,8 @@ final class Progress: Sendable {
         // A total can be an estimate, and a step that still runs is not complete.
         let part = min(Double(done) / Double(total), 0.99)
         let text = "\(label): \(Int(part * 100)) %"
-        // An estimate from less than a second or a percent would mostly be noise.
-        guard seconds >= 1, part >= 0.01 else { return text }
+        // An estimate from less than a percent would mostly be noise.
+        guard part >= 0.01 else { return text }
         return "\(text), \(clock((seconds * (1 - part) / part).rounded(.up))) left"
     }
 

@@ -63,6 +63,19 @@ def test_a_mirror_says_why_it_waits_for_its_destination(member, tmp_path):
     assert mirror.is_running()
 
 
+def test_a_mirror_says_that_its_destination_has_gone(tmp_path):
+    with harness.Member(tmp_path / "source") as source, harness.Member(tmp_path / "destination") as destination:
+        source.put("a", "1")
+        command = [Path(harness.OURS).with_name("etcdctl"), f"--endpoints={source.endpoint}", "make-mirror", destination.endpoint]
+        mirror = Process(command, tmp_path / "log")
+        harness.wait_for(destination.all_keys)
+        destination.stop()
+        source.put("b", "2")
+        harness.wait_for(lambda: re.search("waiting for the destination .*refused", mirror.log_path.read_text()), 30)
+        destination.start()
+        harness.wait_for(lambda: len(destination.all_keys()) == 2)
+
+
 def test_calls_that_a_command_has_cancelled_are_no_warnings(tmp_path):
     with Cluster(tmp_path) as cluster:
         leader = cluster.leader()

@@ -76,12 +76,8 @@ enum MirrorCommand {
             throw failed(error, ExitCode.badConnection)
         }
         let context = try await connect(call)
-        // Writes wait for the destination without a limit, so a wrong address or certificate would look like an idle mirror.
-        do throws(ClientError) {
-            _ = try await destination.call(.status, .init(), timeout: Settings.duration("command-timeout", call))
-        } catch {
-            if error.stage != .responded { Terminal.error("Warning: waiting for the destination \(failed(error).parenthesized)\n") }
-        }
+        let patience = Settings.duration("command-timeout", call)
+        await Mirror.warnIfUnreachable(destination, within: patience)
         let prefix = Data(word: call.string("prefix")), other = Data(word: call.string("dest-prefix"))
         let revision = call.int("rev")
         // As in Go's etcdctl, the prefix is only kept by default if the existing keys are copied first.
@@ -97,6 +93,7 @@ enum MirrorCommand {
         let mirror = Mirror(
             source: context.client,
             destination: destination,
+            patience: patience,
             prefix: prefix,
             replacement: keepsPrefix ? prefix : other,
             // 0 means no limit on the operations in a transaction.
@@ -133,6 +130,8 @@ private final class Counter: Sendable {
 private struct Mirror: Sendable {
     let source: Client
     let destination: Client
+    /// How long a write waits before the user is told why.
+    let patience: Duration
     let prefix: Data
     /// The prefix of the keys at the destination.
     let replacement: Data
@@ -148,6 +147,24 @@ private struct Mirror: Sendable {
 
     /// Whether following starts at `revision`, without copying the existing keys.
     static func skipsCopy(_ revision: Int64) -> Bool { revision > 1 }
+
+    /// Writes wait for the destination without a limit, so a wrong address or an expired certificate would look like an idle mirror.
+    static func warnIfUnreachable(_ destination: Client, within timeout: Duration) async {
+        do throws(ClientError) {
+            _ = try await destination.call(.status, .init(), timeout: timeout)
+        } catch {
+            if error.stage == .responded || Task.isCancelled { return }
+            Terminal.error("Warning: waiting for the destination \(failed(error).parenthesized)\n")
+        }
+    }
+
+    /// To be cancelled when the write has ended.
+    private func watchWrite() -> Task<Void, any Error> {
+        Task {
+            try await Task.sleep(for: patience)
+            await Self.warnIfUnreachable(destination, within: patience)
+        }
+    }
 
     private func target(_ key: Data) -> Data { replacement + key.dropFirst(prefix.count) }
 
@@ -193,6 +210,8 @@ private struct Mirror: Sendable {
 
     private func apply(_ operations: [Etcdserverpb_RequestOp]) async throws {
         guard !operations.isEmpty else { return }
+        let watch = watchWrite()
+        defer { watch.cancel() }
         _ = try await destination.call(.txn, .with { $0.success = operations })
         count(operations.count)
     }
@@ -221,6 +240,8 @@ private struct Mirror: Sendable {
                 timeout: Self.pageTimeout
             )
             for pair in page.kvs {
+                let watch = watchWrite()
+                defer { watch.cancel() }
                 _ = try await destination.call(
                     .put,
                     .with {
