@@ -40,12 +40,17 @@ extension Simulation {
 
     func damageFollower() throws(Violation) {
         try run(until: now + .milliseconds(3000))
+        // A read would find the damage, and the repair could end before the check. A compaction would make the hashes incomparable.
+        areClientsPaused = true
+        try run(until: now + .milliseconds(2000))
         guard let leader = members.first(where: \.isLeader), let follower = members.first(where: { !$0.isLeader }) else {
             return try require("a member leads", false)
         }
         flipValues(of: follower)
         leader.process?.monitor?.checkPeriodically()
         try wait("the leader raises an alarm") { counts.corruptAlarms > 0 }
+        areClientsPaused = false
+        for client in 0..<settings.clients { scheduler.schedule(.client(client), after: 0) }
     }
 
     func putDatabaseAhead() throws(Violation) {

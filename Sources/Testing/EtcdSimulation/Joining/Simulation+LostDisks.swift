@@ -252,6 +252,8 @@ extension Simulation {
     var isWhole: Bool {
         members.allSatisfy { member in
             guard let state = member.state, !member.isGateClosed, !member.marks.isAdded else { return false }
+            // Its leader may yet show that it has lost entries which it had acknowledged.
+            if state.replica.consensus.isLogInDoubt { return false }
             let isSound = state.finding == nil && state.mismatch == nil && state.condition.isConfirmed && state.alarms.members.isEmpty
             return state.membership.members.count == members.count
                 && members.allSatisfy { state.membership.member($0.id)?.isLearner == isReplica($0) }
