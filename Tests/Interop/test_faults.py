@@ -203,3 +203,28 @@ def test_a_leader_with_a_hanging_disk_is_replaced(tmp_path):
     finally:
         for disk in disks:
             disk.detach()
+
+
+@needs_root
+@pytest.mark.skipif(shutil.which("fsfreeze") is None, reason="needs fsfreeze")
+def test_no_member_is_healthy_while_the_disks_of_a_majority_hang(tmp_path):
+    disk = LoopDisk(tmp_path, 600)
+    try:
+        cluster = Cluster(tmp_path)
+        leader, *followers = cluster.members
+        for member in followers:
+            member.directory = disk.mount / member.name
+        with cluster:
+            cluster.lead(leader)
+            leader.put("a", "b")
+            with frozen(disk.mount, 60):
+                with pytest.raises((AssertionError, OSError)):
+                    leader.put("a", "c", timeout=1)
+                harness.wait_for(lambda: all(member.get("/readyz")[0] == 503 for member in cluster.members), 20)
+                for member in cluster.members:
+                    assert [member.get(path)[0] for path in ("/health", "/health?serializable=true", "/livez")] == [503, 200, 200]
+                assert all(str(disk.mount) in member.get("/readyz")[1]["text"] for member in followers)
+                assert harness.etcdctl(leader, "endpoint", "health", "--command-timeout=2s", check=False).returncode == 1
+            cluster.wait_ready_all()
+    finally:
+        disk.detach()

@@ -42,6 +42,8 @@ package struct Lessor: Sendable {
     package private(set) var isPrimary = false
     /// When this lessor became the primary; nil if `setCheckpointInterval` was called since then, and on others.
     package private(set) var unconfirmedSince: Instant?
+    /// Since when the time of leases stands still; nil while it runs.
+    private var pausedSince: Instant?
     /// The lease changes of the entry that is being applied in slices; nil if there is no such entry.
     private var unfinished: UnfinishedChanges?
 
@@ -127,6 +129,7 @@ package struct Lessor: Sendable {
     package mutating func promote(extension extra: Duration, now: Instant) {
         isPrimary = true
         unconfirmedSince = now
+        pausedSince = nil
         deadlines = DeadlineQueue()
         checkpoints = DeadlineQueue()
         changeEachLease { lessor, lease in
@@ -147,9 +150,31 @@ package struct Lessor: Sendable {
     package mutating func demote() {
         isPrimary = false
         unconfirmedSince = nil
+        pausedSince = nil
         deadlines = DeadlineQueue()
         checkpoints = DeadlineQueue()
         leases.changeEachValue { ($0.expiry, $0.checkpointDue, $0.isCheckpointUnderWay) = (nil, nil, false) }
+    }
+
+    /// Lets no further lease expire until `resume`. For times in which clients may be unable to renew their leases.
+    /// - Parameter since: not before the last call of `expired`.
+    package mutating func pause(since: Instant) {
+        if isPrimary, pausedSince == nil { pausedSince = since }
+    }
+
+    package mutating func resume(now: Instant) {
+        guard pausedSince != nil else { return }
+        changeEachLease { lessor, lease in lease.expiry = lessor.expiry(of: lease, now: now) }
+        pausedSince = nil
+    }
+
+    /// Nil if there is no such lease, and on a member that is not the primary.
+    package func expiry(of id: LeaseID, now: Instant) -> Instant? { leases[id].flatMap { expiry(of: $0, now: now) } }
+
+    /// A pause extends a lease by its duration, up to the granted time. A lease that had expired before may be about to be revoked.
+    private func expiry(of lease: Lease, now: Instant) -> Instant? {
+        guard let pausedSince, let expiry = lease.expiry, expiry > pausedSince else { return lease.expiry }
+        return max(expiry, min(expiry + (now - pausedSince), now.advanced(bySeconds: lease.grantedTTL)))
     }
 
     /// Renews a lease. If `hasCheckpoint` returns true for the lease, the caller must propose a checkpoint of 0, which stands for
@@ -157,7 +182,7 @@ package struct Lessor: Sendable {
     /// - Returns: the seconds that the lease has from now on.
     package mutating func renew(_ id: LeaseID, now: Instant) throws(LeaseError) -> Int64 {
         guard isPrimary else { throw .notPrimary }
-        guard let (oldExpiry, ttl) = leases[id].map({ ($0.expiry, $0.grantedTTL) }) else { throw .notFound }
+        guard let (oldExpiry, ttl) = leases[id].map({ (self.expiry(of: $0, now: now), $0.grantedTTL) }) else { throw .notFound }
         // The lease has expired and its revocation is under way, so the client must not believe that it was renewed.
         if let oldExpiry, oldExpiry <= now { throw .notFound }
         let expiry = now.advanced(bySeconds: ttl)
@@ -172,7 +197,7 @@ package struct Lessor: Sendable {
     /// is no such lease.
     package func remainingTTL(_ id: LeaseID, now: Instant) -> Int64? {
         guard let lease = leases[id] else { return nil }
-        guard let expiry = lease.expiry else { return lease.grantedTTL }
+        guard let expiry = expiry(of: lease, now: now) else { return lease.grantedTTL }
         return (expiry - now).components.seconds
     }
 
@@ -184,9 +209,9 @@ package struct Lessor: Sendable {
         var seen: Set<LeaseID> = []
         while ids.count < Self.expiredPerCheckMax, let next = deadlines.first, next.time <= now {
             deadlines.removeFirst()
-            guard let lease = leases[next.id], let expiry = lease.expiry else { continue }
+            guard let expiry = expiry(of: next.id, now: now) else { continue }
             if expiry > now {
-                // The lease was renewed after it was queued.
+                // The lease was renewed or extended after it was queued.
                 deadlines.insert(expiry, next.id)
             } else if seen.insert(next.id).inserted {
                 ids.append(next.id)
@@ -278,7 +303,7 @@ package struct Lessor: Sendable {
         while due.count < Self.checkpointsPerBatchMax, examined < Self.examinedMax, let next = checkpoints.first, next.time <= now {
             examined += 1
             checkpoints.removeFirst()
-            guard var lease = leases[next.id], lease.checkpointDue == next.time, let expiry = lease.expiry else {
+            guard var lease = leases[next.id], lease.checkpointDue == next.time, let expiry = expiry(of: lease, now: now) else {
                 continue
             }
             lease.checkpointDue = nil

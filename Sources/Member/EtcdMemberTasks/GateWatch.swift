@@ -6,7 +6,6 @@ import EtcdFileIO
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
-import EtcdRaft
 import EtcdReplica
 
 final class GateWatch {
@@ -113,7 +112,7 @@ final class GateWatch {
             // All members would warn of a second request for the same user. So the leader goes first, but it may lack the password.
             let since = rootIsDueSince ?? host.now
             rootIsDueSince = since
-            guard host.state.raftStatus.lead == host.localID || host.now - since >= Self.patience else { return }
+            guard host.state.isLeader || host.now - since >= Self.patience else { return }
             busyUntil = host.now + Self.patience
             // A member that lags may not know yet that the cluster has opened, and that its clients have chosen otherwise.
             host.catchUp { [self] error in

@@ -88,6 +88,7 @@ package struct Replica: ~Copyable {
     /// While applying has stopped, the log takes entries up to this index however many wait.
     package var neededIndex: LogIndex = 0
     private var waitingLog = WaitingLog()
+    private var revocations: CommittedRevocations = CommittedRevocations()
     /// The last `ReplicaOutbox.appliedTerm`.
     private var reportedTerm: Term = 0
 
@@ -125,16 +126,16 @@ package struct Replica: ~Copyable {
         consensus.tick(now: now)
         let status = consensus.fullStatus
         if sending.isCatchingUp { releaseLog(status, now: now) }
-        let target = stall.tick(status, lastIndex: consensus.window.last, applied: apply.appliedIndex, applying)
+        let awaitsDatabase = apply.state.isWaitingForJob && !isInstalling && !hasStoppedApplying
+        let target = stall.tick(status, lastIndex: consensus.window.last, awaitsDatabase: awaitsDatabase)
         guard let target else { return }
         consensus.transferLeadership(to: target)
         outbox.stallSuccessor = target
     }
 
-    private var applying: StallMonitor.Applying {
-        if isInstalling || hasStoppedApplying { return .busy }
-        if apply.state.isWaitingForJob { return .waitingForJob }
-        return apply.state.isUnfinished ? .busy : .ordinary
+    /// Whether an entry that revokes the lease is committed, and not applied yet.
+    package mutating func hasCommittedRevocation(of lease: LeaseID) -> Bool {
+        revocations.contains(lease, in: consensus, applied: apply.appliedIndex)
     }
 
     package mutating func logReplied(_ replies: [LogReply]) {
@@ -155,6 +156,7 @@ package struct Replica: ~Copyable {
     }
 
     private mutating func appended(_ responses: [Message]) {
+        stall.appendEnded()
         if installing.isEmpty { return consensus.appended(responses) }
         // Raft must get the responses of its storage in the order of its requests. The responses that follow a snapshot wait until
         // the snapshot is installed.
@@ -205,6 +207,7 @@ package struct Replica: ~Copyable {
         swap(&from, &consensus.outbox)
         for append in from.appends {
             if let snapshot = append.snapshot { beginInstall(snapshot) }
+            if !append.responses.isEmpty { stall.appendBegan() }
             outbox.log.append(.append(append))
         }
         waiting.take(&from.committed)
@@ -218,7 +221,7 @@ package struct Replica: ~Copyable {
                 continue
             }
             read.applied = apply.appliedIndex
-            if read.index > read.applied {
+            if id.awaitsApplying, read.index > read.applied {
                 waitingReadIndexes.append((id, read))
             } else {
                 outbox.readIndexes.append((id, .confirmed(read)))

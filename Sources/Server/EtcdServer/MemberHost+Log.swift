@@ -40,6 +40,7 @@ extension MemberHost {
         do {
             guard let result = try threads.writeInline(requests) else { return postToLog(requests) }
             logQueue.inlineWrites.ended(after: result.seconds)
+            if .seconds(result.seconds) > state.settings.services.electionTimeout { iterations.add(.blocked(since: state.now)) }
             logged(result)
         } catch {
             fail("failed to write the WAL: \(error)")

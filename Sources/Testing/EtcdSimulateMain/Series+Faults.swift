@@ -14,6 +14,18 @@ extension Series {
             Series("the runs cover every kind of fault and operation", coverage),
             Series("a leader whose disk hangs transfers leadership once, and the next leader renews leases", hangingDisk),
             Series("a single member renews leases while its disk hangs, because no other member can have taken over", hangingDiskOfOne),
+            Series("slow and hanging disks cost no lease, fail the probes, and get no flood of appends") { findings in
+                for scenario: Scenario in [.slowLeaderDisk, .hungMajority, .hungFormerLeader] {
+                    for seed in UInt64(1)...10 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
+                }
+            },
+            Series("clusters keep every promise while disks hang among the other faults") { findings in
+                for seed in UInt64(500)..<520 {
+                    var settings = SimulationSettings.short(seed: seed, seconds: 10)
+                    settings.hangsDisks = true
+                    findings.run(settings)
+                }
+            },
             Series("calls outlast the loss of a leader, and firewalls neither depose it for a minority nor end a lease early") { findings in
                 for scenario: Scenario in [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority] {
                     for seed in UInt64(1)...30 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }

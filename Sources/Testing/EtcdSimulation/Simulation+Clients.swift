@@ -175,7 +175,8 @@ extension Simulation {
                 try received(Bytes(first.array + second.array + third.array), number, from: member)
             case .end(let number, let error): try ended(number, error, by: member)
             case .refused(let number, _): try ended(number, .limitExceeded, by: member)
-            case .handled, .probed, .status, .user, .pause, .resume: break
+            case .probed(let number, let error): member.sickDisk.passedProbes[number] = error == nil
+            case .handled, .status, .user, .pause, .resume: break
             }
         }
     }
@@ -201,6 +202,7 @@ extension Simulation {
             throw Violation(checker: "lease time", text: "an answer to a keepalive that cannot be read")
         }
         counts.keepAlives += 1
+        member.sickDisk.renewals[number] = seconds
         if isHangOld { counts.keepAlivesDuringHang += 1 }
         if !member.isLeader { counts.followerKeepAlives += 1 }
         record("lease \(lease) lives for \(seconds) s")

@@ -52,7 +52,8 @@ extension Simulation {
                 member.logReplies = try member.log?.receive(batch) ?? []
                 member.log?.prepareNextSegment()
             }
-            scheduler.schedule(.logWritten(slot: member.slot, incarnation: member.incarnation), after: diskDelay(member))
+            let syncTime: VirtualTime? = batch.contains(where: \.isUrgent) ? member.syncTime : nil
+            scheduler.schedule(.logWritten(slot: member.slot, incarnation: member.incarnation), after: syncTime ?? diskDelay(member))
         } catch {
             diskFailed(member, "\(error)")
         }

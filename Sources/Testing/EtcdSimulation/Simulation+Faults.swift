@@ -21,6 +21,10 @@ extension Simulation {
         let running = members.filter { $0.isRunning && !$0.isRemoved }
         guard let member = running.randomElement(using: &rng) else { return }
         if isTransferDue { transferLeadership(running) }
+        if settings.hangsDisks, Int.random(in: 0..<3, using: &rng) == 0 {
+            member.diskHangsUntil = min(now + .milliseconds(.random(in: 300...5000, using: &rng)), faultsEnd)
+            return record("\(member.name) disk hangs until \(member.diskHangsUntil / 1000)")
+        }
         if Int.random(in: 0..<100, using: &rng) < settings.membershipShare { return try changeMembers(running) }
         switch Int.random(in: 0..<100, using: &rng) {
         case 0..<5: shutDown(member)

@@ -62,7 +62,7 @@ extension Simulation {
     }
 
     /// No other client knows the lease. When this returns, all members know each other's roles.
-    private func grantLease(seconds: Int64, at leader: SimulatedMember) throws(Violation) -> LeaseID {
+    func grantLease(seconds: Int64, at leader: SimulatedMember) throws(Violation) -> LeaseID {
         try run(until: now + .milliseconds(200))
         let lease: LeaseID = LeaseID(newNumber())
         try requireSuccess(of: [try begin(.grant(LeaseGrantRequest(ttl: seconds, id: lease)), at: leader)], at: leader)

@@ -20,6 +20,10 @@ extension Simulation {
         if settings.joining != nil { overhear(message, from: source) }
         guard let target = member(message.to), target.slot != source.slot else { return }
         let isForAppends = message.type == .append
+        if isForAppends {
+            target.sickDisk.appends += 1
+            target.sickDisk.entries += message.entries.count
+        }
         let id = LinkID(source: source.slot, target: target.slot, isForAppends: isForAppends)
         var link = network.links[id] ?? Link(source: source.id, target: target.id)
         if !target.isRunning || network.isCut(source.slot, target.slot) || !areConnected(source, target)

@@ -41,6 +41,12 @@ package enum Scenario: String, Sendable, CaseIterable {
     case rejectedMinority
     /// A firewall makes all followers take the leader for dead, while it goes on renewing a lease.
     case rejectedMajority
+    /// The leader's syncs are just too quick to count as a stall. Renewals wait for none, unless the lease is revoked.
+    case slowLeaderDisk
+    /// The disks of a majority hang. No member is ready meanwhile, and no lease expires.
+    case hungMajority
+    /// A leader whose disk hangs hands over, and is not flooded by its successor.
+    case hungFormerLeader
 
     package func settings(seed: UInt64) -> SimulationSettings {
         var settings = SimulationSettings(seed: seed)
@@ -48,6 +54,9 @@ package enum Scenario: String, Sendable, CaseIterable {
         (settings.seconds, settings.servingSeconds, settings.catchUpSeconds) = (self == .writesDuringTransfers ? 6 : 12, 4, 2)
         if [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority].contains(self) {
             (settings.seconds, settings.members) = (8, seed % 3 == 2 ? 5 : 3)
+        }
+        if [.slowLeaderDisk, .hungMajority, .hungFormerLeader].contains(self) {
+            (settings.seconds, settings.members) = (self == .hungMajority ? 18 : 12, seed % 3 == 2 ? 5 : 3)
         }
         settings.addRoles(for: self)
         return settings
@@ -74,6 +83,9 @@ extension Simulation {
         case .frozenLeader: try freeze(leader)
         case .rejectedMinority: try rejectMinority(at: leader)
         case .rejectedMajority: try rejectMajority(at: leader)
+        case .slowLeaderDisk: try slowDownDisk(of: leader)
+        case .hungMajority: try hangMajority(beside: leader)
+        case .hungFormerLeader: try hangDisk(ofFormer: leader)
         }
     }
 

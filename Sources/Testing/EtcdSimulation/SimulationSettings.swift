@@ -124,6 +124,8 @@ package struct SimulationSettings: Sendable {
     package var hasFaults = true
     /// Whether the leader's disk hangs for eight seconds, beginning four seconds after the start.
     package var hangsLeaderDisk = false
+    /// Whether a third of the faults let a disk hang for up to five seconds.
+    package var hangsDisks: Bool = false
     /// Whether the leader is suspended after eight seconds, for long enough to be replaced. Needs a first phase of at least
     /// 13 seconds without other faults.
     package var replacesLeader = false
@@ -209,6 +211,7 @@ package struct SimulationSettings: Sendable {
         let tokenKinds: [TokenKind] = [.none, .none, .none, .simple, .simple, .signed]
         settings.tokenKind = tokenKinds[Int.random(in: 0..<6, using: &rng)]
         settings.hasFlood = seed % 16 == 7
+        if seed % 16 == 5 || seed % 16 == 6 { (settings.hangsDisks, settings.seconds) = (true, settings.seconds + 6) }
         if seed % 16 == 11 { (settings.hasContenders, settings.hasFaults, settings.tokenKind) = (true, seed % 32 != 11, .none) }
         if seed % 16 == 13 {
             (settings.overloaded, settings.hasFaults, settings.tokenKind) = (seed % 32 == 13 ? .log : .processor, false, .none)

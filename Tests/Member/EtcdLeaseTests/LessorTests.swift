@@ -31,6 +31,22 @@ struct LessorTests {
         #expect(lessor.expired(now: after(30), retryAfter: .seconds(7)) == [2])
     }
 
+    @Test("a pause extends the leases that had not expired, by its duration and up to their granted time")
+    func pause() throws {
+        var lessor = Lessor(minimumTTL: 2)
+        lessor.promote(extension: .zero, now: start)
+        for (id, ttl): (LeaseID, Int64) in [(1, 2), (2, 5), (3, 5)] { _ = try lessor.grant(id, ttl: ttl, now: start) }
+        lessor.pause(since: after(3))
+        lessor.pause(since: after(4))
+        #expect(lessor.expired(now: after(20), retryAfter: .seconds(100)) == [1])
+        #expect(throws: LeaseError.notFound) { try lessor.renew(1, now: after(20)) }
+        #expect(try lessor.renew(3, now: after(20)) == 5)
+        #expect(lessor.remainingTTL(2, now: after(20)) == 2)
+        lessor.resume(now: after(30))
+        let expired = (31...35).map { lessor.expired(now: after($0), retryAfter: .seconds(100)) }
+        #expect(expired == [[], [2], [], [], [3]])
+    }
+
     /// A client can do this thousands of times a second, and choose any time to live.
     @Test("the deadlines of revoked leases don't accumulate")
     func revokedLeases() throws {

@@ -15,7 +15,6 @@ struct StallMonitorTests {
         var matches: [MemberID: LogIndex]
         var last: LogIndex = 5
         var commit: LogIndex = 5
-        var applied: LogIndex = 5
 
         var status: RaftStatus {
             var progress = ProgressMap()
@@ -31,7 +30,7 @@ struct StallMonitorTests {
     }
 
     private func run(_ monitor: inout StallMonitor, _ cluster: Cluster, ticks: Int) -> [MemberID] {
-        (0..<ticks).compactMap { _ in monitor.tick(cluster.status, lastIndex: cluster.last, applied: cluster.applied) }
+        (0..<ticks).compactMap { _ in monitor.tick(cluster.status, lastIndex: cluster.last) }
     }
 
     @Test("a stalled leader hands over after one election timeout to the voter that advanced last, and again after ten more")
@@ -41,6 +40,7 @@ struct StallMonitorTests {
         #expect(run(&monitor, cluster, ticks: 50).isEmpty && !monitor.isStalled)
         // Members 2 and 3 save an entry, one after the other. The leader's own disk does not.
         cluster.last = 6
+        monitor.appendBegan()
         cluster.matches[2] = 6
         #expect(run(&monitor, cluster, ticks: 1).isEmpty)
         cluster.matches[3] = 6
@@ -50,7 +50,7 @@ struct StallMonitorTests {
         #expect(run(&monitor, cluster, ticks: 10 * Self.electionTicks - 1).isEmpty)
         #expect(run(&monitor, cluster, ticks: 1) == [3])
         cluster.matches[1] = 6
-        cluster.applied = 6
+        monitor.appendEnded()
         #expect(run(&monitor, cluster, ticks: 1).isEmpty && !monitor.isStalled)
     }
 
@@ -58,7 +58,9 @@ struct StallMonitorTests {
     func slow() {
         var monitor = StallMonitor(electionTicks: Self.electionTicks)
         var cluster = Cluster(matches: [1: 5, 2: 99, 3: 99], last: 99, commit: 99)
+        for _ in 6...99 { monitor.appendBegan() }
         for index in LogIndex(6)...20 {
+            monitor.appendEnded()
             cluster.matches[1] = index
             #expect(run(&monitor, cluster, ticks: Self.electionTicks).isEmpty && !monitor.isStalled)
         }
@@ -77,14 +79,28 @@ struct StallMonitorTests {
         var cluster = Cluster(matches: matches.mapValues { _ in 5 })
         _ = run(&monitor, cluster, ticks: 5)
         cluster.last = 6
+        monitor.appendBegan()
         cluster.matches = matches
         #expect(run(&monitor, cluster, ticks: 30 * Self.electionTicks).isEmpty && monitor.isStalled)
     }
 
-    @Test("a follower detects its stalled disk, too")
-    func follower() {
+    @Test("a follower detects its stalled disk, also if nothing is committed", arguments: [5, 6] as [LogIndex])
+    func follower(commit: LogIndex) {
         var monitor = StallMonitor(electionTicks: Self.electionTicks)
-        let cluster = Cluster(role: .follower, matches: [1: 5, 2: 6, 3: 6], last: 6, commit: 6)
+        let cluster = Cluster(role: .follower, matches: [1: 5, 2: 6, 3: commit], last: 6, commit: commit)
+        monitor.appendBegan()
         #expect(run(&monitor, cluster, ticks: 2 * Self.electionTicks).isEmpty && monitor.isStalled)
+    }
+
+    @Test("a member with a sound disk notices after two election timeouts that nothing is committed")
+    func quorum() {
+        var monitor = StallMonitor(electionTicks: Self.electionTicks)
+        var cluster = Cluster(matches: [1: 5, 2: 5, 3: 5])
+        #expect(run(&monitor, cluster, ticks: 50).isEmpty && !monitor.isQuorumStalled)
+        (cluster.last, cluster.matches[1]) = (7, 7)
+        #expect(run(&monitor, cluster, ticks: 2 * Self.electionTicks - 1).isEmpty && !monitor.isQuorumStalled)
+        #expect(run(&monitor, cluster, ticks: 1).isEmpty && monitor.isQuorumStalled && !monitor.isStalled)
+        cluster.commit = 6
+        #expect(run(&monitor, cluster, ticks: 1).isEmpty && !monitor.isQuorumStalled)
     }
 }

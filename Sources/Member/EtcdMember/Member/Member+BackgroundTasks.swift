@@ -71,6 +71,12 @@ extension Member {
     }
 
     mutating func recordStall() {
+        // Load balancers drop members whose probes fail, and clients that wait for a write may renew nothing meanwhile.
+        if state.stallError == nil {
+            state.replica.apply.state.lessor.resume(now: state.now)
+        } else {
+            state.replica.apply.state.lessor.pause(since: state.now)
+        }
         guard state.isStalled != tasks.isStalled else { return }
         tasks.isStalled = state.isStalled
         state.record(.stallChanged)

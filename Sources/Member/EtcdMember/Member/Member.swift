@@ -7,6 +7,7 @@ package import EtcdBBolt
 import EtcdBackend
 package import EtcdBase
 import EtcdCondition
+import EtcdLease
 import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
@@ -120,6 +121,7 @@ package struct Member: ~Copyable {
         switch event {
         case .clients(let loop, let events): clientCalls[loop].receive(events)
         case .logged(let replies): state.replica.logReplied(replies)
+        case .blocked(let since): state.replica.apply.state.lessor.pause(since: since)
         case .committed(let replies): for reply in replies { committed(reply) }
         case .finished(let token, let result, let nanoseconds): services.jobDone(token, result, nanoseconds: nanoseconds)
         case .messages(let messages):

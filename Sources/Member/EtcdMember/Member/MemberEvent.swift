@@ -18,6 +18,8 @@ package enum MemberEvent: Sendable {
     case clients(loop: Int, [ClientEvent])
     /// The WAL writer has completed requests.
     case logged([LogReply])
+    /// The member's own thread has waited for the disk since this time, and for longer than an election timeout.
+    case blocked(since: Instant)
     /// The backend writer has completed requests.
     case committed([CommitReply])
     /// The job with this token has finished.

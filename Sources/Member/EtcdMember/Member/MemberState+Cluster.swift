@@ -4,9 +4,10 @@ import EtcdBase
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
+import EtcdReplica
 
 extension MemberState {
-    var isLeader: Bool { raftStatus.lead == settings.services.memberID }
+    package var isLeader: Bool { raftStatus.lead == settings.services.memberID }
 
     /// Whether calls that require a leader are refused. They are not while the next one is expected at any moment.
     var lacksLeader: Bool { raftStatus.lead == 0 && !leadership.election.isUnderWay(at: now) }
@@ -20,6 +21,13 @@ extension MemberState {
     /// still knows, or granted new ones. If the cluster commits nothing, because this is the only voter or most disks hang, this
     /// member's state is still current.
     var isLagging: Bool { isStalled && appliedIndex < raftStatus.commit }
+
+    /// Why no write succeeds at this member although reads may; nil if no disk hangs.
+    var stallError: EtcdError? {
+        if isDatabaseStalled { return .databaseStalled }
+        if isStalled { return .stalled(settings.walDirectory) }
+        return replica.stall.isQuorumStalled ? .quorumStalled : nil
+    }
 
     func isConnected(_ id: MemberID, since: Instant) -> Bool {
         guard let active = activeSince(id) else { return false }
@@ -53,6 +61,8 @@ extension EtcdError {
         code: .unavailable, message: "etcdserver: this member applies no entries, because its database is damaged")
     static let databaseStalled = EtcdError(
         code: .unavailable, message: "etcdserver: the disk does not answer: a read of the database does not end")
+    static let quorumStalled: EtcdError = EtcdError(
+        code: .unavailable, message: "etcdserver: no write is committed, because too few voters store entries; their disks may hang")
 
     static func stalled(_ directory: String) -> EtcdError {
         EtcdError(code: .unavailable, message: "etcdserver: the disk does not answer: nothing becomes durable in \(directory)")

@@ -131,7 +131,7 @@ package final class MemberState {
     /// Whether the disk with the WAL or the database hangs. Committed entries are not applied then.
     package var isStalled: Bool { replica.stall.isStalled }
     /// Whether it is the disk with the database.
-    package var isDatabaseStalled: Bool { isStalled && replica.apply.state.isWaitingForJob }
+    package var isDatabaseStalled: Bool { replica.stall.isDatabaseStalled }
     /// The store's latest revision. Needs no view of the store.
     var latestRevision: Int64 { replica.apply.state.latestRevision }
     package var membership: Membership { replica.apply.state.membership }

@@ -59,9 +59,9 @@ final class ReadIndexQueue {
     func wait(then continuation: ReadContinuation, now: Instant) { wait(.step(continuation), now: now) }
 
     /// Ends a burst of requests. All reads of the burst share one read index.
-    func closeBurst() {
+    func closeBurst(awaitsApplying: Bool = true) {
         guard !waiting.isEmpty else { return }
-        let id = ReadIndexID(nextID)
+        let id = ReadIndexID(nextID, awaitsApplying: awaitsApplying)
         nextID += 1
         requested[id] = waiting
         if observed == nil { observe(id) }
@@ -105,8 +105,10 @@ final class ReadIndexQueue {
     /// Keeps the renewal of a lease until a quorum has confirmed that this member leads, or that has failed.
     func confirmLeadership(for renewal: Renewal, now: Instant) {
         guard let attempt = leadership.add(renewal) else { return }
-        wait(.leadership(attempt: attempt), now: now)
+        // The confirmation does not wait for this member's disk, so no read may share its request.
         closeBurst()
+        wait(.leadership(attempt: attempt), now: now)
+        closeBurst(awaitsApplying: false)
     }
 
     /// Whether a quorum has confirmed the leadership so recently that no other member can have been elected since.

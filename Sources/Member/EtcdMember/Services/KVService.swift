@@ -126,8 +126,7 @@ final class KVService {
         // Serializable probes still succeed, because a failure would make an orchestrator restart the member, which would not help.
         if let refusal = member.readRefusal { return probe.finish(EtcdError(code: .unavailable, message: refusal)) }
         if member.replica.hasStoppedApplying { return probe.finish(.notApplying) }
-        if member.isDatabaseStalled { return probe.finish(.databaseStalled) }
-        if member.isStalled { return probe.finish(.stalled(member.settings.walDirectory)) }
+        if let error = member.stallError { return probe.finish(error) }
         reads.wait(then: .probe(probe), now: member.now)
     }
 

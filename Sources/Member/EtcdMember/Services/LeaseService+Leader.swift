@@ -8,6 +8,7 @@ import EtcdBase
 import EtcdLease
 import EtcdMessages
 import EtcdRaft
+import EtcdReplica
 import EtcdStateMachine
 
 /// A request about a lease that another member has forwarded.
@@ -53,7 +54,7 @@ extension LeaseService {
     /// - Returns: the time to live in seconds; nil if the renewal needs more steps.
     func renewAtOnce(_ id: LeaseID) -> Int64? {
         guard reads.isLeadershipFresh(member.now) else { return nil }
-        guard member.isLeader, member.raftStatus.role == .leader, mayRenew(id) else { return nil }
+        guard member.isLeader, member.raftStatus.role == .leader, mayRenew(id, committed: member.raftStatus.commit) else { return nil }
         do throws(LeaseError) {
             let renewal = try member.renewLease(id)
             guard !renewal.hasCheckpoint else { return nil }
@@ -64,23 +65,25 @@ extension LeaseService {
         }
     }
 
-    /// Whether enough entries are applied to decide about a renewal. An entry that is not applied yet may grant an unknown lease.
-    /// While the disk hangs, a known lease may have been revoked long ago.
-    func mayRenew(_ id: LeaseID) -> Bool {
-        if member.appliedIndex >= member.raftStatus.commit { return true }
-        return member.settings.services.renewsBeforeApplied && !member.isStalled && member.lessor.contains(id)
+    /// Whether enough entries are applied to decide about a renewal. An entry that is not applied yet may grant an unknown lease, or
+    /// revoke a known one.
+    /// - Parameter committed: the commit index when the request arrived. Under load, a slow disk never reaches the current one.
+    func mayRenew(_ id: LeaseID, committed: LogIndex) -> Bool {
+        if member.appliedIndex >= committed { return true }
+        guard member.settings.services.renewsBeforeApplied, member.lessor.isPrimary, member.lessor.contains(id) else { return false }
+        return !member.replica.hasCommittedRevocation(of: id)
     }
 
     /// Whether the lease has expired, and its revocation is not applied yet. Until then its keys exist, and a new leader may renew it.
     /// So as in etcd, the response to a renewal waits.
     func isBeingRevoked(_ id: LeaseID) -> Bool {
-        guard let expiry = member.lessor.leases[id]?.expiry else { return false }
+        guard let expiry = member.lessor.expiry(of: id, now: member.now) else { return false }
         return expiry <= member.now
     }
 
     /// Renews a lease when it is certain that this member leads, or led less than half an election timeout ago.
     func checkLeadership(for renewal: Renewal) {
-        guard member.isLeader, !member.isLagging else { return leadershipChecked(for: renewal, leads: false) }
+        guard member.isLeader else { return leadershipChecked(for: renewal, leads: false) }
         if reads.isLeadershipFresh(member.now) { return leadershipChecked(for: renewal, leads: true) }
         reads.confirmLeadership(for: renewal, now: member.now)
     }
@@ -89,7 +92,7 @@ extension LeaseService {
         guard leads else { return finish(renewal, .failure(.notPrimary)) }
         switch renewal {
         // An entry that is committed and not yet applied may grant the lease.
-        case .client(let keepAlive) where !mayRenew(keepAlive.lease) || isBeingRevoked(keepAlive.lease):
+        case .client(let keepAlive) where !mayRenew(keepAlive.lease, committed: keepAlive.index) || isBeingRevoked(keepAlive.lease):
             forwarder.retry(.keepAlive(keepAlive))
         case .follower(let request) where isBeingRevoked(request.lease):
             if case .renewal(waits: true) = request.kind { return forwarder.retry(.revocation(renewal, end: request.deadline)) }
@@ -159,8 +162,14 @@ extension LeaseService {
             FollowerRequest(kind: kind, lease: lease, token: token, index: member.raftStatus.commit, deadline: member.now + Self.applyWait))
     }
 
+    private func mayRespond(to request: FollowerRequest) -> Bool {
+        // Any entry may attach keys.
+        if case .timeToLive(wantsKeys: true) = request.kind { return member.appliedIndex >= request.index }
+        return mayRenew(request.lease, committed: request.index)
+    }
+
     func attempt(_ request: FollowerRequest) {
-        if member.appliedIndex < request.index {
+        if !mayRespond(to: request) {
             guard member.now >= request.deadline || member.isStalled else { return forwarder.retry(.followerRequest(request)) }
             return member.respond(toFollower: request.token, .refused(408, "waiting for node to catch up its applied index has timed out"))
         }

@@ -34,6 +34,8 @@ struct KeepAlive {
     let deadline: Instant
     /// The revision for the header of the response.
     var revision: Int64 = 0
+    /// The commit index when the request arrived.
+    var index: LogIndex = 0
     /// Identifies the span of the request; nil if the stream is not traced.
     var traceKey: Int64?
 }
@@ -243,7 +245,8 @@ final class LeaseService {
             return writer.send(renewed(id, ttl: ttl, revision))
         }
         let deadline = member.now + member.settings.services.requestTimeout
-        attempt(KeepAlive(lease: id, writer: writer, deadline: deadline, revision: revision, traceKey: traceKey))
+        let index = member.raftStatus.commit
+        attempt(KeepAlive(lease: id, writer: writer, deadline: deadline, revision: revision, index: index, traceKey: traceKey))
     }
 
     /// - Parameter outcome: the time to live in seconds; 0 if the lease does not exist, which is not an error.

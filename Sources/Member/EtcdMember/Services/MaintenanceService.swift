@@ -58,6 +58,8 @@ final class MaintenanceService {
         let request = try decode(encoded, AlarmRequest.init(decoding:))
         if request.action == .get {
             try member.authorize(.anyUser, metadata)
+            // etcd always proposes this request, and `etcdctl endpoint health` takes the response as a proof that writes succeed.
+            guard member.stallError == nil else { return proposer.propose(.alarm, request.encoded(), metadata, for: .client(writer)) }
             // Another member may have raised or ended an alarm that this member has not applied yet.
             reads.wait(then: .alarms(request.alarm, writer), now: member.now)
         } else {

@@ -239,7 +239,7 @@ package final class MemberServices {
         startWaitingCalls()
         resume(shared.forwarder.expire(now: now), .unreachable)
         resume(shared.forwarder.takeRetries())
-        if !member.isLeader || member.isLagging { shared.reads.leadershipLost() }
+        if !member.isLeader { shared.reads.leadershipLost() }
         queues.forgetClosedCalls()
         leases.forgetClosedStreams()
         health.forgetClosedStreams()

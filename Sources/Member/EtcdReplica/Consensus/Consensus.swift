@@ -36,9 +36,12 @@ package struct RefusedProposal: Sendable {
 /// Identifies a request for a read index.
 package struct ReadIndexID: Sendable, Hashable {
     package var value: UInt64
+    /// False if the request only confirms that this member leads.
+    package let awaitsApplying: Bool
 
-    package init(_ value: UInt64) {
+    package init(_ value: UInt64, awaitsApplying: Bool = true) {
         self.value = value
+        self.awaitsApplying = awaitsApplying
     }
 }
 

@@ -1,8 +1,8 @@
-// Detects a disk that hangs, and decides when a leader with such a disk transfers leadership, and to which member.
+// Detects disks that hang, and decides when a leader with such a disk transfers leadership, and to which member.
 //
-// A disk that hangs neither writes nor fails. The other members commit entries without it. But a member applies only what is
-// durable on its own disk, and only the leader knows the deadlines of leases, so no lease can be renewed while the leader's
-// disk hangs. A transfer of leadership needs no disk.
+// A disk that hangs neither writes nor fails, and its member still answers heartbeats. So every member times its own writes, and sees the
+// disks of a majority in entries that are not committed. A member applies only what is durable on its own disk, so a leader whose disk
+// hangs learns of no new lease, and ends none. A transfer of leadership needs no disk.
 //
 // Time is counted in Raft's ticks. A process that was paused gets few of them, and so detects no stall when it continues.
 
@@ -14,16 +14,6 @@ package struct StallMonitor: Sendable {
     /// the disks of several members hang together.
     private static let timeoutsBetweenTransfers = 10
 
-    /// What the state machine is doing.
-    package enum Applying: Sendable {
-        case ordinary
-        /// Applying takes long for another reason than the disk: a snapshot is about to replace the state, or an entry touches many
-        /// keys.
-        case busy
-        /// An entry waits for a job. If this lasts, the disk with the database hangs, even if the log works.
-        case waitingForJob
-    }
-
     private struct Follower {
         var match: LogIndex
         /// The tick at which `match` last rose; 0 if it has not risen yet.
@@ -32,46 +22,53 @@ package struct StallMonitor: Sendable {
 
     private let electionTicks: Int
     private var ticks = 0
-    /// The last tick at which an entry was applied or became durable, or at which no entry was waiting.
-    private var progressedAt = 0
-    private var applied: LogIndex = 0
-    /// The last entry that is durable here; known only on a leader.
-    private var durable: LogIndex?
+    /// The appends for which the log's reply is due.
+    private var openAppends: Int = 0
+    private var commit: LogIndex = 0
+    /// The last ticks at which the log, the reads of the database and the quorum had finished something, or had nothing to do.
+    private var logProgressedAt: Int = 0
+    private var databaseProgressedAt: Int = 0
+    private var quorumProgressedAt: Int = 0
     private var followers: [MemberID: Follower] = [:]
     private var transferredAt: Int?
-    /// Whether `sliceEnded` was called since the last tick.
-    private var hasEndedSlice = false
 
     /// - Parameter electionTicks: the length of an election timeout, in ticks.
     package init(electionTicks: Int) {
         self.electionTicks = electionTicks
     }
 
-    /// For how many ticks entries have waited while none became durable or was applied.
-    package var stalledTicks: Int { ticks - progressedAt }
+    private var progressedAt: Int { min(logProgressedAt, databaseProgressedAt) }
+
+    /// For how many ticks a disk of this member has not answered.
+    package var stalledTicks: Int { max(0, ticks - progressedAt) }
     package var isStalled: Bool { stalledTicks >= electionTicks }
+    /// Whether it is the disk with the database.
+    package var isDatabaseStalled: Bool { ticks - databaseProgressedAt >= electionTicks }
+    /// Whether the leader has committed none of the waiting entries for two election timeouts. By then, one of Go has stepped down.
+    package var isQuorumStalled: Bool { ticks - quorumProgressedAt >= 2 * electionTicks }
+
+    /// Call this for each append that the log will reply to.
+    package mutating func appendBegan() { openAppends += 1 }
+
+    package mutating func appendEnded() {
+        openAppends -= 1
+        logProgressedAt = ticks + 1
+    }
 
     /// Call this when an entry has done a slice of its work, and is not finished.
-    package mutating func sliceEnded() { hasEndedSlice = true }
+    package mutating func sliceEnded() { databaseProgressedAt = ticks + 1 }
 
     /// Call this once per tick.
     /// - Parameters:
     ///   - lastIndex: the index of the last entry in memory.
+    ///   - awaitsDatabase: whether an entry waits for a job. If this lasts, the disk with the database hangs, even if the log works.
     /// - Returns: the member that leadership should be transferred to now; nil to keep it.
-    package mutating func tick(
-        _ status: RaftStatus, lastIndex: LogIndex, applied: LogIndex, _ applying: Applying = .ordinary
-    ) -> MemberID? {
+    package mutating func tick(_ status: RaftStatus, lastIndex: LogIndex, awaitsDatabase: Bool = false) -> MemberID? {
         ticks += 1
-        let own = status.progress[status.basic.id]?.match
-        let isWaiting = applied < status.basic.commit || (own ?? lastIndex) < lastIndex
-        let hasProgressed = applied != self.applied || (own != nil && durable != nil && own != durable)
-        switch applying {
-        case .ordinary: if !isWaiting || hasProgressed { progressedAt = ticks }
-        case .busy: progressedAt = ticks
-        case .waitingForJob: if hasEndedSlice { progressedAt = ticks }
-        }
-        hasEndedSlice = false
-        (self.applied, durable) = (applied, own)
+        if openAppends <= 0 { logProgressedAt = ticks }
+        if !awaitsDatabase { databaseProgressedAt = ticks }
+        if status.basic.lead == 0 || status.basic.commit != commit || commit >= lastIndex { quorumProgressedAt = ticks }
+        commit = status.basic.commit
         recordFollowers(status)
         guard isStalled, status.basic.role == .leader, status.basic.leadTransferee == 0, mayTransfer,
             let target = successor(status, lastIndex: lastIndex)

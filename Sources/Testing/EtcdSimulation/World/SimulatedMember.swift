@@ -57,6 +57,9 @@ final class SimulatedMember {
     var isDiskSlow = false
     /// The disk performs no writes until this time.
     var diskHangsUntil: VirtualTime = 0
+    /// How long each sync of the log takes; nil for a random time.
+    var syncTime: VirtualTime?
+    var sickDisk: SickDiskMarks = SickDiskMarks()
     /// The revision of the last snapshot that the member installed from a leader.
     var replacedAt: Int64 = 0
     var harm = HarmMarks()

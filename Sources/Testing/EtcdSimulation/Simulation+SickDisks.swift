@@ -1,0 +1,85 @@
+// Scenarios in which disks are slow or hang, while their members go on answering heartbeats.
+
+import EtcdBase
+import EtcdLease
+import EtcdMember
+import EtcdMessages
+
+/// What only these scenarios ask about a member.
+struct SickDiskMarks {
+    var passedProbes: [CallID: Bool] = [:]
+    /// The seconds that each renewal has given.
+    var renewals: [CallID: Int64] = [:]
+    /// What other members have sent to it.
+    var appends: Int = 0
+    var entries: Int = 0
+}
+
+extension Simulation {
+    func slowDownDisk(of leader: SimulatedMember) throws(Violation) {
+        let follower: SimulatedMember = members[(leader.slot + 1) % members.count]
+        let lease: LeaseID = try grantLease(seconds: 2, at: leader)
+        leader.syncTime = .milliseconds(850)
+        defer { leader.syncTime = nil }
+        for turn in 0..<15 {
+            try commit(puts: 1, at: follower)
+            let begun: VirtualTime = now
+            try require("the lease lives", try renewal(of: lease, at: members[turn % members.count]) == 2)
+            try require("the renewal has waited for no sync", now - begun < .milliseconds(400))
+            try run(until: now + .milliseconds(300))
+        }
+        try requireSuccess(of: [try begin(.revoke(LeaseRevokeRequest(id: lease)), at: follower)], at: follower)
+        try require("the leader has not applied the revocation", leader.isLeader && leader.state?.lessor.contains(lease) == true)
+        try require("a revoked lease is not renewed", try renewal(of: lease, at: settings.seed % 2 == 0 ? leader : follower) == 0)
+    }
+
+    func hangMajority(beside leader: SimulatedMember) throws(Violation) {
+        let lease: LeaseID = try grantLease(seconds: 4, at: leader)
+        let end: VirtualTime = now + .milliseconds(7000)
+        for member in members.filter({ $0 !== leader }).prefix(members.count / 2 + 1) { member.diskHangsUntil = end }
+        _ = try beginPut(at: leader)
+        try run(until: now + .milliseconds(2500))
+        for member in members {
+            try require("\(member.name) is not ready", try !passesProbe(member))
+            try require("\(member.name) is alive", try passesProbe(member, isSerializable: true))
+        }
+        try run(until: end + .milliseconds(600))
+        try require("the lease has outlasted the stall", try renewal(of: lease, at: leader) == 4)
+        for member in members { try require("\(member.name) is ready again", try passesProbe(member)) }
+        try wait("leases expire again") { leader.state?.lessor.contains(lease) == false }
+    }
+
+    func hangDisk(ofFormer leader: SimulatedMember) throws(Violation) {
+        try commit(puts: 1, at: leader)
+        leader.diskHangsUntil = now + .milliseconds(7000)
+        _ = try beginPut(at: leader)
+        try wait("another member leads") { members.contains { $0.isLeader && $0 !== leader } && !leader.isLeader }
+        let successor: SimulatedMember = members.first(where: \.isLeader) ?? leader
+        try commit(puts: 5, at: successor)
+        try run(until: now + .milliseconds(300))
+        leader.sickDisk = SickDiskMarks()
+        let end: VirtualTime = now + .milliseconds(2000)
+        // Each read causes a heartbeat.
+        while now < end {
+            try send(.read(randomKey()), of: successor)
+            try run(until: now + .milliseconds(10))
+        }
+        try require("no entry is sent again, instead of \(leader.sickDisk.entries)", leader.sickDisk.entries == 0)
+        try require("at most a probe a tick, instead of \(leader.sickDisk.appends)", leader.sickDisk.appends <= 22)
+    }
+
+    /// - Returns: the seconds that the lease has now; nil after an error.
+    private func renewal(of lease: LeaseID, at member: SimulatedMember) throws(Violation) -> Int64? {
+        let call: CallID = try begin(.renew(lease), at: member)
+        try wait("the renewal has ended") { operations[call] == nil }
+        return member.sickDisk.renewals[call]
+    }
+
+    private func passesProbe(_ member: SimulatedMember, isSerializable: Bool = false) throws(Violation) -> Bool {
+        let call: CallID = newNumber()
+        member.post(.probe(call, isSerializable: isSerializable))
+        scheduleIteration(member)
+        try wait("the probe has ended") { member.sickDisk.passedProbes[call] != nil }
+        return member.sickDisk.passedProbes[call] == true
+    }
+}
