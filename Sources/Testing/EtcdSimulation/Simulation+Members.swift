@@ -382,9 +382,9 @@ extension Simulation {
     }
 
     func runPeriodicTasks(_ member: SimulatedMember) {
+        scheduler.schedule(.runPeriodicTasks(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(500))
         // Periodic tasks can propose entries, but at the end of a run all members have to reach the same entry.
         if areClientsPaused { return }
-        scheduler.schedule(.runPeriodicTasks(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(500))
         // Disconnected members count as members that may not support checkpoints, so that checkpoints often stop and begin again.
         member.post(.runPeriodicTasks(unixOffset: 0, supportingCheckpoints: Set(member.connections.keys)))
         if Int.random(in: 0..<4, using: &rng) == 0, let file = member.keyIndexFile,
