@@ -310,8 +310,8 @@ package struct Lessor: Sendable {
             if expiry > now {
                 let left = expiry - now
                 let seconds = left.components.seconds + (left.components.attoseconds > 0 ? 1 : 0)
-                // A lease that was just renewed has its full time and needs no checkpoint.
-                if checkpointInterval != nil, seconds < lease.grantedTTL {
+                // A lease that was just renewed has its full time and needs no checkpoint. During a pause, renewals could not remove one.
+                if checkpointInterval != nil, pausedSince == nil, seconds < lease.grantedTTL {
                     due.append((next.id, seconds))
                     lease.isCheckpointUnderWay = true
                 } else if lease.hasCheckpoint {

@@ -127,7 +127,7 @@ package struct Replica: ~Copyable {
         let status = consensus.fullStatus
         if sending.isCatchingUp { releaseLog(status, now: now) }
         let awaitsDatabase = apply.state.isWaitingForJob && !isInstalling && !hasStoppedApplying
-        let target = stall.tick(status, lastIndex: consensus.window.last, awaitsDatabase: awaitsDatabase)
+        let target = stall.tick(status, lastIndex: consensus.window.last, lastTerm: consensus.logEnd.term, awaitsDatabase: awaitsDatabase)
         guard let target else { return }
         consensus.transferLeadership(to: target)
         outbox.stallSuccessor = target

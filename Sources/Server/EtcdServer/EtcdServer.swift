@@ -254,7 +254,7 @@ package final class EtcdServer {
         }
         exporter?.stop(within: Self.lastSpansTimeout)
         logger.info("closed etcd server", fields)
-        if closesLog { logger.close() } else { logger.flush() }
+        if closesLog { logger.close() }
     }
 
     /// Ends the threads that `stop` leaves running. Only needed if the process goes on.

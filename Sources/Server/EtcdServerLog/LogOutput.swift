@@ -108,7 +108,9 @@ final class LogOutput: Sendable {
             wake.wait()
             let batch = queue.withLock { exchange(&$0, with: Batch()) }
             for line in batch.lines {
-                let isLeftOut = write(line, to: &sink)?.reason == LogReserve.reason
+                let failure = write(line, to: &sink)
+                if failure != nil { lostLines.add(1, ordering: .relaxed) }
+                let isLeftOut = failure?.reason == LogReserve.reason
                 if isLeftOut, !isDiskFull {
                     warn("logging only errors until the disk has space", [.error(LogReserve.reason)], after: line, to: &sink)
                 }
@@ -128,9 +130,7 @@ final class LogOutput: Sendable {
         defer { writingSince.withLock { $0 = nil } }
         // Rotated files are named by the millisecond, and a backlog can fill two within one. So the line's own time counts.
         let lineClock = LogClock(now: { line.time }, offsetSeconds: clock.offsetSeconds)
-        let failure = sink.write(line.bytes, clock: lineClock, leaving: line.isError ? LogReserve() : reserve.withLock { $0 })
-        if failure != nil { lostLines.add(1, ordering: .relaxed) }
-        return failure
+        return sink.write(line.bytes, clock: lineClock, leaving: line.isError ? LogReserve() : reserve.withLock { $0 })
     }
 
     /// Marks a gap in this output.

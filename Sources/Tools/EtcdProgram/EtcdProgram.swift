@@ -82,6 +82,7 @@ package enum EtcdProgram {
         let termination = Termination()
         termination.watch(signals)
         let logger = openLogger(configuration.logging)
+        termination.closeAtEnd(logger)
         write(lines, configured: logger)
         while true { runServer(configuration, logger, termination) }
     }
@@ -112,7 +113,7 @@ package enum EtcdProgram {
                 [.string("signal", received == SIGINT ? "interrupt" : "terminated")]
             )
             server.stop()
-            Termination.endProcess(by: received)
+            termination.endProcess(by: received)
         }
         exit(0)
     }

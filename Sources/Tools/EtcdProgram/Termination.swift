@@ -2,6 +2,7 @@
 
 import Dispatch
 import EtcdCommandLineKit
+import EtcdServerLog
 import EtcdThreads
 import Synchronization
 
@@ -28,6 +29,7 @@ final class Termination: Sendable {
     }
 
     private let state = Mutex(State())
+    private let logger: Mutex<ServerLogger?> = Mutex(nil)
     private let semaphore = DispatchSemaphore(value: 0)
 
     func end(_ why: TerminationReason) {
@@ -51,17 +53,19 @@ final class Termination: Sendable {
                 state.signal = received
                 return state.hasStarted
             }
-            if !hasStarted { Self.endProcess(by: received) }
+            if !hasStarted { endProcess(by: received) }
             end(.signal(received))
         }
     }
+
+    func closeAtEnd(_ logger: ServerLogger) { self.logger.withLock { $0 = logger } }
 
     /// Records that the member runs. From now on a signal shuts it down gracefully.
     func memberStarted() { state.withLock { $0.hasStarted = true } }
 
     /// Records that the member has stopped in order to start over. Ends the process if a signal has arrived meanwhile.
     func memberStopped() {
-        if let received = state.withLock({ exchange(&$0, with: State()).signal }) { Self.endProcess(by: received) }
+        if let received = state.withLock({ exchange(&$0, with: State()).signal }) { endProcess(by: received) }
     }
 
     func wait() -> TerminationReason {
@@ -70,7 +74,8 @@ final class Termination: Sendable {
     }
 
     /// Ends the process by the signal itself, as etcd does, so that the parent process can see the cause.
-    static func endProcess(by received: Int32) -> Never {
+    func endProcess(by received: Int32) -> Never {
+        logger.withLock { $0 }?.close()
         // The first process of a container (PID 1) cannot end itself with a signal.
         if getpid() == 1 { exit(0) }
         var signals = sigset_t()

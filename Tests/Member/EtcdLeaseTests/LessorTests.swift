@@ -47,6 +47,15 @@ struct LessorTests {
         #expect(expired == [[], [2], [], [], [3]])
     }
 
+    @Test("a paused lessor makes no checkpoint, for which renewals would have to wait", arguments: [false, true])
+    func checkpointsInPause(isPaused: Bool) throws {
+        var lessor = Lessor(minimumTTL: 2, checkpointInterval: .seconds(300))
+        lessor.promote(extension: .zero, now: start)
+        _ = try lessor.grant(1, ttl: 600, now: start)
+        if isPaused { lessor.pause(since: after(290)) }
+        #expect(lessor.dueCheckpoints(now: after(300)).isEmpty == isPaused)
+    }
+
     /// A client can do this thousands of times a second, and choose any time to live.
     @Test("the deadlines of revoked leases don't accumulate")
     func revokedLeases() throws {

@@ -14,6 +14,7 @@ struct StallMonitorTests {
         /// The last durable index of each member.
         var matches: [MemberID: LogIndex]
         var last: LogIndex = 5
+        var lastTerm: Term = 2
         var commit: LogIndex = 5
 
         var status: RaftStatus {
@@ -30,7 +31,7 @@ struct StallMonitorTests {
     }
 
     private func run(_ monitor: inout StallMonitor, _ cluster: Cluster, ticks: Int) -> [MemberID] {
-        (0..<ticks).compactMap { _ in monitor.tick(cluster.status, lastIndex: cluster.last) }
+        (0..<ticks).compactMap { _ in monitor.tick(cluster.status, lastIndex: cluster.last, lastTerm: cluster.lastTerm) }
     }
 
     @Test("a stalled leader hands over after one election timeout to the voter that advanced last, and again after ten more")
@@ -102,5 +103,8 @@ struct StallMonitorTests {
         #expect(run(&monitor, cluster, ticks: 1).isEmpty && monitor.isQuorumStalled && !monitor.isStalled)
         cluster.commit = 6
         #expect(run(&monitor, cluster, ticks: 1).isEmpty && !monitor.isQuorumStalled)
+        // A former leader waits for a snapshot.
+        (cluster.role, cluster.lastTerm) = (.follower, 1)
+        #expect(run(&monitor, cluster, ticks: 50).isEmpty && !monitor.isQuorumStalled)
     }
 }

@@ -158,7 +158,7 @@ extension RaftNode {
             && tracker.progress[position: position].match == message.index
         guard isUpdated || endsProbing else { return }
         if !isUpdated, exchange(&tracker.progress[position: position].isProbeRepeated, with: false) {
-            // Only the repetition has arrived. A follower that drops entries must not get a whole window of them.
+            // Only the repetition has arrived. A follower that drops entries would otherwise get a whole window of them again and again.
             tracker.progress[position: position].isFlowPaused = false
             if sendAppend(to: position, evenIfEmpty: false) { return }
         }

@@ -44,7 +44,7 @@ package struct StallMonitor: Sendable {
     package var isStalled: Bool { stalledTicks >= electionTicks }
     /// Whether it is the disk with the database.
     package var isDatabaseStalled: Bool { ticks - databaseProgressedAt >= electionTicks }
-    /// Whether the leader has committed none of the waiting entries for two election timeouts. By then, one of Go has stepped down.
+    /// Whether the leader has committed none of the waiting entries for two election timeouts. By then, a cluster of Go has no leader.
     package var isQuorumStalled: Bool { ticks - quorumProgressedAt >= 2 * electionTicks }
 
     /// Call this for each append that the log will reply to.
@@ -61,13 +61,16 @@ package struct StallMonitor: Sendable {
     /// Call this once per tick.
     /// - Parameters:
     ///   - lastIndex: the index of the last entry in memory.
+    ///   - lastTerm: its term.
     ///   - awaitsDatabase: whether an entry waits for a job. If this lasts, the disk with the database hangs, even if the log works.
     /// - Returns: the member that leadership should be transferred to now; nil to keep it.
-    package mutating func tick(_ status: RaftStatus, lastIndex: LogIndex, awaitsDatabase: Bool = false) -> MemberID? {
+    package mutating func tick(_ status: RaftStatus, lastIndex: LogIndex, lastTerm: Term, awaitsDatabase: Bool = false) -> MemberID? {
         ticks += 1
         if openAppends <= 0 { logProgressedAt = ticks }
         if !awaitsDatabase { databaseProgressedAt = ticks }
-        if status.basic.lead == 0 || status.basic.commit != commit || commit >= lastIndex { quorumProgressedAt = ticks }
+        // The entries of an earlier leader may only wait to be replaced.
+        let awaitsQuorum = status.basic.lead != 0 && commit < lastIndex && lastTerm == status.basic.term
+        if !awaitsQuorum || status.basic.commit != commit { quorumProgressedAt = ticks }
         commit = status.basic.commit
         recordFollowers(status)
         guard isStalled, status.basic.role == .leader, status.basic.leadTransferee == 0, mayTransfer,
