@@ -213,6 +213,8 @@ extension Simulation {
         try run(until: now + .milliseconds(500))
         let followers = members.filter { !$0.isLeader }
         guard let leader = members.first(where: \.isLeader) else { return try require("a member leads", false) }
+        // The hole must not hit the first sector, without which the log would be damaged for certain.
+        for _ in 0..<12 { try write(at: leader) }
         crash(followers[0], "power")
         try write(at: leader)
         // Keeps it down.
