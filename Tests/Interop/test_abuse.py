@@ -377,8 +377,10 @@ def test_unread_watches_keep_no_events_in_memory(member):
     would take 160 MB."""
     with others_are_served(member, megabytes=80):
         crowd = [Connection(member.client, window=0) for _ in range(20)]
+        # These clients cannot read that their watches are created, so the first put may come before that.
+        first = member.put("unwatched", "") + 1
         for each in crowd:
-            each.call(1, WATCH, field(1, field(1, b"watched")), False)
+            each.call(1, WATCH, field(1, field(1, b"watched") + field(3, first)), False)
         with grpc.insecure_channel(member.endpoint) as channel:
             put = channel.unary_unary("/etcdserverpb.KV/Put")
             for turn in range(500):
