@@ -62,6 +62,9 @@ package struct RaftConfiguration: Sendable {
     /// Whether a follower that is behind is probed at most once a tick, and without entries that it already got. etcd sends them after each
     /// response to a heartbeat, and each read causes one. A follower whose disk hangs gives these responses, and acknowledges nothing.
     package var pacesProbes: Bool = false
+    /// With `asyncStorageWrites`: whether committed entries are handed out before this member has saved them. The owner must then store no
+    /// state beyond `RaftNode.durableIndex`.
+    package var appliesUnsaved: Bool = false
     /// For a member that may have lost entries which it has acknowledged: it neither campaigns with nor votes for a log that ends before this.
     package var logFloor = EntryPosition(term: 0, index: 0)
 

@@ -70,6 +70,8 @@ extension Replica {
     mutating func beginInstall(_ snapshot: Snapshot) {
         installing.append(snapshot)
         apply.beginReplacement()
+        collectApplied()
+        held.discardBatches(also: &outbox.commit)
         snapshotProgress = .idle
         for target in sending.abandonWaiting() { consensus.reportSnapshot(target, success: false) }
         consensus.keepsLog = sending.needsLog

@@ -75,6 +75,9 @@ package struct Replica: ~Copyable {
     private var versionChange: (version: SemanticVersion, index: LogIndex)?
     /// The last entry whose changes are in the database.
     var committedIndex: LogIndex = 0
+    var held: HeldCommits = HeldCommits()
+    /// The limit on the entries that are fetched with receipts, and on the changes that are applied ahead of the log.
+    package var unsavedBytesMax: Int = 64 << 20
     var sending = SnapshotSending()
     /// Snapshots from a leader that Raft has accepted and that are not installed yet.
     var installing: [Snapshot] = []
@@ -119,15 +122,21 @@ package struct Replica: ~Copyable {
     package var isInstalling: Bool { !installing.isEmpty }
 
     /// Whether entries are left to be applied. The host should then handle what has arrived, and call `process` again.
-    package var hasMore: Bool { !waiting.isEmpty && installing.isEmpty && !apply.state.isWaitingForJob && !hasStoppedApplying }
+    package var hasMore: Bool {
+        guard !waiting.isEmpty, installing.isEmpty, !apply.state.isWaitingForJob, !hasStoppedApplying else { return false }
+        return waiting[0].entries.first.map { !awaitsLog($0) } ?? true
+    }
 
     /// Call this after each heartbeat interval.
-    package mutating func tick(now: Instant) {
+    /// - Parameter receiptTakers: the other members that know receipts.
+    package mutating func tick(now: Instant, receiptTakers: @autoclosure () -> [MemberID] = []) {
         consensus.tick(now: now)
         let status = consensus.fullStatus
         if sending.isCatchingUp { releaseLog(status, now: now) }
         let awaitsDatabase = apply.state.isWaitingForJob && !isInstalling && !hasStoppedApplying
         let target = stall.tick(status, lastIndex: consensus.window.last, lastTerm: consensus.logEnd.term, awaitsDatabase: awaitsDatabase)
+        stall.recordApplied(apply.appliedIndex, takesWrites: !apply.isDatabaseBehind)
+        consensus.sendReceipts(to: wantsReceipts ? receiptTakers() : [])
         guard let target else { return }
         consensus.transferLeadership(to: target)
         outbox.stallSuccessor = target
@@ -169,6 +178,7 @@ package struct Replica: ~Copyable {
     package mutating func receive(_ message: Message) {
         let stoppedAt = hasStoppedApplying ? apply.appliedIndex + 1 : nil
         guard mayExchange(with: message.from), waitingLog.takes(message, stoppedAt: stoppedAt, needed: neededIndex) else { return }
+        if message.type == .append { stall.leaderCommitted(message.commit) }
         consensus.receive(message)
     }
 
@@ -207,7 +217,8 @@ package struct Replica: ~Copyable {
         swap(&from, &consensus.outbox)
         for append in from.appends {
             if let snapshot = append.snapshot { beginInstall(snapshot) }
-            if !append.responses.isEmpty { stall.appendBegan() }
+            if !append.responses.isEmpty { stall.appendBegan(append.entries) }
+            if stall.unsavedBytes >= unsavedBytesMax { consensus.sendReceipts(to: []) }
             outbox.log.append(.append(append))
         }
         waiting.take(&from.committed)
@@ -221,6 +232,7 @@ package struct Replica: ~Copyable {
                 continue
             }
             read.applied = apply.appliedIndex
+            stall.leaderCommitted(read.index)
             if id.awaitsApplying, read.index > read.applied {
                 waitingReadIndexes.append((id, read))
             } else {
@@ -254,7 +266,7 @@ package struct Replica: ~Copyable {
         // A reply is large, and a growing array would move each several times.
         if entries.count > 1, apply.outbox.replies.isEmpty { apply.outbox.replies.reserveCapacity(min(entries.count, budget)) }
         for (position, entry) in entries.enumerated() {
-            if budget <= 0 { return position }
+            if budget <= 0 || awaitsLog(entry) { return position }
             if entry.index <= repair.copiedIndex { continue }
             guard case .applied(let change, let keys) = try apply.applyUnlessDamaged(entry, &condition, now: now) else {
                 stall.sliceEnded()
@@ -301,6 +313,7 @@ package struct Replica: ~Copyable {
 
     /// Returns the requests and results since the last call.
     package mutating func takeOutbox() -> ReplicaOutbox {
+        outbox.commit = takeCommits()
         var taken = ReplicaOutbox()
         swap(&taken, &outbox)
         return taken

@@ -365,7 +365,7 @@ final class GRPCCall: CallResponder {
         if let id { application.calls.responseRead(id) }
     }
 
-    func finish(_ error: EtcdError?) { finish(error, []) }
+    func finish(_ error: EtcdError?) { finish(error, error?.isDeclined == true ? [("etcd-not-proposed", "true")] : []) }
 
     /// Tells the client when to try again in the trailer that gRPC's libraries know. Clients of etcd report the error to their program,
     /// and go on.

@@ -62,7 +62,7 @@ extension MemberHost {
         // The timeout has no effect if the promise already has its value.
         eventLoop.scheduleTask(in: Self.currentTimeout) { promise.succeed(bound.value.position(isCurrent: false)) }
         whenCurrent { [self] outcome in promise.succeed(position(isCurrent: (try? outcome.get()) != nil)) }
-        return promise.futureResult
+        return promise.futureResult.flatMap { position in bound.value.whenDurable(bound.value.appliedIndex).map { position } }
     }
 
     private func settledHistory() -> EventLoopFuture<HistoryNote> {

@@ -39,8 +39,7 @@ extension MemberHost {
                 "the disk does not answer; entries wait for a read of the database",
                 [fields[0], .string("data-dir", configuration.dataDirectory), .duration("waiting", stalledFor)])
         }
-        logger.warn(
-            "the disk does not answer; entries wait to become durable and to be applied", fields + [.duration("waiting", stalledFor)])
+        logger.warn("the disk does not answer; entries wait to become durable", fields + [.duration("waiting", stalledFor)])
     }
 
     // MARK: Leadership

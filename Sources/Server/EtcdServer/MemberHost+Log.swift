@@ -1,5 +1,6 @@
 // Passes the member's requests to the log, either to the log's thread or to the WAL itself.
 
+import EtcdBase
 import EtcdGoCompatibility
 import EtcdMember
 import EtcdMembership
@@ -45,6 +46,20 @@ extension MemberHost {
         } catch {
             fail("failed to write the WAL: \(error)")
         }
+    }
+
+    /// For those who read the WAL: it may still have an earlier leader's entries in place of the applied ones.
+    func whenDurable(_ index: LogIndex) -> EventLoopFuture<Void> {
+        let promise = eventLoop.makePromise(of: Void.self)
+        complete(promise, whenDurable: index)
+        return promise.futureResult
+    }
+
+    private func complete(_ promise: EventLoopPromise<Void>, whenDurable index: LogIndex) {
+        if state.replica.durableIndex >= index { return promise.succeed() }
+        if lifecycle.ignoresEvents { return promise.fail(CancellationError()) }
+        let check = eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { self.complete(promise, whenDurable: index) }
+        check.futureResult.cascadeFailure(to: promise)
     }
 
     /// Handles the log's replies to requests that are now durable.

@@ -296,14 +296,11 @@ final class MemberHost {
         peerComponents?.transport.stop()
         try? peerComponents?.pool.syncShutdownGracefully()
         let hasFailed = lifecycle.ignoresEvents
-        if !hasFailed {
-            let effects = iterations.close()
-            postToLog(logQueue.take() + effects.log)
-            threads.post(effects.commit)
-        }
+        let effects = hasFailed ? Effects() : iterations.close()
+        if !hasFailed { postToLog(logQueue.take() + effects.log) }
         lifecycle.end()
         iterations.dropRequests()
-        threads.stop(waitsForJobs: waitsForJobs) { writer in
+        threads.stop(committing: effects.commit, waitsForJobs: waitsForJobs) { writer in
             // After a failure, the key index may be wrong. The next start then reads the database.
             if !hasFailed, condition.allows(.saveChecksums) { saveKeyIndex(writer) }
         }

@@ -62,7 +62,7 @@ struct CorruptionTests {
             (.txn, TxnRequest(success: [.put(put)]).encoded()), (.watch, WatchRequest.create(WatchCreateRequest(key: "k")).encoded()),
             (.put, putWithPrevious.encoded()), (.snapshot, Bytes()),
         ]
-        for (rpc, request) in refused { #expect(try error(host, rpc, request) == .unhealthy) }
+        for (rpc, request) in refused { #expect(try error(host, rpc, request) == .declined) }
         #expect(try host.response(to: .put, put.encoded()) != nil)
         host.responses = []
         try host.run([.clients(loop: 0, [.probe(1, isSerializable: false), .probe(2, isSerializable: true)])])
@@ -80,7 +80,7 @@ struct CorruptionTests {
         let refused: [(RPC, Bytes)] = [
             (.put, PutRequest(key: "k").encoded()), (.authenticate, Bytes()), (.authUserList, Bytes()), (.memberRemove, Bytes()),
         ]
-        for (rpc, request) in refused { #expect(try error(host, rpc, request) == .unhealthy) }
+        for (rpc, request) in refused { #expect(try error(host, rpc, request) == .declined) }
         #expect(try host.response(to: .status, Bytes())?.description.contains("its users and roles differ") == true)
     }
 

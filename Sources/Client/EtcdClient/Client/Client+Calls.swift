@@ -1,7 +1,7 @@
 // Makes calls: chooses a member, repeats failed attempts and reports them.
 // Invariants: a call that may change something is repeated only if no part of its message was written to a connection, if
-// a member refused its token, if a learner refused it, or if `Procedure.canRepeat` says so. A call for one member goes to no other.
-// Every call with a deadline ends by that deadline.
+// a member refused its token, if a learner or an unfit member declined it, or if `Procedure.canRepeat` says so.
+// A call for one member goes to no other. Every call with a deadline ends by that deadline.
 
 import Logging
 import SwiftProtobuf
@@ -162,7 +162,8 @@ extension Client {
         }
         // Without a message, the error is that of the token, for which another member may have been asked.
         let mayPass = isSent ? recordFailure(error, of: channel) : error.isUnavailable
-        let isUnprocessed = !isSent || error.stage == .notSent || error.isFromLearner
+        let isDeclined = error.trailers.isDeclined && attempts.connectedCount - attempts.refusals < endpointCount
+        let isUnprocessed = !isSent || error.stage == .notSent || error.isFromLearner || isDeclined
         guard mayPass, isUnprocessed || method.canRepeat(request), !Task.isCancelled else { throw callError }
         // The call's error names the failure that tells most.
         if attempts.failure == nil || !(error.isSilence || error.isFromLearner) { attempts.failure = error }

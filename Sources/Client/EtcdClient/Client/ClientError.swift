@@ -97,6 +97,16 @@ public struct ClientError: Error, Sendable, Hashable, CustomStringConvertible {
     public let stage: Stage
     /// Set if a watch needs history that was compacted: the first revision from which a watch can start now.
     public var compactRevision: Int64?
+    var trailers: Trailers = Trailers()
+
+    /// They make no difference for programs that compare errors.
+    struct Trailers: Sendable, Hashable {
+        /// Whether the member has refused the call for its own condition, and has proposed no part of it.
+        var isDeclined: Bool = false
+
+        static func == (left: Self, right: Self) -> Bool { true }
+        func hash(into hasher: inout Hasher) {}
+    }
 
     /// Creates an error, by default one of the client itself.
     public init(code: Code, message: String, stage: Stage = .local) {
@@ -175,6 +185,7 @@ public struct ClientError: Error, Sendable, Hashable, CustomStringConvertible {
             default: self.init(code: code, message: failure.message, stage: .responded)
             }
         }
+        trailers.isDeclined = failure.isDeclined
     }
 
     /// The beginnings of all error texts that come from etcd's members and not from the gRPC library.

@@ -109,7 +109,7 @@ extension RaftNode {
     private mutating func handleAppend(_ message: Message) throws(RaftError) {
         try Self.checkOrder(message)
         if message.index < log.committed {
-            send(Message(type: .appendResponse, to: message.from, index: log.committed))
+            respond(toAppend: Message(type: .appendResponse, to: message.from, index: log.committed))
             return
         }
         let previous = EntryPosition(term: message.logTerm, index: message.index)
@@ -118,7 +118,7 @@ extension RaftNode {
             // An entry of this term was acknowledged to this leader when it came. If that response was lost, or if the leader probes,
             // it repeats the append after the next heartbeat. That one raises no commit index, and so gets a response.
             if !configuration.acknowledgesCommits, message.entries.isEmpty, message.logTerm == term, log.committed > committed { return }
-            send(Message(type: .appendResponse, to: message.from, index: last))
+            respond(toAppend: Message(type: .appendResponse, to: message.from, index: last))
             return
         }
         if lines.wants(.debug) {
@@ -129,8 +129,8 @@ extension RaftNode {
             )
         }
         let hint = log.findConflictByTerm(upTo: min(message.index, log.lastIndex), term: message.logTerm)
-        send(
-            Message(
+        respond(
+            toAppend: Message(
                 type: .appendResponse,
                 to: message.from,
                 logTerm: hint.term,

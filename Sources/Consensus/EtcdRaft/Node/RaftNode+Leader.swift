@@ -27,6 +27,7 @@ extension RaftNode {
     private mutating func stepLeader(_ message: Message, from position: Int) throws(RaftError) {
         switch message.type {
         case .appendResponse: try handleAppendResponse(message, from: position)
+        case .heartbeatResponse where message.isReceipt: handleReceipt(message, from: position)
         case .heartbeatResponse: handleHeartbeatResponse(message, from: position)
         case .snapshotStatus: handleSnapshotStatus(message, from: position)
         case .unreachable:

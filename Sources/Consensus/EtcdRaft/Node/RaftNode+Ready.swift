@@ -13,10 +13,11 @@ import EtcdRaftMessages
 extension RaftNode {
     /// Whether committed entries may be handed out for applying before this member has saved them. This is safe without
     /// `asyncStorageWrites`, because the owner then saves the entries of a Ready before it applies any.
-    private var appliesUnsaved: Bool { !configuration.asyncStorageWrites }
+    private var appliesUnsaved: Bool { !configuration.asyncStorageWrites || configuration.appliesUnsaved }
 
-    /// The last entry that may be applied. A size limit may keep `ready()` from handing it out yet.
-    package var lastAppliable: LogIndex { log.lastAppliable(allowUnstable: appliesUnsaved) }
+    /// The entries up to this index are committed, and saved on this member. It is 0 while a snapshot is unsaved, because the log has then
+    /// forgotten which of the earlier entries are.
+    package var durableIndex: LogIndex { log.unstable.hasSnapshot ? 0 : log.lastAppliable(allowUnstable: false) }
 
     /// Whether `ready()` would return any work.
     package var hasReady: Bool {

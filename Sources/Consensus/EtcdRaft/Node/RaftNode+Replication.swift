@@ -124,7 +124,7 @@ extension RaftNode {
         }
     }
 
-    private mutating func handleRejection(_ message: Message, from position: Int) {
+    mutating func handleRejection(_ message: Message, from position: Int) {
         if lines.wants(.debug) {
             record(
                 .debug,

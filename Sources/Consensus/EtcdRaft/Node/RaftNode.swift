@@ -11,6 +11,7 @@
 //     RaftNode+Election        ticks, campaigns, changes of role
 //     RaftNode+Leader          what the leader does with messages; proposals; leadership transfer
 //     RaftNode+Replication     sending entries and snapshots; committing
+//     RaftNode+Receipts        keeping entries coming to a follower whose disk is late
 //     RaftNode+Follower        what followers and candidates do
 //     RaftNode+ReadIndex       linearizable reads
 //     RaftNode+Configuration   changes of the members
@@ -38,6 +39,8 @@ package struct RaftNode: ~Copyable, Sendable {
     var lead: MemberID = 0
     var role = RaftRole.follower
     var leadership = Leadership()
+    /// The members that get receipts if they lead. The owner sets them while a save is overdue.
+    package var receiptTakers: [MemberID] = []
 
     /// Messages and read states for the next `Ready`.
     struct Outbox: Sendable {

@@ -27,6 +27,8 @@ extension ProgressState: CustomStringConvertible {
 package struct Progress: Sendable, Hashable {
     /// The highest index up to which the logs are known to match.
     package internal(set) var match: LogIndex
+    /// The highest index of a receipt. The follower may have lost these entries since, which a rejected probe shows.
+    private var received: LogIndex = 0
     /// The index of the next entry to send. While a snapshot is being sent, this is the index after the snapshot.
     package internal(set) var next: LogIndex
     /// The highest commit index sent. It is lowered if the follower may not have received it.
@@ -69,22 +71,23 @@ package struct Progress: Sendable, Hashable {
         inflights.reset()
     }
 
-    /// Returns to probing. The next entry is the one after `match`, or after the pending snapshot if that may have
-    /// arrived.
+    /// Returns to probing. The next entry is the one after the last response, or after the pending snapshot if that may
+    /// have arrived.
     package mutating func becomeProbe() {
         let behindSnapshot = state == .snapshot ? pendingSnapshot + 1 : 0
         enter(.probe)
-        next = max(match + 1, behindSnapshot)
+        next = max(match + 1, received + 1, behindSnapshot)
         lowerSentCommit()
     }
 
     package mutating func becomeReplicate() {
         enter(.replicate)
-        next = match + 1
+        next = max(match, received) + 1
     }
 
     package mutating func becomeSnapshot(_ index: LogIndex) {
         enter(.snapshot)
+        received = 0
         pendingSnapshot = index
         next = index + 1
         sentCommit = index
@@ -137,6 +140,17 @@ package struct Progress: Sendable, Hashable {
         return true
     }
 
+    /// Records that the member has the entries up to `index` in memory. False if this changes nothing.
+    mutating func receive(_ index: LogIndex) -> Bool {
+        guard state == .probe ? index + 1 >= next : index > max(match, received) else { return false }
+        received = max(received, index)
+        if state == .probe { becomeReplicate() }
+        next = max(next, index + 1)
+        inflights.free(upTo: index)
+        isFlowPaused = false
+        return true
+    }
+
     /// Lowers `next` after the member rejected an append that was to follow the entry `rejected`. False if the
     /// rejection is outdated, because responses may be late, repeated and out of order.
     /// - Parameter hint: the highest index at which the logs may match.
@@ -149,6 +163,7 @@ package struct Progress: Sendable, Hashable {
         }
         // There is only one probe at a time, and only the response to it counts.
         guard next - 1 == rejected else { return false }
+        received = 0
         next = max(min(rejected, hint + 1), match + 1)
         lowerSentCommit()
         isFlowPaused = false

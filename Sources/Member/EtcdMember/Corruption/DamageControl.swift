@@ -39,7 +39,7 @@ extension MemberServices {
         }
     }
 
-    /// Throws for the calls that need current data, while a damaged database keeps this member from applying entries. Clients repeat
+    /// Throws for the calls that need current data, while damage or a stall keeps this member from applying entries. Clients repeat
     /// them at another member.
     func checkStoppedMemberServes(_ request: CheckedRequest) throws(EtcdError) {
         switch request.rpc {
@@ -50,7 +50,7 @@ extension MemberServices {
         case .range: if case .range(let range) = try request.decoded(), range.serializable { return }
         default: break
         }
-        throw .unhealthy
+        throw .declined
     }
 }
 

@@ -153,13 +153,13 @@ extension MemberServices {
         switch request.rpc {
         // The remedy needs these.
         case .status, .healthCheck, .healthWatch, .healthList, .memberList, .hashKV: return
-        case _ where !member.condition.allows(.authorize): throw .unhealthy
+        case _ where !member.condition.allows(.authorize): throw .declined
         case .range, .rangeStream, .txn, .deleteRange, .watch, .snapshot, .lock, .electionCampaign, .electionProclaim, .electionLeader,
             .electionObserve:
-            throw .unhealthy
+            throw .declined
         case .put:
             guard case .put(let put) = try request.decoded() else { return }
-            if put.prevKV || put.ignoreValue || put.ignoreLease { throw .unhealthy }
+            if put.prevKV || put.ignoreValue || put.ignoreLease { throw .declined }
         default: return
         }
     }

@@ -10,6 +10,8 @@ package struct MemberRole: Sendable, Equatable {
     /// Whether the member appends a proposal that is bound to a term only as the leader of this term. False for Go etcd and for
     /// earlier releases.
     package var takesBoundProposals: Bool = true
+    /// Whether the member takes receipts, and tells its `Vitals`. False for Go etcd and for earlier releases.
+    package var knowsPartialFailures: Bool = true
     /// The flags that must be equal on all members, by their names. Earlier releases tell none.
     package var sharedSettings: [String: String] = [:]
 
@@ -18,10 +20,10 @@ package struct MemberRole: Sendable, Equatable {
         self.isReadReplica = isReadReplica
     }
 
-    /// The form on the wire, such as `priority=1,replica,bound-proposals,--max-learners=2`.
+    /// The form on the wire, such as `priority=1,replica,bound-proposals,vitals,--max-learners=2`.
     package var text: String {
         "priority=\(leaderPriority)" + (isReadReplica ? ",replica" : "") + (takesBoundProposals ? ",bound-proposals" : "")
-            + sharedSettings.map { ",--\($0)=\($1)" }.sorted().joined()
+            + (knowsPartialFailures ? ",vitals" : "") + sharedSettings.map { ",--\($0)=\($1)" }.sorted().joined()
     }
 
     /// Skips words that a later release may add.
@@ -32,6 +34,7 @@ package struct MemberRole: Sendable, Equatable {
         self.init(leaderPriority: max(0, priority ?? 1), isReadReplica: words.contains("replica"))
         knowsPriorities = priority != nil
         takesBoundProposals = words.contains("bound-proposals")
+        knowsPartialFailures = words.contains("vitals")
         for word in words where word.hasPrefix("--") {
             let parts = word.dropFirst(2).split(separator: "=", maxSplits: 1)
             if parts.count == 2 { sharedSettings[String(parts[0])] = String(parts[1]) }

@@ -70,18 +70,6 @@ extension Member {
         state.record(.leadershipSettled)
     }
 
-    mutating func recordStall() {
-        // Load balancers drop members whose probes fail, and clients that wait for a write may renew nothing meanwhile.
-        if state.stallError == nil {
-            state.replica.apply.state.lessor.resume(now: state.now)
-        } else {
-            state.replica.apply.state.lessor.pause(since: state.now)
-        }
-        guard state.isStalled != tasks.isStalled else { return }
-        tasks.isStalled = state.isStalled
-        state.record(.stallChanged)
-    }
-
     /// Publishes this member's name and client URLs to the cluster. The member serves clients as soon as this entry is applied.
     private mutating func publish(_ now: Instant) {
         tasks.publishedAt = now

@@ -82,7 +82,7 @@ package struct Member: ~Copyable {
         if !hasFailed, !hadResults, !effects.areUrgent { deliverResults() }
         if !hasWork {
             followCondition()
-            if !state.replica.outbox.commit.isEmpty { effects.commit += exchange(&state.replica.outbox.commit, with: []) }
+            if !state.replica.outbox.commit.isEmpty { effects.commit += state.replica.takeCommits() }
             collectResponses()
             services.admission.iterationEnded()
         }
@@ -141,12 +141,13 @@ package struct Member: ~Copyable {
         case .tick(let connections, let roles):
             state.connections = connections
             state.roles.merge(roles) { $1 }
-            state.replica.tick(now: state.now)
+            let known = state.roles
+            state.replica.tick(now: state.now, receiptTakers: known.filter(\.value.knowsPartialFailures).map(\.key))
             recordStall()
             controlDamage()
             tickLeadership()
             services.expire(now: state.now)
-        case .seal: if state.replica.apply.hasUnsealedChanges { state.replica.apply.seal() }
+        case .seal: if state.replica.apply.hasUnsealedChanges, !state.replica.holdsCommits { state.replica.apply.seal() }
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
             state.unixOffset = unixOffset
             services.shared.proposals.setUnixOffset(unixOffset)
@@ -335,12 +336,13 @@ package struct Member: ~Copyable {
         return takeEffects()
     }
 
-    /// Returns the last changes and requests for the WAL and the database. The host must not call any other method afterwards.
+    /// Returns the last changes and requests for the WAL and the database. The host must pass on those for the database only when
+    /// the WAL has carried out all of its own, and must not call any other method afterwards.
     package mutating func close() -> Effects {
         state.replica.apply.seal()
         state.replica.collectApplied()
         swap(&effects.log, &state.replica.outbox.log)
-        swap(&effects.commit, &state.replica.outbox.commit)
+        effects.commit = state.replica.takeCommits(isLogDurable: true)
         return takeEffects()
     }
 }

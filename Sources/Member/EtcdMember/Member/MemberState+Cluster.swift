@@ -22,7 +22,7 @@ extension MemberState {
     /// member's state is still current.
     var isLagging: Bool { isStalled && appliedIndex < raftStatus.commit }
 
-    /// Why no write succeeds at this member although reads may; nil if no disk hangs.
+    /// Why this member is not ready although reads may succeed; nil if no disk hangs.
     var stallError: EtcdError? {
         if isDatabaseStalled { return .databaseStalled }
         if isStalled { return .stalled(settings.walDirectory) }

@@ -76,6 +76,8 @@ package final class MemberState {
     /// What the other members have said when they last connected.
     package internal(set) var roles: [MemberID: MemberRole] = [:]
     var leadership: Leadership
+    /// Whether a stalled disk makes this member send its clients to the others.
+    package internal(set) var isAside: Bool = false
     /// Notices and responses that the host gets with the next effects.
     var effects = ServiceEffects()
     /// The time of the current step.
@@ -128,7 +130,7 @@ package final class MemberState {
     /// Raft's status, which includes the progress of the followers if this member leads.
     package var fullRaftStatus: RaftStatus { replica.consensus.fullStatus }
     package var appliedIndex: UInt64 { replica.apply.appliedIndex }
-    /// Whether the disk with the WAL or the database hangs. Committed entries are not applied then.
+    /// Whether the disk with the WAL or the database hangs.
     package var isStalled: Bool { replica.stall.isStalled }
     /// Whether it is the disk with the database.
     package var isDatabaseStalled: Bool { replica.stall.isDatabaseStalled }

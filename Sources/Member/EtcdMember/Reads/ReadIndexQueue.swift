@@ -195,7 +195,7 @@ final class ReadIndexQueue {
         failAll(.stopped, now)
     }
 
-    private func failAll(_ error: EtcdError, _ now: Instant) {
+    func failAll(_ error: EtcdError, _ now: Instant) {
         let reads = requested.sorted { $0.key.value < $1.key.value }.flatMap(\.value) + waiting
         (requested, waiting) = ([:], [])
         observe(nil)

@@ -7,7 +7,9 @@ import EtcdWireFormat
 final class HealthService {
     /// The feature gate `StopGRPCServiceOnDefrag`: the member reports NOT_SERVING during a defragmentation.
     private let stopsOnDefragmentation: Bool
-    private var isDefragmenting = false
+    private var isDefragmenting = false { didSet { notifyWatchers() } }
+    var isAside: Bool = false { didSet { notifyWatchers() } }
+    private var isServing: Bool = true
     /// Streams that are notified when the serving status changes.
     private var watchers: [any ResponseWriter] = []
 
@@ -22,7 +24,7 @@ final class HealthService {
     func watch(_ request: Bytes, _ writer: any ResponseWriter) throws(EtcdError) {
         guard try Self.service(request).isEmpty else { return writer.send([0x08, 0x03]) }
         writer.send(servingStatus)
-        if stopsOnDefragmentation { watchers.append(writer) }
+        watchers.append(writer)
     }
 
     func list(_ request: Bytes, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -35,16 +37,20 @@ final class HealthService {
     }
 
     /// To be called when the first defragmentation begins and when the last one ends.
-    func defragmentationChanged(isUnderWay: Bool) {
-        isDefragmenting = isUnderWay
+    func defragmentationChanged(isUnderWay: Bool) { isDefragmenting = isUnderWay }
+
+    private func notifyWatchers() {
+        let refuses = isAside || isDefragmenting && stopsOnDefragmentation
+        guard isServing == refuses else { return }
+        isServing.toggle()
         forgetClosedStreams()
         for writer in watchers { writer.send(servingStatus) }
     }
 
     /// SERVING or NOT_SERVING, as a message of the health service.
-    private var servingStatus: Bytes { [0x08, isDefragmenting && stopsOnDefragmentation ? 0x02 : 0x01] }
+    private var servingStatus: Bytes { [0x08, isServing ? 0x01 : 0x02] }
 
-    /// Called a few times a second, so that streams that have ended don't stay in memory until the next defragmentation.
+    /// Called a few times a second, so that streams that have ended don't stay in memory until the next change.
     func forgetClosedStreams() { watchers.removeAll { !$0.isOpen } }
 
     /// The service that a request names. The empty name stands for the whole member.

@@ -29,14 +29,15 @@ extension MemberServices {
     package func keepAlive(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isStopped { return writer.finish(.stopped) }
         if isLearner { return writer.finish(.notSupportedForLearner) }
-        if member.replica.hasStoppedApplying || !member.condition.allows(.authorize) { return writer.finish(.unhealthy) }
+        if member.replica.hasStoppedApplying || !member.condition.allows(.authorize) { return writer.finish(.declined) }
         leases.keepAlive(request, metadata, writer)
     }
 
     /// Handles one request of a watch stream.
     package func watch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isLearner { return writer.finish(.notSupportedForLearner) }
-        if !member.condition.allows(.read) || member.replica.hasStoppedApplying { return writer.finish(.unhealthy) }
+        if !member.condition.allows(.read) || member.replica.hasStoppedApplying { return writer.finish(.declined) }
+        if member.isAside, metadata.requiresLeader { return writer.finish(.declined) }
         watchService.watch(request, metadata, writer)
     }
 
@@ -78,7 +79,7 @@ extension MemberServices {
     private func checkServes(_ request: CheckedRequest, _ metadata: CallMetadata) throws(EtcdError) {
         if isLearner { try checkLearnerServes(request) }
         if !member.condition.allows(.read) { try checkCorruptMemberServes(request) }
-        if member.replica.hasStoppedApplying { try checkStoppedMemberServes(request) }
+        if member.replica.hasStoppedApplying || member.isAside { try checkStoppedMemberServes(request) }
         if metadata.requiresLeader, member.lacksLeader { throw .noLeader }
     }
 

@@ -239,8 +239,8 @@ package final class WatchHub {
     }
 
     /// Called when there has been no leader for too long.
-    func endStreamsRequiringLeader() {
-        for stream in WatcherSweep.ordered(streams.values) where stream.metadata.requiresLeader { close(stream, .noLeader) }
+    func endStreamsRequiringLeader(_ error: EtcdError = .noLeader) {
+        for stream in WatcherSweep.ordered(streams.values) where stream.metadata.requiresLeader { close(stream, error) }
     }
 
     /// Ends all streams, so that their clients continue at another member.

@@ -1,4 +1,4 @@
-// Finds revocations of leases among the entries that are committed and not applied yet. With it, a leader whose disk is slow can renew all
+// Finds revocations of leases among the entries that are committed and not applied yet. With it, a leader that applies late can renew all
 // other leases at once. An entry is read only if somebody asks while it waits, and at most once.
 
 import EtcdBase

@@ -351,6 +351,7 @@ package struct Bootstrap {
             logsStaleAcknowledgements: false)
         configuration.acknowledgesCommits = false
         configuration.pacesProbes = true
+        configuration.appliesUnsaved = true
         if let voteFloor { configuration.logFloor = voteFloor.logEnd }
         do throws(RaftError) {
             return try RaftNode(configuration, storage: storage)

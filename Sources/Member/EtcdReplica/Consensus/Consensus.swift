@@ -173,8 +173,7 @@ package struct Consensus: ~Copyable {
     var logEnd: EntryPosition { raft.logEnd }
     /// Whether entries may still be missing that this member has acknowledged before its start.
     package var isLogInDoubt: Bool { raft.isBelowFloor }
-    /// The last entry that is committed and durable on this member.
-    var lastAppliable: LogIndex { raft.lastAppliable }
+    var durableIndex: LogIndex { raft.durableIndex }
 
     // MARK: Input
 
@@ -189,6 +188,8 @@ package struct Consensus: ~Copyable {
             openReadIndex?.requestedAt = now
         }
     }
+
+    mutating func sendReceipts(to takers: [MemberID]) { raft.receiptTakers = takers }
 
     /// Queues a proposal. The next call of `process` passes all queued proposals to Raft together. If one is bound to a term, that call
     /// must come before the next message or tick, which could end the term.
@@ -363,7 +364,7 @@ package struct Consensus: ~Copyable {
     /// Removes old entries from memory.
     /// - Parameter entries: the least number of small entries to remove. If there are fewer, this does nothing.
     private mutating func shortenWindow(atLeast entries: UInt64) {
-        retained.advance(to: applied, in: raft.storage)
+        retained.advance(to: min(applied, durableIndex), in: raft.storage)
         let least = retained.areLarge ? 1 : entries
         guard !keepsLog, retained.lastRemovable >= raft.storage.firstIndex + least, let term = term(at: applied) else { return }
         // Raft offers a snapshot of the applied state to followers that need a removed entry. The replica creates the snapshot only

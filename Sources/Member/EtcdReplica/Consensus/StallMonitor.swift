@@ -1,18 +1,22 @@
 // Detects disks that hang, and decides when a leader with such a disk transfers leadership, and to which member.
 //
 // A disk that hangs neither writes nor fails, and its member still answers heartbeats. So every member times its own writes, and sees the
-// disks of a majority in entries that are not committed. A member applies only what is durable on its own disk, so a leader whose disk
-// hangs learns of no new lease, and ends none. A transfer of leadership needs no disk.
+// disks of a majority in entries that are not committed. A leader whose disk hangs can neither change the members nor send a snapshot, and
+// runs out of memory for its entries. A transfer of leadership needs no disk.
 //
 // Time is counted in Raft's ticks. A process that was paused gets few of them, and so detects no stall when it continues.
 
 package import EtcdBase
 package import EtcdRaft
+package import EtcdRaftMessages
 
 package struct StallMonitor: Sendable {
     /// The least time between two transfers, in election timeouts. Without this limit, leadership would move around all the time if
     /// the disks of several members hang together.
     private static let timeoutsBetweenTransfers = 10
+
+    /// The approximate memory of an entry that waits for the log, without its data.
+    private static let entryOverhead: Int = 256
 
     private struct Follower {
         var match: LogIndex
@@ -22,9 +26,15 @@ package struct StallMonitor: Sendable {
 
     private let electionTicks: Int
     private var ticks = 0
-    /// The appends for which the log's reply is due.
-    private var openAppends: Int = 0
+    /// The appends for which the log's reply is due, by the tick after which they began.
+    private var openAppends: [(tick: Int, count: Int, bytes: Int)] = []
+    package private(set) var unsavedBytes: Int = 0
     private var commit: LogIndex = 0
+    /// The highest commit index that this member has heard of. Raft's own ends with this member's log.
+    package private(set) var knownCommit: LogIndex = 0
+    private var applied: LogIndex = 0
+    /// For how many ticks of a stall nothing was applied, although clients need it.
+    private var stuckTicks: Int = 0
     /// The last ticks at which the log, the reads of the database and the quorum had finished something, or had nothing to do.
     private var logProgressedAt: Int = 0
     private var databaseProgressedAt: Int = 0
@@ -46,13 +56,36 @@ package struct StallMonitor: Sendable {
     package var isDatabaseStalled: Bool { ticks - databaseProgressedAt >= electionTicks }
     /// Whether the leader has committed none of the waiting entries for two election timeouts. By then, a cluster of Go has no leader.
     package var isQuorumStalled: Bool { ticks - quorumProgressedAt >= 2 * electionTicks }
+    /// Whether an append has waited for a whole tick.
+    package var isLogOverdue: Bool { openAppends.first.map { ticks - $0.tick > 1 } ?? false }
+    /// Whether a stall keeps this member from serving. Slow progress does not count.
+    package var isStuck: Bool { stuckTicks >= electionTicks }
 
     /// Call this for each append that the log will reply to.
-    package mutating func appendBegan() { openAppends += 1 }
+    package mutating func appendBegan(_ entries: [Entry] = []) {
+        let bytes = entries.reduce(0) { $0 + $1.data.count + Self.entryOverhead }
+        // After a stall, the exact tick no longer matters.
+        if openAppends.last?.tick != ticks, openAppends.count <= electionTicks { openAppends.append((ticks, 0, 0)) }
+        openAppends[openAppends.count - 1].count += 1
+        openAppends[openAppends.count - 1].bytes += bytes
+        unsavedBytes += bytes
+    }
 
     package mutating func appendEnded() {
-        openAppends -= 1
         logProgressedAt = ticks + 1
+        if openAppends.isEmpty { return }
+        openAppends[0].count -= 1
+        if openAppends[0].count == 0 { unsavedBytes -= openAppends.removeFirst().bytes }
+    }
+
+    package mutating func leaderCommitted(_ index: LogIndex) { knownCommit = max(knownCommit, index) }
+
+    /// Call this after each tick.
+    /// - Parameter takesWrites: false if too many changes wait for the database.
+    package mutating func recordApplied(_ index: LogIndex, takesWrites: Bool = true) {
+        let isBehind = index == applied && index < knownCommit
+        stuckTicks = isStalled && (isBehind || !takesWrites) ? stuckTicks + 1 : 0
+        applied = index
     }
 
     /// Call this when an entry has done a slice of its work, and is not finished.
@@ -66,12 +99,13 @@ package struct StallMonitor: Sendable {
     /// - Returns: the member that leadership should be transferred to now; nil to keep it.
     package mutating func tick(_ status: RaftStatus, lastIndex: LogIndex, lastTerm: Term, awaitsDatabase: Bool = false) -> MemberID? {
         ticks += 1
-        if openAppends <= 0 { logProgressedAt = ticks }
+        if openAppends.isEmpty { logProgressedAt = ticks }
         if !awaitsDatabase { databaseProgressedAt = ticks }
         // The entries of an earlier leader may only wait to be replaced.
         let awaitsQuorum = status.basic.lead != 0 && commit < lastIndex && lastTerm == status.basic.term
         if !awaitsQuorum || status.basic.commit != commit { quorumProgressedAt = ticks }
         commit = status.basic.commit
+        leaderCommitted(commit)
         recordFollowers(status)
         guard isStalled, status.basic.role == .leader, status.basic.leadTransferee == 0, mayTransfer,
             let target = successor(status, lastIndex: lastIndex)

@@ -85,7 +85,7 @@ extension Replica {
         let metadata = copy.snapshot.metadata
         if copy.index < apply.appliedIndex { return .refused("it ends at index \(copy.index), before this member's data") }
         // A start would otherwise find a database that is ahead of its log.
-        guard installing.isEmpty, consensus.lastAppliable >= copy.index else { return .waitsForLog }
+        guard installing.isEmpty, consensus.durableIndex >= copy.index else { return .waitsForLog }
         guard consensus.term(at: copy.index) == metadata.term else {
             return .refused("its last entry, at index \(copy.index), is not the one in this member's log")
         }

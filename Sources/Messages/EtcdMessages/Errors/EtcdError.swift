@@ -4,6 +4,8 @@
 /// An error that a client gets in response to its call.
 package struct EtcdError: Error, Sendable, Hashable {
     package let code: GRPCStatusCode
+    /// Whether the member has refused the call for its own condition, and has proposed no part of it.
+    package private(set) var isDeclined: Bool = false
     package let message: String
 
     package init(code: GRPCStatusCode, message: String) {
@@ -25,6 +27,13 @@ extension EtcdError {
 
     /// The error of a request that exceeds a limit of `--client-limits`. Go's client library reports it like `requestTooManyRequests`.
     package static let limitExceeded = EtcdError(code: .resourceExhausted, message: requestTooManyRequests.message)
+
+    /// Only a trailer tells it from `unhealthy`. With that, a client may repeat a write at another member.
+    package static var declined: EtcdError {
+        var error = unhealthy
+        error.isDeclined = true
+        return error
+    }
 
     /// The error in `table` with this message, or nil. Go's client library identifies errors by their messages, too.
     package static func known(message: String) -> EtcdError? {

@@ -25,6 +25,8 @@ package struct CallFailure: Error, Sendable, Hashable {
     /// The text of the error. For `unprocessed`, it says why there is no connection, such as `connect: connection refused`.
     package let message: String
     package let origin: Origin
+    /// Whether a member of etcd says that it has proposed no part of the call.
+    package internal(set) var isDeclined: Bool = false
 
     package init(_ code: StatusCode, _ message: String, _ origin: Origin) {
         self.code = code

@@ -6,6 +6,7 @@ struct ResponseFields {
     private var contentType: String?
     private var grpcStatus: Int?
     private var grpcMessage = ""
+    private var isDeclined: Bool = false
     private(set) var isCompressed = false
     private var unknownEncoding: String?
 
@@ -15,6 +16,7 @@ struct ResponseFields {
         case "content-type": contentType = field.value
         case "grpc-status": grpcStatus = Int(field.value) ?? StatusCode.unknown.rawValue
         case "grpc-message": grpcMessage = field.value
+        case "etcd-not-proposed": isDeclined = field.value == "true"
         case "grpc-encoding":
             isCompressed = field.value == "gzip"
             if !isCompressed, field.value != "identity" { unknownEncoding = field.value }
@@ -66,7 +68,9 @@ struct ResponseFields {
     var failure: CallFailure? {
         if grpcStatus == 0 { return nil }
         let code = grpcStatus.flatMap(StatusCode.init) ?? .unknown
-        return CallFailure(code, Self.decoded(grpcMessage), .server)
+        var failure = CallFailure(code, Self.decoded(grpcMessage), .server)
+        failure.isDeclined = isDeclined
+        return failure
     }
 
     /// Decodes gRPC's percent encoding of characters that are not printable ASCII. Malformed escapes stay unchanged.

@@ -38,6 +38,7 @@ final class MemberThreads: Sendable {
     private let commitThread: WriterThread<CommitRequest>
     /// Set when `stop` waits for the jobs under way. They pause no more then.
     let isStopping = Flag()
+    private let hasLogFailed: Flag = Flag()
     private let workers: [JobKind: WorkerThreads<(UInt64, Job)>]
     private let walWriter: Guarded<WALWriter>
     private let backendWriter: Guarded<BackendWriter>
@@ -55,13 +56,14 @@ final class MemberThreads: Sendable {
         self.backendWriter = backendWriter
         keyIndexFile = backendWriter.use { (writer: inout BackendWriter) in writer.keyIndexFile }
         let linger = DispatchTimeInterval.nanoseconds(Int(LogRequestQueue.delayMax.nanoseconds))
-        logThread = WriterThread(name: "etcd-log", linger: linger, isUrgent: \.isUrgent) { batch in
+        logThread = WriterThread(name: "etcd-log", linger: linger, isUrgent: \.isUrgent) { [hasLogFailed] batch in
             do {
                 let result = try walWriter.use { (writer: inout WALWriter) in try writer.receive(batch, measuredBy: diskMeter) }
                 inbox.post(.log(result ?? ([], 0, 0), requests: batch.count), wakes: batch.contains(where: \.isUrgent))
                 walWriter.use { (writer: inout WALWriter) in writer.prepareNextSegment() }
                 return true
             } catch {
+                hasLogFailed.set()
                 inbox.post(.failed("failed to write the WAL: \(error)"))
                 return false
             }
@@ -126,13 +128,15 @@ final class MemberThreads: Sendable {
 
     /// Waits until all requests to the log and the database are carried out, then closes their files. Drops waiting jobs.
     /// - Parameters:
+    ///   - last: changes whose entries the log may not have yet.
     ///   - waitsForJobs: whether to wait for jobs under way, which read the database. Must be true if the process goes on: the next
     ///     member with this database may truncate the file, and a read behind its end would be a SIGBUS.
     ///   - finish: called with the backend writer before the database is closed.
-    func stop(waitsForJobs: Bool = false, finish: (borrowing BackendWriter) -> Void = { _ in }) {
+    func stop(committing last: [CommitRequest] = [], waitsForJobs: Bool = false, finish: (borrowing BackendWriter) -> Void = { _ in }) {
         inbox.close()
         for threads in workers.values { threads.stop() }
         logThread.stop()
+        if !hasLogFailed.isSet { post(last) }
         commitThread.stop()
         if let writer = walWriter.take() { try? writer.close() }
         if let writer = backendWriter.take() {

@@ -21,7 +21,7 @@ final class HistoryKeeper {
     static let path = "/members/history"
     /// The first backup of a member waits for the others, so one that is down must not take long.
     private static let timeout = TimeAmount.seconds(1)
-    /// A follower can apply an entry shortly before its WAL has it. So a search that finds no request is repeated, but not for long.
+    /// The WAL records a commit shortly after the entry itself. So a search that finds no request is repeated, but not for long.
     private static let (searchesMax, searchPause) = (5, TimeAmount.milliseconds(200))
 
     private weak var member: MemberHost?
@@ -60,7 +60,10 @@ final class HistoryKeeper {
         searches += 1
         let entries = AppliedEntries(POSIXFileSystem(), walDirectory: member.configuration.effectiveWALDirectory)
         let applied = member.appliedIndex
-        pool.runIfActive(eventLoop: member.eventLoop) { entries.history(upTo: applied) }.assumeIsolated().whenSuccess { [self] found in
+        let search = member.whenDurable(applied).flatMap { [pool, loop = member.eventLoop] in
+            pool.runIfActive(eventLoop: loop) { entries.history(upTo: applied) }
+        }
+        search.assumeIsolated().whenSuccess { [self] found in
             guard found.isWhole else { return askOthers(adding: found.note) }
             var corrected = note
             corrected.correct(by: found.note)

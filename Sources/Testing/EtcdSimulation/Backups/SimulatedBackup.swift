@@ -77,6 +77,14 @@ final class SimulatedBackup {
         var position: MemberPosition = MemberPosition(
             mark: mark, term: state.replica.consensus.term(at: mark.index) ?? 0, isCurrent: isCurrent)
         position.isBehindGate = member.process?.keeper?.awaitsBackup == true && simulation.settings.bug != .forgetGateInBackup
+        take(step, at: position, whenDurable: mark.index)
+    }
+
+    private func take(_ step: BackupPlanner.Step, at position: MemberPosition, whenDurable index: LogIndex) {
+        guard let state = member.state else { return }
+        guard state.replica.durableIndex >= index else {
+            return simulation.later(on: member, after: .milliseconds(10)) { [self] in take(step, at: position, whenDurable: index) }
+        }
         let note: HistoryNote? = note ?? settledNote(state)
         answers.last.withLock { ($0.position, $0.note) = (position, note) }
         let now: Instant = simulation.clock(member)
@@ -120,7 +128,7 @@ final class SimulatedBackup {
         guard state.membership.local?.isStarted == true else { return nil }
         let directory: DataDirectory = SimulatedMember.directory
         var note: HistoryNote = (try? HistoryNote.read(in: directory, member.disk)) ?? HistoryNote()
-        note.merge(AppliedEntries(member.disk, walDirectory: directory.wal).history(upTo: state.appliedIndex).note)
+        note.merge(AppliedEntries(member.disk, walDirectory: directory.wal).history(upTo: state.replica.durableIndex).note)
         for other in simulation.members where other.state?.membership.clusterID == state.membership.clusterID {
             if let known = other.process?.backup?.note { note.merge(known) }
         }

@@ -1,0 +1,28 @@
+// Keeps the database behind the log. A member applies what a quorum has stored, but a start needs each entry of the database in its own log.
+
+import EtcdBackend
+import EtcdBase
+
+struct HeldCommits {
+    /// A batch that is not durable yet, and all requests behind it.
+    private var requests: [CommitRequest] = []
+
+    var isEmpty: Bool { requests.isEmpty }
+
+    /// Replaces new requests with those that the backend writer may get now.
+    mutating func pass(_ new: inout [CommitRequest], durable: LogIndex) {
+        if new.isEmpty, requests.isEmpty { return }
+        requests += new
+        new = Array(requests.prefix { $0.batchIndex ?? 0 <= durable })
+        requests.removeFirst(new.count)
+    }
+
+    /// For a state that a snapshot replaces. Its batches would hold up the installation.
+    mutating func discardBatches(also new: inout [CommitRequest]) {
+        new = (exchange(&requests, with: []) + new).filter { $0.batchIndex == nil }
+    }
+}
+
+extension CommitRequest {
+    fileprivate var batchIndex: LogIndex? { if case .commit(let batch) = self { batch.consistentIndex } else { nil } }
+}
