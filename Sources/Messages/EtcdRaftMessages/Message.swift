@@ -39,9 +39,15 @@ package struct Message: Sendable, Hashable {
 
     /// Whether this proposes entries that only the leader of their term may append. Go etcd knows no such rule.
     package var hasBoundProposals: Bool { type == .propose && entries.contains { $0.term != 0 } }
+
+    /// Whether this is a member's report about itself, which is not for Raft.
+    package var isVitals: Bool { type == .readIndexResponse && entries.isEmpty && !context.isEmpty }
 }
 
 extension Message {
+    /// Raft would drop a response without the entry of its request.
+    package init(vitals: Bytes, to: MemberID, from: MemberID) { self.init(type: .readIndexResponse, to: to, from: from, context: vitals) }
+
     // Passes everything on to the initializer that Swift makes for the structure. If it set one property after the other, Swift 6.3
     // would make a copy of such a large structure at the end.
     package init(

@@ -28,3 +28,11 @@ package struct KeepAlive: Sendable {
         ] + [limit].compactMap(\.self)
     }
 }
+
+extension Channel {
+    /// Has the kernel close the connection if sent data stay unacknowledged for so long. Sockets other than TCP's lack this option.
+    package func limitUnacknowledgedTime(_ timeout: TimeAmount) {
+        let milliseconds = SocketOptionValue(clamping: timeout.nanoseconds / 1_000_000)
+        try? syncOptions?.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)), value: milliseconds)
+    }
+}

@@ -65,6 +65,7 @@ extension MemberHost {
     /// Handles the log's replies to requests that are now durable.
     func logged(_ result: LogResult) {
         metrics.walBytes = result.bytesWritten
+        if result.hasEntries { times.sync = .seconds(result.seconds) }
         if result.seconds > 1 {
             logger.warn(
                 "slow fdatasync",

@@ -40,6 +40,7 @@ final class MemberHost {
     var logQueue = LogRequestQueue()
     var lifecycle = MemberLifecycle()
     var metrics = MemberMetrics()
+    var times: HostTimes = HostTimes()
     /// Nil if the keys are not compacted automatically.
     var compactor: AutoCompactor?
     /// The event loops of client connections. Set before the member serves clients.
@@ -105,8 +106,9 @@ final class MemberHost {
         let heartbeat = Duration.milliseconds(configuration.raft.heartbeatMilliseconds)
         schedule.every(TimeAmount(heartbeat)) { [self] in
             metrics.recordTick(at: Self.now(), interval: heartbeat)
-            iterate(.tick(connections: connections, roles: roles))
+            iterate(.tick(connections: connections, roles: roles, times: exchange(&times, with: HostTimes())))
         }
+        sampleLateness()
         schedule.every(TimeAmount(configuration.storage.batchInterval)) { [self] in
             if state.replica.apply.hasUnsealedChanges {
                 iterate(.seal)
@@ -135,6 +137,16 @@ final class MemberHost {
         let housekeeper = Housekeeper(configuration, logger)
         schedule.every(Housekeeper.interval) { housekeeper.step(requests: self.metrics.clientEvents, applied: self.appliedIndex) }
         if configuration.tracing.enabled { schedule.every(Self.spanDelay) { self.flushSpans() } }
+    }
+
+    private func sampleLateness() {
+        let delay = Duration.microseconds(Int64.random(in: 0..<500_000))
+        let due = Self.now() + delay
+        eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) { [weak self] in
+            guard let self, !lifecycle.isStopping else { return }
+            times.lateness = max(Self.now(), due) - due
+            sampleLateness()
+        }
     }
 
     /// Schedules the next slice of a running compaction. Without a compaction there is no timer that wakes the event loop.

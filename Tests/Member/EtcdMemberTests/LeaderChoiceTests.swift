@@ -86,7 +86,7 @@ struct LeaderChoiceTests {
         follower.run(1)
         switch flaw {
         case .unhealthy: follower.situation.isHealthy = false
-        case .behind: follower.choice.leaderCommitted(11)
+        case .behind: follower.situation.knownCommit = 11
         case .alone: follower.situation.voters = [1, 2, 4, 5]
         case .learner: follower.situation.voters = [1, 3]
         case .unknownLeader: follower.situation.roles[1] = nil

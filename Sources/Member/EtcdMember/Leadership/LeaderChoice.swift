@@ -1,4 +1,4 @@
-// Decides when leadership moves because of `--leader-priority`. Elections know nothing of priorities, so these cannot cost a leader.
+// Decides when leadership moves because of `--leader-priority`, or by `Abdication`. Elections know of neither, so these cannot cost a leader.
 //
 // A follower knows its own health best. When it has been healthy and caught up for a while under a leader with a lower priority, it asks
 // for leadership with Raft's own message, which a leader of Go etcd obeys, too. Members of Go etcd never ask, so a leader with priority
@@ -25,11 +25,14 @@ struct LeaderChoice {
         var roles: [MemberID: MemberRole]
         /// On a leader, the last entry of each follower that has responded lately and gets entries without delay.
         var matches: [MemberID: LogIndex] = [:]
+        /// The highest commit index that a leader has sent.
+        var knownCommit: LogIndex = 0
+        var cluster: ClusterVitals = ClusterVitals()
     }
 
     enum Step: Equatable {
         case ask(leader: MemberID)
-        case handOn(to: MemberID)
+        case handOn(to: MemberID, for: HandoverReason = .priority)
     }
 
     /// A leader that an operator has chosen.
@@ -38,6 +41,8 @@ struct LeaderChoice {
         let until: Instant
         /// Set if the choice is only a guess: the former leader, and since when it is connected.
         var former: (id: MemberID, since: Instant)?
+        /// Whether the leader has been quick for so long that the operator cannot have chosen a slow one.
+        var wasQuick: Bool = false
     }
 
     // The times are in election timeouts.
@@ -69,19 +74,20 @@ struct LeaderChoice {
     private var lastTick: Instant?
     /// Since when this member has been fit for its next step.
     private var fitSince: Instant?
-    /// The highest commit index that a leader has sent. Raft's own ends with this member's log.
-    private var knownCommit: LogIndex = 0
     /// Whoever has the entries up to `due` has caught up. They were committed one or two election timeouts ago.
     private var commits: (due: LogIndex, next: LogIndex, at: Instant)?
     private var setbacks: [MemberID: (count: Int, at: Instant)] = [:]
     /// The member for which a transfer was last begun. That counts as a setback until it leads.
     private var attempted: MemberID = 0
     private var hold: Hold?
+    private var formerLeader: MemberID = 0
+    private var abdication: Abdication
 
     init(id: MemberID, role: MemberRole, electionTimeout: Duration) {
         self.id = id
         self.role = role
         timeout = electionTimeout
+        abdication = Abdication(electionTimeout: electionTimeout)
     }
 
     // MARK: Steps
@@ -89,6 +95,7 @@ struct LeaderChoice {
     /// Call this once per tick.
     mutating func tick(_ situation: Situation, now: Instant) -> Step? {
         observe(situation, now)
+        if let step = abdicate(situation, now) { return step }
         let leader = situation.raft.lead
         guard isFit(situation), !isHeld(situation, now), let leaderRole = role(of: leader, situation) else {
             fitSince = nil
@@ -107,9 +114,6 @@ struct LeaderChoice {
         return .ask(leader: leader)
     }
 
-    /// Call this with the commit index of each append.
-    mutating func leaderCommitted(_ index: LogIndex) { knownCommit = max(knownCommit, index) }
-
     /// Whether this leader gives way to a follower that has asked.
     mutating func grants(_ follower: MemberID, _ situation: Situation, now: Instant) -> Bool {
         guard situation.raft.role == .leader, isFit(situation), !isHeld(situation, now), canTakeOver(follower, situation, now) else {
@@ -126,6 +130,21 @@ struct LeaderChoice {
         return .handOn(to: target)
     }
 
+    private mutating func abdicate(_ situation: Situation, _ now: Instant) -> Step? {
+        let isHeld = isHeld(situation, now)
+        if isHeld, let until = hold?.until, timeout * Self.holding - (until - now) >= RecentMedian.window, !situation.isSlow {
+            hold?.wasQuick = true
+        }
+        for (target, reason) in abdication.successors(situation, now: now) where isReady(target, situation, now) {
+            // The operator may be about to stop the former leader.
+            if reason == .slowness, isHeld, hold?.wasQuick != true || target == formerLeader { continue }
+            guard situation.raft.leadTransferee == 0 else { return nil }
+            attempt(target, now)
+            return .handOn(to: target, for: reason)
+        }
+        return nil
+    }
+
     private func role(of member: MemberID, _ situation: Situation) -> MemberRole? { member == id ? role : situation.roles[member] }
 
     /// Without connections to a majority, a member would depose the leader and then lose the election.
@@ -136,9 +155,13 @@ struct LeaderChoice {
     }
 
     private func canTakeOver(_ follower: MemberID, _ situation: Situation, _ now: Instant) -> Bool {
-        guard let theirs = situation.roles[follower], let match = situation.matches[follower] else { return false }
-        return theirs.leaderPriority > role.leaderPriority && situation.voters.contains(follower)
-            && situation.connections[follower] != nil && match >= commits?.due ?? 0 && !isPaused(follower, now)
+        situation.roles[follower]?.leaderPriority ?? 0 > role.leaderPriority && isReady(follower, situation, now)
+            && !situation.isWorse(follower)
+    }
+
+    private func isReady(_ follower: MemberID, _ situation: Situation, _ now: Instant) -> Bool {
+        guard let match = situation.matches[follower], situation.voters.contains(follower) else { return false }
+        return situation.connections[follower] != nil && match >= commits?.due ?? 0 && !isPaused(follower, now)
     }
 
     /// How many election timeouts this member waits. Better followers go first, so that leadership moves only once.
@@ -154,13 +177,17 @@ struct LeaderChoice {
         // A process that was paused knows nothing about the time between.
         if let lastTick, now - lastTick > timeout { fitSince = nil }
         lastTick = now
-        if commits.map({ now - $0.at >= timeout }) ?? true { commits = (commits?.next ?? 0, max(knownCommit, situation.raft.commit), now) }
+        if commits.map({ now - $0.at >= timeout }) ?? true {
+            commits = (commits?.next ?? 0, max(situation.knownCommit, situation.raft.commit), now)
+        }
         let (former, leader) = (leadership.leader, situation.raft.lead)
         guard leader != 0, (leader, situation.raft.term) != leadership else { return }
         (leadership, fitSince) = ((leader, situation.raft.term), nil)
         if leader == former { return }
         if leader == attempted { setbacks[leader]?.count -= 1 }
         attempted = 0
+        formerLeader = former
+        abdication.leaderChanged(from: former, situation, now: now)
         if hold?.leader == former { hold = nil }
         if former != 0, !isRise(from: former, to: leader, situation) { recordSetback(former, now) }
     }

@@ -1,4 +1,4 @@
-// Connects `LeaderChoice`, `LeaderSilence` and `EarlyElection` with Raft.
+// Connects `LeaderChoice`, `VitalsMonitor`, `LeaderSilence` and `EarlyElection` with Raft.
 
 package import EtcdBase
 import EtcdCondition
@@ -42,13 +42,15 @@ extension Member {
     /// Passes a message of another member to Raft.
     func receiveFromPeer(_ message: Message) {
         switch message.type {
-        case .append: state.leadership.choice.leaderCommitted(message.commit)
+        case .readIndexResponse where message.isVitals:
+            if let vitals = try? Vitals(decoding: message.context) { state.vitals.heard(message.from, vitals, now: state.now) }
+            return
         case .vote, .timeoutNow: state.leadership.choice.electionBegins(message, situation(), now: state.now)
         case .voteResponse where message.reject: state.leadership.election.voteRefused(in: message.term)
         case .transferLeader where message.context == LeaderChoice.requestContext:
             let situation = situation(hearing: message.from)
             if message.term == situation.raft.term, state.leadership.choice.grants(message.from, situation, now: state.now) {
-                giveWay(to: message.from)
+                giveWay(to: message.from, .priority)
             }
             return
         default: break
@@ -80,6 +82,21 @@ extension Member {
     private var isFitToLead: Bool { state.condition.allows(.lead) && !state.isStalled && !state.leadership.isDraining }
 
     /// Called with every tick.
+    func exchangeVitals(_ times: HostTimes) {
+        let localID = state.settings.services.memberID
+        let others = state.membership.members.map(\.id).filter { $0 != localID }
+        for id in others where state.roles[id]?.knowsPartialFailures == false && state.connections[id] != nil {
+            state.vitals.heard(id, nil, now: state.now)
+        }
+        let own = Vitals(isStalled: state.isStalled, isFitToLead: tasks.hasPublished && isFitToLead, applied: state.appliedIndex)
+        let commit = state.replica.stall.knownCommit
+        guard let vitals = state.vitals.tick(own, times, others: others, commit: commit, now: state.now) else { return }
+        for id in others where state.roles[id]?.knowsPartialFailures == true {
+            state.replica.outbox.peers.append(Message(vitals: vitals.encoded, to: id, from: localID))
+        }
+    }
+
+    /// Called with every tick.
     func tickLeadership() {
         if state.leadership.silence.isTooLong(now: state.now, isWatched: needsSilence) { state.replica.consensus.forgetLeader() }
         if state.settings.role.isReadReplica { tickReadReplica() }
@@ -92,14 +109,14 @@ extension Member {
                     type: .transferLeader, to: leader, from: situation.raft.id, term: situation.raft.term,
                     context: LeaderChoice.requestContext))
             // Our leaders write the line themselves, if they agree.
-            if state.roles[leader]?.knowsPriorities == false { state.record(.priorityTransfer(to: situation.raft.id)) }
-        case .handOn(let target): giveWay(to: target)
+            if state.roles[leader]?.knowsPriorities == false { state.record(.handsOver(to: situation.raft.id, .priority)) }
+        case .handOn(let target, let reason): giveWay(to: target, reason)
         case nil: break
         }
     }
 
-    private func giveWay(to target: MemberID) {
-        state.record(.priorityTransfer(to: target))
+    private func giveWay(to target: MemberID, _ reason: HandoverReason) {
+        state.record(.handsOver(to: target, reason))
         state.replica.consensus.transferLeadership(to: target)
     }
 
@@ -122,7 +139,8 @@ extension Member {
         var situation = LeaderChoice.Situation(
             raft: raft.basic, applied: state.appliedIndex,
             isHealthy: tasks.hasPublished && isFitToLead,
-            voters: state.membership.voters.map(\.id), connections: state.connections, roles: state.roles)
+            voters: state.membership.voters.map(\.id), connections: state.connections, roles: state.roles,
+            knownCommit: state.replica.stall.knownCommit, cluster: state.vitals.cluster)
         for position in raft.progress.indices {
             let (id, progress) = (raft.progress.id(at: position), raft.progress[position: position])
             if progress.state == .replicate, progress.isRecentlyActive || id == sender { situation.matches[id] = progress.match }

@@ -138,13 +138,14 @@ package struct Member: ~Copyable {
         case .snapshotReported(let id, let succeeded): state.replica.reportSnapshot(id, success: succeeded, now: state.now)
         case .forwarded(let token, let request): services.respond(to: request, token: token)
         case .leaderResponded(let token, let response): services.leaderResponded(token, response)
-        case .tick(let connections, let roles):
+        case .tick(let connections, let roles, let times):
             state.connections = connections
             state.roles.merge(roles) { $1 }
             let known = state.roles
             state.replica.tick(now: state.now, receiptTakers: known.filter(\.value.knowsPartialFailures).map(\.key))
             recordStall()
             controlDamage()
+            exchangeVitals(times)
             tickLeadership()
             services.expire(now: state.now)
         case .seal: if state.replica.apply.hasUnsealedChanges, !state.replica.holdsCommits { state.replica.apply.seal() }

@@ -45,7 +45,7 @@ package enum MemberEvent: Sendable {
     /// - Parameters:
     ///   - connections: the other members that are connected, and since when.
     ///   - roles: what the other members have said when they last connected.
-    case tick(connections: [MemberID: Instant], roles: [MemberID: MemberRole] = [:])
+    case tick(connections: [MemberID: Instant], roles: [MemberID: MemberRole] = [:], times: HostTimes = HostTimes())
     /// The batch interval has passed, so the changes are written to the database.
     case seal
     /// Half a second has passed.
@@ -121,8 +121,8 @@ package enum MemberNotice: Sendable {
     case transferBegins(to: MemberID)
     /// Leadership is being transferred, because the condition of this member does not allow it to lead.
     case resigns(to: MemberID)
-    /// Leadership is being transferred to a member with a higher priority, which may be this one.
-    case priorityTransfer(to: MemberID)
+    /// Leadership is being transferred to a better member, which may be this one.
+    case handsOver(to: MemberID, HandoverReason)
     /// This member has a vote, although it runs with `--read-replica`.
     case readReplicaVotes
     /// As leader, this member has applied everything that earlier leaders have committed.

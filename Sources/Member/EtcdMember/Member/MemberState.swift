@@ -76,6 +76,7 @@ package final class MemberState {
     /// What the other members have said when they last connected.
     package internal(set) var roles: [MemberID: MemberRole] = [:]
     var leadership: Leadership
+    var vitals: VitalsMonitor
     /// Whether a stalled disk makes this member send its clients to the others.
     package internal(set) var isAside: Bool = false
     /// Notices and responses that the host gets with the next effects.
@@ -93,6 +94,7 @@ package final class MemberState {
     ) {
         self.settings = settings
         leadership = Leadership(settings)
+        vitals = VitalsMonitor(id: settings.services.memberID, electionTimeout: settings.services.electionTimeout)
         quota = QuotaMonitor(
             settings.services.quota, isAlarmRaised: replica.apply.state.alarms.isRaised(.noSpace, by: settings.services.memberID))
         self.replica = replica

@@ -15,6 +15,8 @@ package enum LogRequest: Sendable {
     /// Fail if a restart would not find the log.
     case checkFiles
 
+    package var hasEntries: Bool { if case .append(let append) = self { !append.entries.isEmpty } else { false } }
+
     /// Whether the request contains more than a new commit index. Nobody waits for the commit index alone.
     package var isUrgent: Bool {
         guard case .append(let append) = self else { return true }

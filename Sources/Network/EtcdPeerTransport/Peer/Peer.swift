@@ -99,6 +99,8 @@ final class Peer {
     /// Sends the message in a POST request, or adds it to a stream, which `flush` writes.
     func send(_ message: Message) {
         guard !isPaused, !isStopped else { return }
+        // Their arrival proves that the peer can dial this member, so they are never posted.
+        if message.isVitals, !writers.contains(where: { $0.carries(message) }) { return }
         let (isQueued, route) = enqueue(message)
         guard !isQueued, !isRetired else { return }
         log(
@@ -134,9 +136,9 @@ final class Peer {
     func ended(_ sender: SnapshotSender) { snapshots[ObjectIdentifier(sender)] = nil }
 
     /// Uses `channel` for a stream that the peer has requested.
-    func attach(_ channel: any Channel, _ kind: StreamKind, takesBoundProposals: Bool) -> StreamWriter? {
+    func attach(_ channel: any Channel, _ kind: StreamKind, request: HTTPHeaders) -> StreamWriter? {
         guard !isStopped, let writer = writers.first(where: { $0.kind == kind }) else { return nil }
-        writer.attach(channel, takesBoundProposals: takesBoundProposals)
+        writer.attach(channel, request: request)
         return writer
     }
 

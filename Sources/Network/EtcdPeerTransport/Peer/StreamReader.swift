@@ -100,6 +100,7 @@ final class StreamReader: StreamingRequestObserver {
     func requestConnected(_ request: StreamingRequest) {
         var headers: HTTPHeaders = peer.settings.requestHeaders(to: peer.id)
         headers.add(name: PeerHeader.boundProposals, value: "true")
+        headers.add(name: PeerHeader.vitals, value: "true")
         request.writeHead("GET", path: path, headers)
         request.writeEnd()
         lastRead = .now()

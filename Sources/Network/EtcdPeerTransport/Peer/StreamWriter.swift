@@ -32,8 +32,9 @@ final class StreamWriter {
     private var isFlushing = false
     /// Whether `flush` will be called after a pause.
     private var isPaused = false
-    /// Whether the peer has announced this in its request for the stream.
+    /// Whether the peer has announced these in its request for the stream.
     private var takesBoundProposals: Bool = false
+    private var takesVitals: Bool = false
 
     init(_ kind: StreamKind, _ peer: Peer) {
         self.kind = kind
@@ -44,15 +45,19 @@ final class StreamWriter {
 
     func carries(_ message: Message) -> Bool {
         guard isWorking else { return false }
+        if message.isVitals { return kind == .message && takesVitals }
         return kind == .append ? message.type == .append : takesBoundProposals || !message.hasBoundProposals
     }
 
     /// Writes to `channel` from now on. The head of the response has already been sent there.
-    func attach(_ channel: any Channel, takesBoundProposals: Bool) {
+    func attach(_ channel: any Channel, request: HTTPHeaders) {
         let hadChannel = isWorking
         close()
         self.channel = channel
-        self.takesBoundProposals = takesBoundProposals
+        takesBoundProposals = request.contains(name: PeerHeader.boundProposals)
+        takesVitals = request.contains(name: PeerHeader.vitals)
+        // A dead stream would otherwise be trusted until its buffer is full.
+        channel.limitUnacknowledgedTime(peer.settings.writeTimeout)
         chunks = try? channel.pipeline.syncOperations.context(handlerType: HTTPResponseEncoder.self)
         appendEncoder = AppendStreamEncoder()
         fullSince = nil

@@ -26,6 +26,8 @@ enum PeerHeader {
     static let role = "X-Member-Role"
     /// In a request for a stream: the member knows proposals that are bound to a term. Go's members do not send this header.
     static let boundProposals: String = "X-Bound-Proposals"
+    /// The same for the vitals of members.
+    static let vitals: String = "X-Member-Vitals"
 
     /// The version of a member that sends no version header: the first release had none.
     static let oldestVersion = SemanticVersion(2, 0, 0)

@@ -237,7 +237,7 @@ final class PeerHTTPHandler: ChannelDuplexHandler {
         context.writeAndFlush(wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: .ok, headers: headers))), promise: nil)
         let mark = ChannelOptions.Types.WriteBufferWaterMark(low: PeerLimit.streamBufferLow, high: PeerLimit.streamBufferHigh)
         try? context.channel.syncOptions?.setOption(.writeBufferWaterMark, value: mark)
-        writer = peer.attach(context.channel, kind, takesBoundProposals: head.headers.contains(name: PeerHeader.boundProposals))
+        writer = peer.attach(context.channel, kind, request: head.headers)
         if writer == nil { context.close(promise: nil) }
     }
 

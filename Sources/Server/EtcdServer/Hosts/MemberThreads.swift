@@ -26,7 +26,7 @@ enum LoopMessage: Sendable {
 
 /// The replies to a batch of requests that is now durable, how long the batch took, and how many bytes were written to the WAL
 /// since the start.
-typealias LogResult = (replies: [LogReply], seconds: Double, bytesWritten: UInt64)
+typealias LogResult = (replies: [LogReply], seconds: Double, bytesWritten: UInt64, hasEntries: Bool)
 
 /// Owns a member's threads and the files that they write. Their results arrive in `inbox`.
 final class MemberThreads: Sendable {
@@ -59,7 +59,7 @@ final class MemberThreads: Sendable {
         logThread = WriterThread(name: "etcd-log", linger: linger, isUrgent: \.isUrgent) { [hasLogFailed] batch in
             do {
                 let result = try walWriter.use { (writer: inout WALWriter) in try writer.receive(batch, measuredBy: diskMeter) }
-                inbox.post(.log(result ?? ([], 0, 0), requests: batch.count), wakes: batch.contains(where: \.isUrgent))
+                inbox.post(.log(result ?? ([], 0, 0, false), requests: batch.count), wakes: batch.contains(where: \.isUrgent))
                 walWriter.use { (writer: inout WALWriter) in writer.prepareNextSegment() }
                 return true
             } catch {
@@ -157,7 +157,7 @@ extension WALWriter {
         meter.begins()
         let begun = DispatchTime.now().uptimeNanoseconds
         let replies = try receive(batch)
-        return (replies, secondsSince(begun), bytesWritten)
+        return (replies, secondsSince(begun), bytesWritten, batch.contains(where: \.hasEntries))
     }
 }
 

@@ -1,0 +1,109 @@
+// Keeps this member's vitals and those of the others, and tells from their arrival which links work.
+//
+// Vitals travel only on the stream that their receiver has opened. So two members that hear each other can also dial each other.
+
+import EtcdBase
+
+/// What the host has measured since the last tick.
+package struct HostTimes: Sendable {
+    /// The last write of the log.
+    package var sync: Duration?
+    /// How late a timer for a random moment has run. Ticks would fall into step with the periods of a CPU limit.
+    package var lateness: Duration?
+
+    package init() {}
+}
+
+/// The cluster as one member sees it.
+struct ClusterVitals {
+    var own: Vitals = Vitals()
+    /// The members that this one hears, and that hear it.
+    var reached: [MemberID: Vitals] = [:]
+    /// Those that it does not hear, or that do not hear it.
+    var lost: Set<MemberID> = []
+}
+
+struct VitalsMonitor {
+    private struct Link {
+        /// Or when the wait for the member began.
+        var heardAt: Instant
+        var vitals: Vitals?
+        var steadySince: Instant?
+    }
+
+    // The times are in election timeouts.
+
+    private static let silence: Int = 2
+    /// The links of a member that comes back begin at different times, which must not move leadership.
+    private static let settling: Int = 3
+    /// A member lags if it has not applied what was committed so long ago.
+    private static let lag: Int = 5
+
+    private let id: MemberID
+    private let timeout: Duration
+    private var links: [MemberID: Link] = [:]
+    private var syncs: RecentMedian = RecentMedian()
+    private var lateness: RecentMedian = RecentMedian()
+    private var tickedAt: Instant?
+    private var reportedAt: Instant?
+    /// The highest known commit index at each of the last reports.
+    private var commits: [LogIndex] = []
+    private(set) var cluster: ClusterVitals = ClusterVitals()
+
+    init(id: MemberID, electionTimeout: Duration) { (self.id, timeout) = (id, electionTimeout) }
+
+    /// - Parameter vitals: nil for a connected member of Go etcd or of an earlier release.
+    mutating func heard(_ member: MemberID, _ vitals: Vitals?, now: Instant) {
+        links[member]?.heardAt = now
+        links[member]?.vitals = vitals
+    }
+
+    /// Call this once per tick.
+    /// - Parameter state: this member's vitals, without its times and its links.
+    /// - Returns: the vitals for the other members, if they are due.
+    mutating func tick(_ state: Vitals, _ times: HostTimes, others: [MemberID], commit: LogIndex, now: Instant) -> Vitals? {
+        syncs.record(times.sync, now: now)
+        lateness.record(times.lateness, now: now)
+        // A process that was paused knows nothing about the time between.
+        if let last = exchange(&tickedAt, with: now), now - last > timeout { (links, commits) = ([:], []) }
+        let medians = (cluster.own.sync, cluster.own.lateness)
+        cluster = ClusterVitals(own: state)
+        (cluster.own.sync, cluster.own.lateness) = medians
+        for member in others { judgeLink(to: member, now) }
+        if links.count > others.count { links = links.filter { others.contains($0.key) } }
+        if let reportedAt, now - reportedAt < timeout / 2 { return nil }
+        reportedAt = now
+        (cluster.own.sync, cluster.own.lateness) = (syncs.median, lateness.median)
+        commits = commits.suffix(2 * Self.lag) + [cluster.reached.values.reduce(commit) { max($0, $1.applied) }]
+        return cluster.own
+    }
+
+    private mutating func judgeLink(to member: MemberID, _ now: Instant) {
+        var link = links[member] ?? Link(heardAt: now)
+        defer { links[member] = link }
+        if now - link.heardAt >= timeout * Self.silence {
+            link.vitals = nil
+            cluster.own.unheard.insert(member)
+        }
+        if cluster.own.unheard.contains(member) || link.vitals?.unheard.contains(id) == true {
+            cluster.lost.insert(member)
+        } else {
+            cluster.reached[member] = link.vitals
+        }
+        // A member that has ended must be steady for nobody by the time that its leader has lost it.
+        let isSteady = cluster.reached[member] != nil && now - link.heardAt < timeout
+        link.steadySince = isSteady ? link.steadySince ?? now : nil
+        if let since = link.steadySince, now - since >= timeout * Self.settling { cluster.own.steady.insert(member) }
+    }
+
+    /// Whether this member or one that it reaches has vitals of the member.
+    func isKnownToRun(_ member: MemberID) -> Bool {
+        links[member]?.vitals != nil || cluster.reached.values.contains { $0.steady.contains(member) }
+    }
+
+    /// Nil unless the member lags.
+    func entriesBehind(applied: LogIndex) -> UInt64? {
+        guard commits.count > 2 * Self.lag, applied < commits[0] else { return nil }
+        return commits.max().map { $0 - applied }
+    }
+}
