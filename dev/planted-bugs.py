@@ -297,7 +297,7 @@ BUGS = [
     Bug(
         name="expireDuringStall",
         description="Leases expire while the disks of a majority hang.",
-        file="Member/Member+BackgroundTasks.swift",
+        file="Sickness/Member+Stalls.swift",
         text="if state.stallError == nil {",
         replacement="if state.stallError == nil || PLANTED {",
         checker="scenario",

@@ -197,7 +197,7 @@ def test_a_failing_disk_or_command_stops_no_request(tmp_path):
     extra = ["--backup-to", str(backup), "--backup-command", command, "--enable-status-page"]
     with harness.Member(tmp_path / "data", extra=extra) as member:
         wait_for(lambda: "the backup failed and will be tried again" in member.log())
-        assert "The backup of default fails" in member.get("/status")[1]["text"]
+        assert "Cause: the backup fails (" in member.get("/status")[1]["text"]
         member.put("a", "1")
         assert metric(member, 'etcd_backup_failures_total{type="log"}') >= 1
         backup.unlink()

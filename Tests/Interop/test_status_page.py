@@ -141,7 +141,7 @@ def test_every_member_knows_the_state_of_the_others(tmp_path):
 
         def is_missed():
             text = page(leader)[2]
-            return (f"{lost.name} does not respond" in text and f"etcdctl member replace {lost.name} --peer-urls=URL" in text
+            return (f"member-silent: {lost.name}" in text and f"etcdctl member replace {lost.name} --peer-urls=URL" in text
                     and rows(text)[lost.name]["Connection"] == "not connected")
 
         harness.wait_for(is_missed, 60)

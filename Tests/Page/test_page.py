@@ -111,7 +111,7 @@ def test_the_page_says_when_the_member_no_longer_responds_and_what_to_do(cluster
     assert all("ERR_CONNECTION" in problem for problem in show.problems)
     show.problems.clear()
     try:
-        expect(other.get_by_role("heading", level=1)).to_have_text("Needs attention", timeout=30_000)
+        expect(other.get_by_role("heading", level=1)).to_have_text("Impaired", timeout=30_000)
         expect(other.get_by_text(f"etcdctl member replace {lost.name} --peer-urls=URL")).to_be_visible()
         save(other, "lost-member-phone")
         save(show(second, scheme="dark"), "lost-member-wide-dark")

@@ -4,6 +4,11 @@ package enum BackupAge {
     /// A file for `--backup-command` is finished each minute, which leaves four for a slow copy. The alert has the same limit.
     private static let secondsMax: Double = 300
 
+    package static func problem(isFailing: Bool, hasFullSnapshot: Bool, seconds: Double?) -> String? {
+        if isFailing { return "the backup fails" }
+        return hasFullSnapshot ? seconds.flatMap(problem) : "the backup has no full snapshot"
+    }
+
     /// What is wrong with a backup of this age; nil if it is new enough.
     /// - Parameter seconds: infinite if no state can be restored.
     package static func problem(seconds: Double) -> String? {

@@ -69,7 +69,7 @@ package struct Circumstances: Sendable, Equatable {
     /// Whether the member's own repair runs, or can still be expected.
     package var repairsItself: Bool = false
     package var process: Process = .running
-    /// Whether the member is known not to answer at `peerURLs`.
+    /// Whether the member is known not to answer at the URLs that the finding is about.
     package var isUnreachable: Bool = false
     /// Whether the other learners leave a place for the member's successor, which begins as one.
     package var hasLearnerPlace: Bool = true
@@ -86,6 +86,12 @@ package struct Circumstances: Sendable, Equatable {
         self.id = id
         self.peerURLs = peerURLs
         self.others = others
+    }
+
+    /// For findings about the whole store.
+    package init(revision: Int64?) {
+        self.init(name: "", others: .unknown)
+        self.revision = revision
     }
 
     /// A learner that has not started may belong to another replacement, which has to end first.

@@ -46,29 +46,41 @@ package struct Finding: Sendable, Equatable {
         case cannotRepair = "cannot-repair"
         case repairOff = "repair-off"
         case dataUnconfirmed = "data-unconfirmed"
-
-        /// Those that a member with a client port reports about itself.
-        package static let ofRunningMember: [Code] = [
-            .cannotHeal, .cannotRepair, .certificateExpired, .certificateExpires, .dataDiffer, .dataDisputed, .dataUnconfirmed,
-            .dataUndecided, .databaseDamaged, .databaseUnusable, .historyContinued, .leasesDiffer, .membersDiffer, .passwordsDiffer,
-            .peerURLDiffers, .repairOff, .settingMisread, .settingsDiffer, .twoClusters,
-        ]
+        case diskStalled = "disk-stalled"
+        case diskSlow = "disk-slow"
+        case processStarved = "process-starved"
+        /// Two members run, but do not reach each other.
+        case linkDown = "link-down"
+        case memberLags = "member-lags"
+        /// There is a leader, but nothing is committed.
+        case writesStalled = "writes-stalled"
+        case callsFail = "calls-fail"
+        case logBlocked = "log-blocked"
+        case storeFull = "store-full"
+        case storeFilling = "store-filling"
+        /// A certificate, its key, the authorities or the list of revocations would not load.
+        case certificateUnusable = "certificate-unusable"
+        case certificateRefused = "certificate-refused"
+        case memberRemoved = "member-removed"
 
         /// Whether clients may get errors or wrong answers now. Other findings are warnings.
         package var isCritical: Bool {
             switch self {
             case .databaseDamaged, .databaseUnusable, .logDamaged, .logInDoubt, .dataDiffer, .dataDisputed, .dataUndecided, .corruptAlarm,
                 .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired, .twoClusters,
-                .historyContinued, .restoreBlocked:
+                .historyContinued, .restoreBlocked, .writesStalled, .callsFail, .storeFull, .certificateUnusable, .memberRemoved:
                 true
             case .membersDiffer, .passwordsDiffer, .leasesDiffer, .backupFailing, .certificateExpires, .settingsDiffer, .cannotHeal,
-                .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers, .settingMisread:
+                .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers, .settingMisread, .diskStalled, .diskSlow, .processStarved,
+                .linkDown, .memberLags, .logBlocked, .storeFilling, .certificateRefused:
                 false
             }
         }
 
         /// The field of a `Status` response that has a member's code. Its number is far from etcd's.
         package static let statusField: Int = 1003
+        /// The field of HTTP responses with the code of a member that serves no clients.
+        package static let header: String = "X-Etcd-Finding"
     }
 
     /// The place in the manual that explains each code.
@@ -76,11 +88,18 @@ package struct Finding: Sendable, Equatable {
 
     package let code: Code
     package let cause: String
+    /// Figures and errors. They may change while the finding stays the same one.
+    package let detail: String?
     package let remedy: Remedy
 
-    package init(_ code: Code, cause: String, _ circumstances: Circumstances = Circumstances(name: "", others: .unknown)) {
+    package var fullCause: String { cause + (detail.map { " (\($0))" } ?? "") }
+
+    package init(
+        _ code: Code, cause: String, detail: String? = nil, _ circumstances: Circumstances = Circumstances(name: "", others: .unknown)
+    ) {
         self.code = code
         self.cause = cause
+        self.detail = detail
         remedy = Remedy(code, circumstances)
     }
 

@@ -19,8 +19,16 @@ package struct FindingReport: Sendable, Equatable {
     package var loss: String?
 
     package init(_ finding: Finding) {
-        (code, isCritical, cause) = (finding.code.rawValue, finding.code.isCritical, finding.cause)
+        (code, isCritical, cause) = (finding.code.rawValue, finding.code.isCritical, finding.fullCause)
         (remedy, commands, loss) = (finding.remedy.text, finding.remedy.commands, finding.remedy.loss)
+    }
+
+    /// For a finding that a member has named without its remedy, which depends on what only that member knows.
+    package init(code: String, cause: String) {
+        let known: Finding.Code? = Finding.Code(rawValue: code)
+        let isGeneral: Bool = known == .twoClusters || known?.isCritical == false && known != .peerURLDiffers
+        self.init(Finding(isGeneral ? known ?? .memberWaiting : .memberWaiting, cause: cause))
+        self.code = code
     }
 
     package var severity: String { isCritical ? "critical" : "warning" }

@@ -27,6 +27,11 @@ package struct Remedy: Sendable, Equatable {
         /// Only the member itself knows more.
         case readLog
         case logIn
+        /// No member is ever removed for these: it has all its data, and catches up when the cause is gone.
+        case mendDisk, giveProcessor, mendLink, mendClientPort, awaitCatchingUp
+        case unblockLog
+        case mendBackup
+        case mendCertificate
         case renewCertificate
         case alignSettings
         case correctSetting
@@ -64,9 +69,17 @@ package struct Remedy: Sendable, Equatable {
                 case (.membersDiffer, _): .compareMembers
                 case (.passwordsDiffer, _): .setPasswords
                 case (.leasesDiffer, _): .compareLeases
-                case (.noSpaceAlarm, _): .freeSpace
+                case (.noSpaceAlarm, _), (.storeFull, _), (.storeFilling, _): .freeSpace
+                case (.diskStalled, _), (.diskSlow, _), (.writesStalled, _): .mendDisk
+                case (.processStarved, _): .giveProcessor
+                case (.linkDown, _): .mendLink
+                case (.memberLags, _), (.callsFail, _): .awaitCatchingUp
+                case (.logBlocked, _): .unblockLog
+                case (.backupFailing, _): .mendBackup
+                case (.certificateUnusable, _), (.certificateRefused, _): .mendCertificate
+                case (.statusRefused, _) where circumstances.isUnreachable: .mendClientPort
                 case (.noLeader, _): .startMembers
-                case (.memberWaiting, _), (.backupFailing, _): .readLog
+                case (.memberWaiting, _), (.memberRemoved, _): .readLog
                 case (.statusRefused, _): .logIn
                 case (.certificateExpires, _), (.certificateExpired, _): .renewCertificate
                 case (.settingsDiffer, _): .alignSettings
@@ -190,6 +203,15 @@ extension Remedy.Action {
             "Give all members the same --election-timeout, which sets the shortest lease. The difference ends with the leases that differ"
         case .freeSpace: "Raise --quota-backend-bytes, which loses nothing. Or delete the keys that you no longer need, and free the space"
         case .readLog: "Follow what this member's log says, and delete no data before that. Then check again"
+        case .mendDisk: "Look for errors of the disk, and for other programs that use it. Remove no member: it goes on when its disk does"
+        case .giveProcessor: "Raise or remove this member's CPU limit, or move other programs and heavy clients away from it"
+        case .mendLink: "Check firewalls, routes and peer certificates between the two, in both directions. Both run, so remove neither"
+        case .mendClientPort:
+            "Check the member's client URLs, the way there, and the certificates of both sides. It runs, so do not replace it"
+        case .awaitCatchingUp: "Follow the other findings, and check this member's disk and network. It catches up by itself"
+        case .unblockLog: "Restart the program that reads this output, or mend its disk. The member serves on, but drops lines"
+        case .mendBackup: "Remove the cause, and the member tries again by itself. Without an error, the bucket or --backup-command is slow"
+        case .mendCertificate: "Put files in place that belong together, which needs no restart. Until then, restart no member"
         case .logIn:
             "Give etcdctl a valid --user or certificate. A login also needs a quorum, so start the members that are down. Then check again"
         case .renewCertificate:
@@ -229,7 +251,9 @@ extension Remedy.Action {
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
             .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
             .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime, .correctSetting,
-            .chooseHistory, .inspectBackup:
+            .chooseHistory, .inspectBackup, .mendDisk, .giveProcessor, .mendLink, .mendClientPort, .awaitCatchingUp, .unblockLog,
+            .mendBackup,
+            .mendCertificate:
             nil
         }
     }
@@ -263,12 +287,16 @@ extension Circumstances {
             flag("data-dir", paths.data.trimmingFinalSlashes + ".restored") + clusterOfOne + " --initial-cluster-token=restored-$(date +%s)"
         return switch action {
         case .wait, .startVoters: []
+        // The cure lies outside of etcd.
+        case .mendDisk, .giveProcessor, .mendLink, .mendClientPort, .awaitCatchingUp, .unblockLog, .mendBackup, .mendCertificate: []
         case .startMembers: ["etcdctl endpoint health --cluster"]
         case .repairOthers: ["etcdctl endpoint status --cluster -w table"]
         case .compare, .judgeAlarm: ["etcdctl endpoint hashkv --cluster -w table"]
         case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .correctSetting:
             ["etcdctl check cluster"]
-        case .freeSpace: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
+        case .freeSpace:
+            ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
+                + (code == .noSpaceAlarm ? ["etcdctl alarm disarm"] : [])
         case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
         case .chooseHistory, .inspectBackup: ["etcdutl backup list" + argument(backupPath, backupAccess)]
         case .updateMember: ["etcdctl member update \(id == 0 ? "ID" : hexadecimal(id))" + peers]

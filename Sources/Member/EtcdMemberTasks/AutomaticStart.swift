@@ -264,7 +264,7 @@ package final class AutomaticStart {
                 "this member was removed according to \($0.witnessLabels.joined(separator: " and ")), and stays out while that is so; "
                     + "move \(settings.directory.member) away to let it join as a new member"
             } ?? "this member was removed, and stays out as long as it has its data; delete \(settings.directory.member) to let it join"
-        answers.explain(reason)
+        answers.explain(reason, .memberRemoved)
         if repeats.admits(reason, now: host.now) { host.report(.staysOut(reason: reason)) }
         phase = .stayingOut(claim, assuredBy: nil)
         return .pause(Self.pauses.later)
@@ -408,7 +408,9 @@ package final class AutomaticStart {
         let fresh: UInt64 = randomNumber(host)
         answers.withSearch { $0?.answered(answer, freshNumber: fresh) }
         switch answer {
-        case .refused(let text): return wait("\(voter.label) \(text)", begun, host)
+        case .refused(let text, let isRemoved):
+            defer { if isRemoved { answers.explain(answers.reason, .memberRemoved) } }
+            return wait("\(voter.label) \(text)", begun, host)
         case .removed: return wait("\(voter.label) has removed this member's place; asking again", begun, host)
         case nil: return wait("waiting for an answer from \(voter.label)", begun, host)
         case .granted(let members, let removed):

@@ -50,7 +50,7 @@ package final class JoinService {
         requests += 1
         check(request, host) { [self] answer in
             requests -= 1
-            if case .refused(let reason) = answer, let host = self.host, repeats.admits(request.asker.label + reason, now: host.now) {
+            if case .refused(let reason, _) = answer, let host = self.host, repeats.admits(request.asker.label + reason, now: host.now) {
                 host.report(.refused(asker: request.asker, reason: reason))
             }
             reply(answer)

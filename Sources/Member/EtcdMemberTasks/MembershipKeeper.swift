@@ -272,7 +272,7 @@ package final class MembershipKeeper {
             switch answer {
             case .granted: if wish != .assurance { report(.promoted, once: "promoted") }
             case .removed: if progress.isJoining { host.localMemberWasRemoved() }
-            case .refused(let reason): waitForPromotion("\(voter.label) \(reason)")
+            case .refused(let reason, _): waitForPromotion("\(voter.label) \(reason)")
             case nil: waitForPromotion("waiting for an answer from \(voter.label)")
             }
         }

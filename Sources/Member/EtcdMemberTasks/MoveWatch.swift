@@ -74,7 +74,7 @@ final class MoveWatch {
             guard let host = self.host, !host.isStopping else { return }
             switch answer {
             case .granted: return finish(host, done)
-            case .refused(let reason): wait("\(voter.label) \(reason)", host)
+            case .refused(let reason, _): wait("\(voter.label) \(reason)", host)
             case .removed: break
             case nil: wait("waiting for an answer from \(voter.label), which may run an earlier release", host)
             }

@@ -177,6 +177,8 @@ package final class PeerTransport {
         (peers[id]?.status.activeSince).map { Instant(nanoseconds: $0.uptimeNanoseconds) }
     }
 
+    package func dialError(_ id: MemberID) -> String? { peers[id]?.dialError }
+
     package var activePeers: Int { peers.values.count { $0.status.isActive } }
     package var peerIDs: [MemberID] { peers.keys.sorted() }
     /// The peers that supported checkpoints of leases when this member last connected to them.

@@ -100,7 +100,7 @@ struct BackupCommandRunner {
         let waiting = queue.names.count
         meter.record { measurements in
             measurements.waitingFiles = waiting
-            if waiting == 0 { measurements.failing.remove(.command) }
+            if waiting == 0 { measurements.failing[.command] = nil }
         }
     }
 
@@ -128,7 +128,7 @@ struct BackupCommandRunner {
         let errors = takeErrors()
         if !errors.isEmpty { logger.info("the backup command has copied a file", [.string("file", name)] + errors) }
         queue.succeeded(name)
-        meter.record { $0.failing.remove(.command) }
+        meter.record { $0.failing[.command] = nil }
         do throws(FileError) {
             if let name = BackupFileName(name) { try record.add(name) }
         } catch {
@@ -139,7 +139,7 @@ struct BackupCommandRunner {
     private mutating func failed(_ name: String, _ reason: String, _ now: Instant) {
         meter.record { measurements in
             measurements.failures[.command, default: 0] += 1
-            measurements.failing.insert(.command)
+            measurements.failing[.command] = "--backup-command: \(reason)"
         }
         let pause = queue.failed(now: now)
         let errors = takeErrors()

@@ -20,10 +20,11 @@ package final class BackupMeter: Sendable {
         var failures: [Work: UInt64] = [:]
         /// Finished files for which the command has not succeeded yet.
         var waitingFiles = 0
-        /// The kinds of work that failed and have not succeeded since.
-        var failing: Set<Work> = []
+        /// The kinds of work that failed and have not succeeded since, with their last errors.
+        var failing: [Work: String] = [:]
 
         package var isFailing: Bool { !failing.isEmpty }
+        package var error: String? { Work.allCases.compactMap { failing[$0] }.first }
         package var isRestorable: Bool { restorableAt != nil }
         package var hasFullSnapshot: Bool { snapshotAt > 0 }
 

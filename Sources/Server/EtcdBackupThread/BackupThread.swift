@@ -110,8 +110,8 @@ private final class BackupWork {
     private let logger: ServerLogger
     private let meter: BackupMeter
     /// The kinds of work that failed and have not succeeded since. Only the first failure is logged.
-    private var failing: Set<BackupMeter.Work> = [] {
-        didSet { meter.record { $0.failing = $0.failing.intersection([.command, .upload]).union(failing) } }
+    private var failing: [BackupMeter.Work: String] = [:] {
+        didSet { meter.record { ($0.failing[.log], $0.failing[.snapshot]) = (failing[.log], failing[.snapshot]) } }
     }
     /// When the newest full snapshot was taken, in nanoseconds since 1970; 0 if there is none. A bucket may not have it yet.
     private var snapshotTime: Int64 = 0
@@ -181,7 +181,7 @@ private final class BackupWork {
             let time = try writer.copyLog()
             if let time, bucket == nil { meter.record { $0.completeAt = Double(time) / 1e9 } }
             planner.logCopied(now: HostClock.now(), isComplete: time != nil)
-            if failing.remove(.log) != nil { logger.info("backups continue", [destination]) }
+            if failing.removeValue(forKey: .log) != nil { logger.info("backups continue", [destination]) }
             if planner.isCheckDue(now: begun) { try checkFiles() }
         case .beginSnapshot:
             if bucket?.hasSnapshot == true { return planner.snapshotPostponed(now: begun) }
@@ -193,7 +193,7 @@ private final class BackupWork {
                 return planner.snapshotPartCopied(begun: begun, now: HostClock.now())
             }
             planner.snapshotFinished(now: HostClock.now())
-            failing.remove(.snapshot)
+            failing[.snapshot] = nil
             snapshotTime = mark.time
             logger.info(
                 "saved full backup",
@@ -243,7 +243,7 @@ private final class BackupWork {
         }
         let work: BackupMeter.Work = step == .open || step == .copyLog ? .log : .snapshot
         meter.record { $0.failures[isOfBucket ? .upload : work, default: 0] += 1 }
-        guard failing.insert(work).inserted else { return }
+        guard failing.updateValue("\(error)", forKey: work) == nil else { return }
         logger.warn("the backup failed and will be tried again", [destination, .error(error)])
     }
 

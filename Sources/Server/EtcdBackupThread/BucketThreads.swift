@@ -128,8 +128,8 @@ final class BucketThreads: Sendable {
                 logger.info("backups continue", [.string("backup-dir", store.url)])
             }
             // Without pruning and indexes, all can be restored.
-            let isFailing: Bool = failing.keys.contains { $0 != .pruning && $0 != .index }
-            meter.record { $0.failing = isFailing ? $0.failing.union([.upload]) : $0.failing.subtracting([.upload]) }
+            let error: String? = failing[.log] ?? failing[.snapshot] ?? failing[.check]
+            meter.record { $0.failing[.upload] = error }
         }
     }
 

@@ -56,16 +56,24 @@ extension EtcdServer {
             return nil
         }
         if !areSelfMade { warnAboutCertificates(tls, isPeer: port == "peer") }
-        let prefix = port == "peer" ? "peer-" : ""
-        for (flag, path, trusted) in [("cert-file", tls.certFile, tls.trustedCAFile), ("client-cert-file", tls.clientCertFile, "")]
-        where !path.isEmpty && (port == "peer" || flag == "cert-file") {
-            let ends = CertificateEnds(path: path, trustedPath: trusted)
-            watchedCertificates.append(
-                WatchedCertificate(
-                    flag: prefix + (areSelfMade && path == tls.certFile ? "auto-tls" : flag), trustedFlag: prefix + "trusted-ca-file",
-                    ends: ends))
-        }
+        watch(tls, isPeer: port == "peer", isSelfMade: areSelfMade)
         return (tls, areSelfMade)
+    }
+
+    private func watch(_ tls: TLSConfiguration, isPeer: Bool, isSelfMade: Bool) {
+        let prefix = isPeer ? "peer-" : ""
+        let peerURLs = configuration.listen.advertisePeerURLs.filter(\.isTLS)
+        var settings = listening(tls)
+        let files = CertificateWatch(
+            accepting: settings, isVerified: !isSelfMade && !(isPeer && peerURLs.isEmpty),
+            peerHosts: isPeer ? peerURLs.filter { !$0.isSocket }.map(\.hostname) : nil, alsoDials: isPeer && tls.clientCertFile.isEmpty)
+        watchedCertificates.append(
+            WatchedCertificate(
+                flag: prefix + (isSelfMade ? "auto-tls" : "cert-file"), trustedFlag: prefix + "trusted-ca-file", files: files))
+        guard isPeer, !tls.clientCertFile.isEmpty else { return }
+        (settings.certificateFile, settings.keyFile) = (tls.clientCertFile, tls.clientKeyFile.isEmpty ? tls.keyFile : tls.clientKeyFile)
+        watchedCertificates.append(
+            WatchedCertificate(flag: "peer-client-cert-file", trustedFlag: nil, files: CertificateWatch(dialing: settings)))
     }
 
     /// Says why clients or other members will refuse this member's certificates. The member starts all the same, because they may

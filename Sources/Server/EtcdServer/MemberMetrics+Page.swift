@@ -63,7 +63,9 @@ extension MemberMetrics {
         page.gauge("etcd_server_is_corrupt", member.isCorrupt ? 1 : 0)
         page.family(
             "etcd_server_finding", "gauge",
-            Finding.Code.ofRunningMember.map { (MetricPage.label("code", $0.rawValue), member.findings.contains($0) ? 1 : 0) })
+            Finding.Code.allCases.sorted { $0.rawValue < $1.rawValue }.map {
+                (MetricPage.label("code", $0.rawValue), member.findings.contains($0) ? 1 : 0)
+            })
         page.family(
             "etcd_server_certificate_expiry_timestamp_seconds", "gauge",
             member.certificates.map { (MetricPage.label("flag", $0.flag), Double($0.end)) })

@@ -70,7 +70,7 @@ struct MetricsPageData: Sendable {
         membership = member.membership
         alarms = member.alarms
         isCorrupt = !member.condition.allows(.vouch)
-        findings = member.state.findings.map(\.code)
+        findings = ClusterDiagnosis(member.state.observedCluster).entries.compactMap(\.code)
         certificates = member.findingMonitor?.expiries ?? []
         unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount
         repair = member.services.repairStatus

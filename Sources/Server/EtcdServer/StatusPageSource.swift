@@ -78,10 +78,7 @@ final class StatusPageSource {
         data.clusterVersion = host.membership.clusterVersion?.minorDescription
         (data.leader, data.term) = (raft.basic.lead, raft.basic.term)
         data.members = host.membership.members.map { member($0, raft) }
-        data.alarms = host.alarms.members
-        data.learnersMax = host.state.learnersMax
-        data.revision = host.view.latestRevision
-        data.stalledFor = host.stalledFor
+        data.observed = host.state.observedCluster
         data.queues = queues
         data.samples = history.samples
         return data
@@ -117,7 +114,7 @@ extension MemberHost {
         let measured = backup?.meter.all
         return StatusReport.encoded(
             services.statusResponse, isBackupFailing: measured?.isFailing == true, lacksFullBackup: measured?.hasFullSnapshot == false,
-            backupAge: measured?.age(now: Date().timeIntervalSince1970), remedy: state.finding?.remedy, warnings: state.otherFindings)
+            backupAge: measured?.age(now: Date().timeIntervalSince1970))
     }
 }
 

@@ -125,10 +125,11 @@ struct StatusPage {
                 case .notice: ("notice", "Note")
                 }
             let commands = finding.commands.map { command -> HTML in "<code>\(command)</code>\n" }
+            let script: HTML = commands.isEmpty ? "" : "<pre>\(commands)</pre>"
             return """
                 <li class="\(style)"><h3><span class="label">\(label)</span> \(finding.title)</h3>
                 <p>\(finding.text)</p>
-                <pre>\(commands)</pre></li>
+                \(script)</li>
 
                 """
         }

@@ -3,8 +3,8 @@
 
 package import EtcdBase
 package import EtcdClientListener
+package import EtcdCondition
 package import EtcdMembership
-package import EtcdMessages
 
 package struct StatusPageData: Sendable {
     /// A member of the cluster, as the member that serves the page sees it.
@@ -44,12 +44,8 @@ package struct StatusPageData: Sendable {
     package var leader: MemberID = 0
     package var term: Term = 0
     package var members: [Member] = []
-    package var alarms: [AlarmMember] = []
-    package var learnersMax: Int?
-    /// The store's latest revision.
-    package var revision: Int64 = 0
-    /// How long the disk of the log has not responded; zero if it works.
-    package var stalledFor = Duration.zero
+    /// What the member knows without the others' reports.
+    package var observed: ObservedCluster = ObservedCluster([])
     /// The last hour, the newest point last.
     package var samples: [StatusSample] = []
     package var queues = RecentQueues()

@@ -1,7 +1,7 @@
 // The status of one member.
 
 package import EtcdBase
-package import EtcdCondition
+import EtcdCondition
 package import EtcdWireFormat
 
 /// What a member says about itself: the fields of a `Status` response that the page shows.
@@ -22,32 +22,27 @@ package struct StatusReport: Sendable, Equatable {
     var backupAge: Double?
     /// The member's own verdict on its data. An earlier release sends none.
     var code: Finding.Code?
-    var commands: [String] = []
-    var loss: String?
-    /// The findings that do not count as damage.
-    var warnings: [FindingReport] = []
+    var findings: [FindingReport] = []
+    var links: MemberLinks?
+    var hasLeader: Bool = false
 }
 
 extension StatusReport {
     /// Fields that only members send each other, with numbers far from etcd's. These problems are not among the errors, because
     /// clients would then take the member for unhealthy.
-    private static let lastRepairField = 1000, backupFailingField = 1001, lacksFullBackupField = 1002, commandField = 1004, lossField = 1005
+    private static let lastRepairField = 1000, backupFailingField = 1001, lacksFullBackupField = 1002
     /// Has the bits of a floating-point number, plus one, because a zero is not sent.
     private static let backupAgeField: Int = 1007
 
-    /// Adds the state of the member's backup, its remedy and its warnings to an encoded `Status` response.
+    /// Adds the state of the member's backup to an encoded `Status` response.
     package static func encoded(
-        _ response: Bytes, isBackupFailing: Bool, lacksFullBackup: Bool, backupAge: Double? = nil, remedy: Remedy? = nil,
-        warnings: [Finding] = []
+        _ response: Bytes, isBackupFailing: Bool, lacksFullBackup: Bool, backupAge: Double? = nil
     ) -> Bytes {
         var writer = WireWriter()
         writer.append(response)
         writer.field(backupFailingField, isBackupFailing)
         writer.field(lacksFullBackupField, lacksFullBackup)
         if let backupAge { writer.field(backupAgeField, backupAge.bitPattern &+ 1) }
-        for command in remedy?.commands ?? [] { writer.explicit(commandField, command) }
-        if let loss = remedy?.loss { writer.explicit(lossField, loss) }
-        for finding in warnings { writer.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
         return writer.bytes
     }
 }
@@ -61,6 +56,7 @@ extension StatusReport {
             switch field.number {
             case 2: version = try reader.string(field)
             case 3: sizeBytes = UInt64(clamping: try reader.int64(field))
+            case 4: hasLeader = try reader.uint64(field) != 0
             case 7: appliedIndex = try reader.uint64(field)
             case 8: errors.append(try reader.string(field))
             case 9: sizeInUseBytes = UInt64(clamping: try reader.int64(field))
@@ -70,9 +66,8 @@ extension StatusReport {
             case Self.backupAgeField: backupAge = Double(bitPattern: try reader.uint64(field) &- 1)
             case Self.lastRepairField: lastRepair = try reader.string(field)
             case Finding.Code.statusField: code = Finding.Code(rawValue: try reader.string(field))
-            case Self.commandField: commands.append(try reader.string(field))
-            case FindingReport.statusField: warnings += [FindingReport(decoding: try reader.bytes(field))].compactMap(\.self)
-            case Self.lossField: loss = try reader.string(field)
+            case FindingReport.statusField: findings += [FindingReport(decoding: try reader.bytes(field))].compactMap(\.self)
+            case MemberLinks.statusField: links = MemberLinks(decoding: try reader.bytes(field))
             default: try reader.skip(field)
             }
         }

@@ -19,6 +19,11 @@ extension Series {
                     for seed in UInt64(1)...10 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
                 }
             },
+            Series("one sick member or link fails no call for long, and the diagnosis names it") { findings in
+                for scenario: Scenario in [.stalledLog, .steppingAside, .cutLink, .starvedLeader, .slowCluster, .partialFailures] {
+                    for seed in UInt64(1)...8 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
+                }
+            },
             Series("clusters keep every promise while disks hang among the other faults") { findings in
                 for seed in UInt64(500)..<520 {
                     var settings = SimulationSettings.short(seed: seed, seconds: 10)

@@ -41,6 +41,10 @@ extension Series {
         (.forwardBoundProposals, "no write applied twice", .frozenLeader),
         (.forgetLeaseExtension, "lease time", .rejectedMajority),
         (.grantPreVotesBesideLeader, "stable leadership", .rejectedMinority),
+        (.commitBeforeSync, "stored state", .stalledLog),
+        (.acknowledgeWithReceipts, "durability", .stalledLog),
+        (.timeOnlyLeaderSyncs, "stable leadership", .slowCluster),
+        (.hideFindings, "diagnosis", .partialFailures),
     ]
 
     static var plantedBugs: [Series] { randomSearches + scriptedSearches }

@@ -175,7 +175,7 @@ extension Simulation {
                 try received(Bytes(first.array + second.array + third.array), number, from: member)
             case .end(let number, let error): try ended(number, error, by: member)
             case .refused(let number, _): try ended(number, .limitExceeded, by: member)
-            case .probed(let number, let error): member.sickDisk.passedProbes[number] = error == nil
+            case .probed(let number, let error): member.sickness.passedProbes[number] = error == nil
             case .handled, .status, .user, .pause, .resume: break
             }
         }
@@ -202,7 +202,7 @@ extension Simulation {
             throw Violation(checker: "lease time", text: "an answer to a keepalive that cannot be read")
         }
         counts.keepAlives += 1
-        member.sickDisk.renewals[number] = seconds
+        member.sickness.renewals[number] = seconds
         if isHangOld { counts.keepAlivesDuringHang += 1 }
         if !member.isLeader { counts.followerKeepAlives += 1 }
         record("lease \(lease) lives for \(seconds) s")
@@ -272,6 +272,7 @@ extension Simulation {
         switch operation.kind {
         case .put:
             let revision = try PutResponse(decoding: message).header?.revision
+            member.sickness.lastWrite = now
             try checkers.shares.succeeded(number, revision: revision, now: now)
             return write(revision)
         case .delete: return write(try DeleteRangeResponse(decoding: message).header?.revision)

@@ -53,7 +53,10 @@ extension Simulation {
                 member.log?.prepareNextSegment()
             }
             let syncTime: VirtualTime? = batch.contains(where: \.isUrgent) ? member.syncTime : nil
-            scheduler.schedule(.logWritten(slot: member.slot, incarnation: member.incarnation), after: syncTime ?? diskDelay(member))
+            let delay: VirtualTime = syncTime ?? diskDelay(member)
+            let measured: VirtualTime = settings.bug == .timeOnlyLeaderSyncs && !member.isLeader ? 0 : delay
+            if batch.contains(where: \.hasEntries) { member.sickness.times.sync = .nanoseconds(measured) }
+            scheduler.schedule(.logWritten(slot: member.slot, incarnation: member.incarnation), after: delay)
         } catch {
             diskFailed(member, "\(error)")
         }
@@ -105,7 +108,7 @@ extension Simulation {
     }
 
     func writeFile(_ member: SimulatedMember) {
-        if isHanging(member, .writeFile(slot: member.slot, incarnation: member.incarnation)) { return }
+        if !member.sickness.hangsOnlyLog, isHanging(member, .writeFile(slot: member.slot, incarnation: member.incarnation)) { return }
         let batch = member.commitQueue
         member.commitQueue = []
         do throws(BBoltError) {

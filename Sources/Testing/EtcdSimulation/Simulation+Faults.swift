@@ -21,8 +21,10 @@ extension Simulation {
         let running = members.filter { $0.isRunning && !$0.isRemoved }
         guard let member = running.randomElement(using: &rng) else { return }
         if isTransferDue { transferLeadership(running) }
+        if settings.scenario == .partialFailures, Bool.random(using: &rng) { return sicken(member, among: running) }
         if settings.hangsDisks, Int.random(in: 0..<3, using: &rng) == 0 {
             member.diskHangsUntil = min(now + .milliseconds(.random(in: 300...5000, using: &rng)), faultsEnd)
+            member.sickness.hangsOnlyLog = Bool.random(using: &rng)
             return record("\(member.name) disk hangs until \(member.diskHangsUntil / 1000)")
         }
         if Int.random(in: 0..<100, using: &rng) < settings.membershipShare { return try changeMembers(running) }
@@ -231,7 +233,7 @@ extension Simulation {
         network.resetChance = 0
         network.duplicateChance = 0
         for member in members where !member.isRemoved {
-            member.isDiskSlow = false
+            (member.isDiskSlow, member.syncTime, member.sickness.isStarved) = (false, nil, false)
             member.pausedUntil = 0
             // A member may still run although its disk has lost power, if it ignored the error of the operation in which the power
             // failed.

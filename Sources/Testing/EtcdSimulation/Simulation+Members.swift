@@ -162,6 +162,9 @@ extension Simulation {
                 if member.marks.hasLostRecords { member.harm.hasDamage = true }
             }
         }.run()
+        if isAhead, !member.hasDamage, !member.marks.hasLostRecords {
+            throw Violation(checker: "stored state", text: "the database of \(member.name) is ahead of its log")
+        }
         if isAhead, member.hasDamage, !hasSoundMajority(answering: chosen?.doubtPolicy) {
             record("\(member.name) believes a harmed database that is ahead of its log")
             throw Violation.endOfPromise
@@ -345,7 +348,9 @@ extension Simulation {
     func tick(_ member: SimulatedMember) throws(Violation) {
         scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
         recordConnections(of: member)
-        member.post(.tick(connections: member.connections, roles: roles(knownTo: member)))
+        var times: HostTimes = exchange(&member.sickness.times, with: HostTimes())
+        times.lateness = .milliseconds(member.sickness.isStarved ? Int.random(in: 0...95, using: &rng) : 0)
+        member.post(.tick(connections: member.connections, roles: roles(knownTo: member), times: times))
         // This stands for the daily check, which finds the damage that no client reads.
         if member.hasDamage, now >= member.nextDatabaseCheck { checkDatabase(member) }
         scheduleIteration(member)
@@ -412,7 +417,9 @@ extension Simulation {
     func scheduleIteration(_ member: SimulatedMember) {
         guard !member.isIterationScheduled else { return }
         member.isIterationScheduled = true
-        let delay = UInt64.random(in: 1_000...200_000, using: &rng)
+        let phase: VirtualTime = now % .milliseconds(100)
+        let wait: VirtualTime = member.sickness.isStarved && phase > .milliseconds(5) ? .milliseconds(100) - phase : 0
+        let delay = wait + UInt64.random(in: 1_000...200_000, using: &rng)
         scheduler.schedule(.iteration(slot: member.slot, incarnation: member.incarnation), after: delay)
     }
 
@@ -463,6 +470,7 @@ extension Simulation {
         guard member.isRunning else { return }
         if !effects.log.isEmpty { write(effects.log, of: member) }
         if !effects.commit.isEmpty { write(effects.commit, of: member) }
+        if settings.bug == .commitBeforeSync { write(member.state?.replica.takeCommits(isLogDurable: true) ?? [], of: member) }
         for message in effects.messages { send(message, from: member) }
         if let delay = effects.wakeAfter {
             // The member's clock may be slow, and the rest of a delay may be too short for it to notice.
@@ -499,6 +507,7 @@ extension Simulation {
         case .transferBegins(let target):
             counts.stallTransfers += 1
             record("\(member.name) transfers to \(hexadecimal(target)) because its disk hangs")
+        case .handsOver(let target, let reason): record("\(member.name) hands over to \(hexadecimal(target)) for \(reason)")
         case .leadershipSettled where settings.hasDamage:
             // After a compaction, members compare their hashes only in a cluster with a version.
             member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))

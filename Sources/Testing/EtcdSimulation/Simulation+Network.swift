@@ -4,6 +4,7 @@ import EtcdBBolt
 import EtcdBase
 import EtcdFileIO
 import EtcdMember
+import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
 import EtcdSimulatedDisk
@@ -16,13 +17,16 @@ extension Simulation {
     private func member(_ id: MemberID) -> SimulatedMember? { members.first { $0.id == id && !$0.isRemoved } }
 
     func send(_ message: Message, from source: SimulatedMember) {
+        var message = message
+        if settings.bug == .acknowledgeWithReceipts, message.isReceipt { message.type = .appendResponse }
+        if message.isVitals, !source.takesBoundProposals { return }
         checkers.durability.sent(message)
         if settings.joining != nil { overhear(message, from: source) }
         guard let target = member(message.to), target.slot != source.slot else { return }
         let isForAppends = message.type == .append
         if isForAppends {
-            target.sickDisk.appends += 1
-            target.sickDisk.entries += message.entries.count
+            target.sickness.appends += 1
+            target.sickness.entries += message.entries.count
         }
         let id = LinkID(source: source.slot, target: target.slot, isForAppends: isForAppends)
         var link = network.links[id] ?? Link(source: source.id, target: target.id)

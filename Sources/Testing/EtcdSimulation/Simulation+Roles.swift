@@ -26,6 +26,7 @@ extension Simulation {
     /// Nil in runs without these flags.
     func role(of member: SimulatedMember) -> MemberRole? {
         if settings.harmsFiles { return MemberRole(isReadReplica: isReplica(member)) }
+        if settings.scenario == .slowLeaderDisk { return MemberRole(leaderPriority: 0) }
         guard settings.hasRoles else { return nil }
         guard member.slot < Self.priorities.count else { return MemberRole(isReadReplica: true) }
         return MemberRole(leaderPriority: Self.priorities[member.slot])
@@ -37,6 +38,7 @@ extension Simulation {
             guard member.connections[other.id] != nil else { return }
             roles[other.id] = role(of: other) ?? MemberRole()
             roles[other.id]?.takesBoundProposals = other.takesBoundProposals
+            roles[other.id]?.knowsPartialFailures = other.takesBoundProposals
         }
     }
 

@@ -47,6 +47,18 @@ package enum Scenario: String, Sendable, CaseIterable {
     case hungMajority
     /// A leader whose disk hangs hands over, and is not flooded by its successor.
     case hungFormerLeader
+    /// The log of a leader or a follower hangs. The member serves on, and then loses power.
+    case stalledLog
+    /// A stalled member reaches its bound, declines calls, and comes back.
+    case steppingAside
+    /// The link between the leader and a follower is cut in one direction or both. A third member takes over, and stays.
+    case cutLink
+    /// The leader runs for 5 ms in 100. Another member takes over, and stays.
+    case starvedLeader
+    /// All disks are equally slow, and leadership stays.
+    case slowCluster
+    /// Long stalls, slowness and cut links among all other faults. The diagnosis explains failing writes, and leadership settles.
+    case partialFailures
 
     package func settings(seed: UInt64) -> SimulationSettings {
         var settings = SimulationSettings(seed: seed)
@@ -58,6 +70,13 @@ package enum Scenario: String, Sendable, CaseIterable {
         if [.slowLeaderDisk, .hungMajority, .hungFormerLeader].contains(self) {
             (settings.seconds, settings.members) = (self == .hungMajority ? 18 : 12, seed % 3 == 2 ? 5 : 3)
         }
+        if [.stalledLog, .steppingAside, .cutLink, .starvedLeader, .slowCluster, .partialFailures].contains(self) {
+            (settings.seconds, settings.members) = (self == .stalledLog ? 20 : 16, seed % 3 == 2 ? 5 : 3)
+        }
+        if self == .partialFailures {
+            (settings.hasFaults, settings.seconds, settings.servingSeconds, settings.clients) = (true, 24, 12, 2)
+            (settings.faultPauseMax, settings.checksReconfiguration) = (seed % 2 == 0 ? 6000 : 1500, false)
+        }
         settings.addRoles(for: self)
         return settings
     }
@@ -65,6 +84,8 @@ package enum Scenario: String, Sendable, CaseIterable {
 
 extension Simulation {
     func play(_ scenario: Scenario) throws(Violation) {
+        // Its faults may begin before the first election has ended.
+        if scenario == .partialFailures { return try outlastPartialFailures() }
         try wait("all members know a leader") { members.allSatisfy { $0.state?.raftStatus.lead != 0 } }
         guard let leader = members.first(where: \.isLeader) else { throw Self.missed("a member leads") }
         switch scenario {
@@ -86,6 +107,12 @@ extension Simulation {
         case .slowLeaderDisk: try slowDownDisk(of: leader)
         case .hungMajority: try hangMajority(beside: leader)
         case .hungFormerLeader: try hangDisk(ofFormer: leader)
+        case .stalledLog: try stallLog(beside: leader)
+        case .steppingAside: try stepAside(beside: leader)
+        case .cutLink: try cutLink(of: leader)
+        case .starvedLeader: try starve(leader)
+        case .slowCluster: try slowDownAll(with: leader)
+        case .partialFailures: break
         }
     }
 

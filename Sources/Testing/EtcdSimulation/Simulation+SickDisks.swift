@@ -4,9 +4,16 @@ import EtcdBase
 import EtcdLease
 import EtcdMember
 import EtcdMessages
+import EtcdReplica
 
-/// What only these scenarios ask about a member.
-struct SickDiskMarks {
+/// The partial failures of a member, and what only their scenarios ask about it.
+struct Sickness {
+    /// Whether the database is on another disk, which works.
+    var hangsOnlyLog: Bool = false
+    /// Whether the member's thread runs for only 5 ms in 100.
+    var isStarved: Bool = false
+    var times: HostTimes = HostTimes()
+    var lastWrite: VirtualTime = 0
     var passedProbes: [CallID: Bool] = [:]
     /// The seconds that each renewal has given.
     var renewals: [CallID: Int64] = [:]
@@ -20,7 +27,8 @@ extension Simulation {
         let follower: SimulatedMember = members[(leader.slot + 1) % members.count]
         let lease: LeaseID = try grantLease(seconds: 2, at: leader)
         leader.syncTime = .milliseconds(850)
-        defer { leader.syncTime = nil }
+        // At the bound, it applies nothing before its sync. With a priority of 0, nobody takes over.
+        leader.state?.replica.unsavedBytesMax = 0
         for turn in 0..<15 {
             try commit(puts: 1, at: follower)
             let begun: VirtualTime = now
@@ -52,34 +60,36 @@ extension Simulation {
     func hangDisk(ofFormer leader: SimulatedMember) throws(Violation) {
         try commit(puts: 1, at: leader)
         leader.diskHangsUntil = now + .milliseconds(7000)
+        // At the bound, it sends no receipts.
+        leader.state?.replica.unsavedBytesMax = 0
         _ = try beginPut(at: leader)
         try wait("another member leads") { members.contains { $0.isLeader && $0 !== leader } && !leader.isLeader }
         let successor: SimulatedMember = members.first(where: \.isLeader) ?? leader
         try commit(puts: 5, at: successor)
         try run(until: now + .milliseconds(300))
-        leader.sickDisk = SickDiskMarks()
+        leader.sickness = Sickness()
         let end: VirtualTime = now + .milliseconds(2000)
         // Each read causes a heartbeat.
         while now < end {
             try send(.read(randomKey()), of: successor)
             try run(until: now + .milliseconds(10))
         }
-        try require("no entry is sent again, instead of \(leader.sickDisk.entries)", leader.sickDisk.entries == 0)
-        try require("at most a probe a tick, instead of \(leader.sickDisk.appends)", leader.sickDisk.appends <= 22)
+        try require("no entry is sent again, instead of \(leader.sickness.entries)", leader.sickness.entries == 0)
+        try require("at most a probe a tick, instead of \(leader.sickness.appends)", leader.sickness.appends <= 22)
     }
 
     /// - Returns: the seconds that the lease has now; nil after an error.
     private func renewal(of lease: LeaseID, at member: SimulatedMember) throws(Violation) -> Int64? {
         let call: CallID = try begin(.renew(lease), at: member)
         try wait("the renewal has ended") { operations[call] == nil }
-        return member.sickDisk.renewals[call]
+        return member.sickness.renewals[call]
     }
 
     private func passesProbe(_ member: SimulatedMember, isSerializable: Bool = false) throws(Violation) -> Bool {
         let call: CallID = newNumber()
         member.post(.probe(call, isSerializable: isSerializable))
         scheduleIteration(member)
-        try wait("the probe has ended") { member.sickDisk.passedProbes[call] != nil }
-        return member.sickDisk.passedProbes[call] == true
+        try wait("the probe has ended") { member.sickness.passedProbes[call] != nil }
+        return member.sickness.passedProbes[call] == true
     }
 }

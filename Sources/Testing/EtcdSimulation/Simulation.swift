@@ -17,6 +17,7 @@
 //     Simulation+Roles              scenarios with priorities and read replicas
 //     Simulation+Timeouts           scenarios about when a write ends
 //     Simulation+LeaderLoss         scenarios in which the leader is lost, or only seems so
+//     Simulation+PartialFailures    scenarios with sick members and links
 //     Simulation+Checks             the checks after every step, and at the end
 //     Simulation+Starts             members with `--initial-cluster-state=auto`, from an empty disk to a vote
 //     Simulation+Calls              the calls between their tasks

@@ -99,6 +99,14 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case forgetLeaseExtension
     /// A follower grants pre-votes although it hears its leader.
     case grantPreVotesBesideLeader
+    /// The database gets batches before the log has their entries.
+    case commitBeforeSync
+    /// A receipt counts as an acknowledgement.
+    case acknowledgeWithReceipts
+    /// Followers take their syncs for instant.
+    case timeOnlyLeaderSyncs
+    /// The diagnosis lacks what members say about themselves.
+    case hideFindings
 
     /// The kind of token that runs with this bug need.
     package var tokenKind: TokenKind {

@@ -3,10 +3,12 @@
 import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdHTTPClient
 import EtcdMessages
 import EtcdServerConfiguration
 import FoundationEssentials
+import NIOHTTP1
 import SwiftProtobuf
 
 struct ChartRelease: Sendable {
@@ -58,7 +60,9 @@ struct ChartRelease: Sendable {
             let beginning: String = "etcd_server_proposals_committed_total "
             let line: Substring? = metrics?.body.description.split(separator: "\n").first { $0.hasPrefix(beginning) }
             let commit: Double? = line.flatMap { Double($0.dropFirst(beginning.count)) }
-            let answer = page.map { ReadinessAnswer(status: $0.status, text: $0.body.description) }
+            let answer = page.map {
+                ReadinessAnswer(status: $0.status, text: $0.body.description, code: $0.headers.first(name: Finding.Code.header))
+            }
             return (answer ?? ReadinessAnswer(), commit.flatMap { UInt64(exactly: $0) })
         }
         state.update { place in

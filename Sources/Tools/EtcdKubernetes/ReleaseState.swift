@@ -1,6 +1,7 @@
 // What a hook of the Helm chart knows of its release: the objects in Kubernetes, what the pods say, and the cluster's members.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMessages
 
 struct ReleaseState {
@@ -123,10 +124,11 @@ struct ReadinessAnswer: Equatable {
 }
 
 extension ReadinessAnswer {
-    init(status: Int, text: String) {
+    /// - Parameter code: that of a member that waits. Earlier releases tell none.
+    init(status: Int, text: String, code: String? = nil) {
         isReady = status == 200
         hasQuorum = text.contains("[+]linearizable_read ok")
-        isRemoved = !isReady && text.contains("was removed")
+        isRemoved = code.map { $0 == Finding.Code.memberRemoved.rawValue } ?? (!isReady && text.contains("was removed"))
     }
 }
 

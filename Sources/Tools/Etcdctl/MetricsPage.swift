@@ -20,6 +20,8 @@ package struct MetricsPage: Sendable {
     var clock: ClockReading?
     /// The expiry time of the member's certificate, in seconds since 1970; nil without TLS.
     var certificateEnd: Int64?
+    /// The code of a member that serves no clients. Earlier releases tell none.
+    var waitingCode: Finding.Code?
 
     package init(text: String, clock: ClockReading? = nil, certificateEnd: Int64? = nil) {
         self.text = text
@@ -41,10 +43,10 @@ package struct MetricsPage: Sendable {
 
     /// What is wrong with the member's continuous backup; nil if it works, or if the member writes none.
     var backupProblem: String? {
-        if value(of: "etcd_backup_failing") == 1 { return "the backup fails" }
         // Members of earlier releases have only the time.
         let snapshot = value(of: "etcd_backup_has_full_snapshot") ?? value(of: "etcd_backup_last_snapshot_timestamp_seconds")
-        return snapshot == 0 ? "the backup has no full snapshot" : value(of: "etcd_backup_age_seconds").flatMap(BackupAge.problem)
+        return BackupAge.problem(
+            isFailing: value(of: "etcd_backup_failing") == 1, hasFullSnapshot: snapshot != 0, seconds: value(of: "etcd_backup_age_seconds"))
     }
 
     /// The codes of the member's findings.
@@ -85,7 +87,10 @@ package struct MetricsPage: Sendable {
             }.get()
             let date = "Date: " + (response.headers.first(name: "Date") ?? "")
             let clock = ClockReading(response: date, sent: sent, received: Date().timeIntervalSince1970)
-            return MetricsPage(text: response.body.description, clock: clock, certificateEnd: try await certificateEnd.futureResult.get())
+            var page = MetricsPage(
+                text: response.body.description, clock: clock, certificateEnd: try await certificateEnd.futureResult.get())
+            page.waitingCode = response.headers.first(name: Finding.Code.header).flatMap(Finding.Code.init)
+            return page
         } catch {
             certificateEnd.succeed(nil)
             let isSilent = [PeerRequestError.timeout, .handshakeTimeout].contains { $0 == error as? PeerRequestError }

@@ -55,7 +55,7 @@ def test_the_age_counts_what_is_not_copied_and_moved_files_are_not_lost(tmp_path
     with writer(tmp_path, "--enable-status-page", bucket(tmp_path / "bucket", f"sh {tmp_path / 'move'}")) as member:
         wait_for(lambda: snapshots_saved(member) == 1)
         assert age(member) == math.inf and "no state yet" in findings(member)["backup-failing"]
-        assert "The backup of default is late" in member.get("/status")[1]["text"]
+        assert "backup-failing: default" in member.get("/status")[1]["text"]
         (tmp_path / "open").touch()
         wait_for(lambda: age(member) < math.inf)
         assert findings(member) == {}

@@ -5,6 +5,12 @@ import Testing
 
 @Suite("Remedy")
 struct RemedyTests {
+    /// No command of etcd cures these.
+    private static let outside: [Finding.Code] = [
+        .diskStalled, .diskSlow, .writesStalled, .processStarved, .linkDown, .memberLags, .callsFail, .logBlocked, .backupFailing,
+        .certificateUnusable, .certificateRefused,
+    ]
+
     @Test("a member is given up only beside a sound quorum, and writes only if nobody else has data", arguments: Finding.Code.allCases)
     func harm(code: Finding.Code) {
         for others in Circumstances.Others.allCases {
@@ -29,7 +35,8 @@ struct RemedyTests {
                 if script.contains("snapshot restore") {
                     #expect(others == .absent && remedy.line.contains("may lose"), "\(circumstances)")
                 }
-                #expect(!script.isEmpty || circumstances.repairsItself || remedy.text.contains(" with --"))
+                if Self.outside.contains(code) { #expect(script.isEmpty) }
+                #expect(!script.isEmpty || Self.outside.contains(code) || circumstances.repairsItself || remedy.text.contains(" with --"))
             }
         }
     }

@@ -166,7 +166,7 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
     }
 
     private mutating func refusal(_ request: JoinRequest, _ situation: JoinSituation) -> String {
-        if case .answer(.refused(let reason)) = keeper.decide(request, situation) { reason } else { "" }
+        if case .answer(.refused(let reason, _)) = keeper.decide(request, situation) { reason } else { "" }
     }
 
     private let added = ClusterMember(id: 100, peerURLs: listed(3).peerURLs, isLearner: true)

@@ -208,3 +208,83 @@ struct LeaderChoiceTests {
         #expect([5000, 5900, 6000].map(isTooLong) == [false, false, true])
     }
 }
+
+extension Voter {
+    /// The leader 1, with the median syncs of all members in milliseconds.
+    fileprivate init(syncs: [Int?], priorities: [Int64?] = [1, 1, 1]) {
+        self.init(1, priorities, leader: 1)
+        set(syncs: syncs)
+    }
+
+    fileprivate mutating func set(syncs: [Int?]) {
+        let all = syncs.map { Vitals(sync: $0.map { .milliseconds($0) }, steady: [1, 2, 3]) }
+        situation.cluster = ClusterVitals(own: all[0], reached: [2: all[1], 3: all[2]])
+    }
+}
+
+@Suite("Reach and slowness of leaders")
+struct AbdicationTests {
+    @Test(arguments: [[20, 1, 1], [400, 100, 100], [300, nil, nil], [nil, 1, 1], [1, 300, 300]] as [[Int?]])
+    func smallOrUnknownDifferencesMoveNothing(syncs: [Int?]) {
+        var leader = Voter(syncs: syncs)
+        #expect(leader.run()?.step == nil)
+    }
+
+    @Test func aSlowLeaderGivesWayToTheQuickest() {
+        var leader = Voter(syncs: [300, 1, 50])
+        #expect(leader.run(2)?.step == .handOn(to: 2, for: .slowness))
+    }
+
+    @Test func aSuccessorMustBeElectableAndWanted() {
+        var unwanted = Voter(syncs: [300, 1, 300], priorities: [1, 0, 1])
+        #expect(unwanted.run()?.step == nil)
+        var stalled = Voter(syncs: [300, 1, 300])
+        (stalled.situation.cluster.own.isStalled, stalled.situation.cluster.reached[3]) = (true, Vitals(isStalled: true))
+        #expect(stalled.run()?.step == nil)
+    }
+
+    @Test func betterReachOverridesPriorityAndTheOperator() {
+        var leader = Voter(syncs: [1, 1, 1], priorities: [5, 1, 0])
+        leader.choice.operatorChose(1, now: leader.now)
+        (leader.situation.cluster.reached[2], leader.situation.cluster.lost) = (nil, [2])
+        var alike = leader
+        #expect(leader.run(2)?.step == .handOn(to: 3, for: .reach))
+        alike.situation.cluster.reached[3]?.steady = [1]
+        #expect(alike.run()?.step == nil, "a member that is down is lost for all")
+    }
+
+    @Test func aSlowOrCutOffMemberAsksInVain() {
+        var leader = Voter(syncs: [1, 300, 1], priorities: [1, 5, 1])
+        #expect(leader.secondsUntilGranting(2) == nil)
+        leader.set(syncs: [1, 1, 1])
+        leader.situation.cluster.reached[3]?.unheard = [2]
+        #expect(leader.secondsUntilGranting(2) == nil)
+        leader.set(syncs: [1, 1, 1])
+        #expect(leader.secondsUntilGranting(2) == 0)
+    }
+
+    @Test func theOperatorsChoiceHoldsUnlessItTurnsSlowLater() {
+        var leader = Voter(syncs: [1, 1, 1])
+        leader.elect(3)
+        leader.seeTransfer(to: 1, context: LeaderChoice.moveContext)
+        var later = leader
+        leader.set(syncs: [300, 1, 1])
+        #expect(leader.run()?.after == 60)
+        later.run(10)
+        later.set(syncs: [300, 1, 1])
+        #expect(later.run(2)?.step == .handOn(to: 2, for: .slowness), "3 has led before, and may be about to stop")
+    }
+
+    @Test func slownessThatFollowsLeadershipMakesAllWait() {
+        var member = Voter(syncs: [1, 300, 1])
+        member.elect(2)
+        member.elect(1)
+        member.set(syncs: [300, 1, 1])
+        #expect(member.run()?.after == 31)
+        member.elect(3)
+        member.set(syncs: [1, 1, 300])
+        member.elect(1)
+        member.set(syncs: [300, 1, 1])
+        #expect(member.run(600)?.after == 481)
+    }
+}

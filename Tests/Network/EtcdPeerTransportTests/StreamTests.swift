@@ -4,6 +4,7 @@ import EtcdBase
 import EtcdRaftMessages
 import NIOCore
 import NIOEmbedded
+import NIOHTTP1
 import Testing
 
 @testable import EtcdPeerTransport
@@ -283,11 +284,26 @@ struct StreamTests {
         try await loop.run { _ in a.value.transport.send([bound]) }
         try await loop.wait(b) { $0.received == [bound] }
         try await loop.run { _ in
-            #expect(a.value.transport.peer(2)?.attach(EmbeddedChannel(), .message, takesBoundProposals: false)?.carries(bound) == false)
+            #expect(a.value.transport.peer(2)?.attach(EmbeddedChannel(), .message, request: [:])?.carries(bound) == false)
             a.value.transport.send([bound])
         }
         try await loop.wait(b) { $0.received == [bound, bound] }
         #expect(Pipeline.path(for: bound) == "/raft/bound" && Pipeline.path(for: Message(type: .propose, entries: [Entry()])) == "/raft")
+        try await loop.stop(a, b)
+    }
+
+    @Test("vitals take only a stream that has asked for them, and are never posted")
+    func vitals() async throws {
+        let (a, b) = try await loop.pair()
+        let vitals = Message(vitals: "well", to: 2, from: 1)
+        let posted = Message(type: .propose, to: 2, from: 1, entries: [Entry(term: 3, data: "write")])
+        try await loop.run { _ in a.value.transport.send([vitals]) }
+        try await loop.wait(b) { $0.received == [vitals] }
+        try await loop.run { _ in
+            #expect(a.value.transport.peer(2)?.attach(EmbeddedChannel(), .message, request: [:])?.carries(vitals) == false)
+            a.value.transport.send([vitals, posted])
+        }
+        try await loop.wait(b) { $0.received == [vitals, posted] }
         try await loop.stop(a, b)
     }
 

@@ -56,7 +56,7 @@ struct StreamWriterTests {
         defer { transport.stop() }
         let tls = FakeTLS(capacity: capacity)
         let writer = StreamWriter(.append, Peer(2, [try #require(PeerURL("http://127.0.0.1:1"))], isRemote: false, transport))
-        writer.attach(EmbeddedChannel(handlers: [tls, HTTPResponseEncoder()], loop: loop), takesBoundProposals: true)
+        writer.attach(EmbeddedChannel(handlers: [tls, HTTPResponseEncoder()], loop: loop), request: [:])
         defer { writer.close() }
         for index in 1...100 as ClosedRange<UInt64> {
             let entry = Entry(term: 3, index: index + 1, data: Bytes([UInt8](repeating: 7, count: Self.entryBytes)))

@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdClientListener
+import EtcdCondition
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -10,6 +11,20 @@ import Testing
 
 @testable import EtcdServer
 @testable import EtcdStatusPage
+
+extension StatusPageData {
+    /// With what the serving member would have observed of these members.
+    fileprivate var seen: StatusPageData {
+        var data = self
+        data.observed.members = members.map { shown in
+            var member = ObservedMember(id: shown.member.id, name: shown.member.name, peerURLs: [], isLearner: shown.member.isLearner)
+            if shown.contact == .local { member.hasLeader = leader != 0 }
+            if shown.contact == .unreachable { member.contact = .silent(error: "no connection") }
+            return member
+        }
+        return data
+    }
+}
 
 @Suite("Status page")
 struct StatusPageTests {
@@ -21,25 +36,28 @@ struct StatusPageTests {
         var shown = StatusPageData.Member(member: member)
         shown.contact = id == 1 ? .local : .reachable
         shown.report = StatusReport(
-            version: "3.7.1", sizeBytes: 40_000_000, sizeInUseBytes: 30_000_000, quotaBytes: 2_000_000_000, appliedIndex: 900)
+            version: "3.7.1", sizeBytes: 40_000_000, sizeInUseBytes: 30_000_000, quotaBytes: 2_000_000_000, appliedIndex: 900,
+            hasLeader: true)
         shown.entriesBehind = 0
         return shown
     }
 
+    private let withLeader: Bytes = [0x20, 2]
+
     private var healthy: StatusPageData {
         var data = StatusPageData(time: 1_795_901_292)
-        (data.leader, data.term, data.revision) = (2, 4, 77)
+        (data.leader, data.term, data.observed.revision) = (2, 4, 77)
         data.members = [member(1), member(2), member(3)]
         return data
     }
 
-    private func page(_ data: StatusPageData) -> String { StatusPage(data).html.text }
+    private func page(_ data: StatusPageData) -> String { StatusPage(data.seen).html.text }
 
     // MARK: States
 
     @Test("a healthy cluster has nothing to do")
     func nothingToDo() {
-        #expect(healthy.findings.isEmpty)
+        #expect(healthy.seen.findings.isEmpty)
         let page = page(healthy)
         #expect(page.contains("<h1>Healthy</h1>") && !page.contains("What to do"))
         #expect(page.contains("All 3 voting members respond. The cluster keeps working if one fails."))
@@ -52,18 +70,19 @@ struct StatusPageTests {
         var data = healthy
         for (position, age) in [0, 400, .infinity].enumerated() {
             data.members[position].report = try StatusReport(
-                StatusReport.encoded(Bytes(), isBackupFailing: false, lacksFullBackup: false, backupAge: age))
+                StatusReport.encoded(withLeader, isBackupFailing: false, lacksFullBackup: false, backupAge: age))
         }
-        #expect(data.findings.map(\.title) == ["The backup of m2 is late", "The backup of m3 is late"])
-        #expect(data.findings[0].text.contains("6 minutes old") && StatusPage(data).html.text.contains("<dt>Backup</dt><dd>0 s old"))
+        #expect(data.seen.findings.map(\.title) == ["backup-failing: m2", "backup-failing: m3"])
+        #expect(data.seen.findings[0].text.contains("6 minutes old") && StatusPage(data).html.text.contains("<dt>Backup</dt><dd>0 s old"))
     }
 
     @Test("a backup that fails or has no full snapshot is shown, and is no error of its member")
     func backups() throws {
         var data = healthy
-        data.members[1].report = try StatusReport(StatusReport.encoded(Bytes(), isBackupFailing: true, lacksFullBackup: false))
-        data.members[2].report = try StatusReport(StatusReport.encoded(Bytes(), isBackupFailing: false, lacksFullBackup: true))
-        #expect(data.findings.map(\.title) == ["The backup of m2 fails", "The backup of m3 has no full snapshot"])
+        data.members[1].report = try StatusReport(StatusReport.encoded(withLeader, isBackupFailing: true, lacksFullBackup: false))
+        data.members[2].report = try StatusReport(StatusReport.encoded(withLeader, isBackupFailing: false, lacksFullBackup: true))
+        #expect(data.seen.findings.map(\.title) == ["backup-failing: m2", "backup-failing: m3"])
+        #expect(page(data).contains("the backup fails") && page(data).contains("no full snapshot"))
         #expect(data.members.allSatisfy { $0.report?.errors == [] })
     }
 
@@ -72,11 +91,11 @@ struct StatusPageTests {
         var data = healthy
         data.leader = 0
         for position in [1, 2] { data.members[position].contact = .unreachable }
-        #expect(data.findings.map(\.severity) == [.critical, .warning])
-        #expect(data.findings.first?.commands.last == "etcdutl recover --survivors=DIRECTORY --dry-run")
+        #expect(data.seen.findings.map(\.severity) == [.critical, .critical])
+        #expect(data.seen.findings.first?.text.contains("#a-lost-majority") == true)
         let page = page(data)
         #expect(page.contains("<h1>Impaired</h1>") && page.contains("1 of 3 voting members respond. 2 are needed."))
-        #expect(page.contains("m2 and m3 do not respond") && page.contains("<bdi>none</bdi>"))
+        #expect(page.contains("member-silent: m2, m3") && page.contains("<bdi>none</bdi>"))
     }
 
     @Test("a member that does not respond is named, with the command that replaces it")
@@ -84,90 +103,80 @@ struct StatusPageTests {
         var data = healthy
         data.members[2].contact = .unreachable
         data.members[2].report = nil
-        let findings = data.findings
-        #expect(findings.map(\.title) == ["m3 does not respond"])
-        #expect(findings.first?.commands == ["etcdctl endpoint health --cluster", "etcdctl member replace m3 --peer-urls=URL"])
+        let findings = data.seen.findings
+        #expect(findings.map(\.title) == ["member-silent: m3"])
+        #expect(findings.first?.commands == ["etcdctl member replace m3 --peer-urls=URL"])
         let page = page(data)
-        #expect(page.contains("<h1>Needs attention</h1>") && page.contains("If one more fails, the cluster stops."))
+        #expect(page.contains("<h1>Impaired</h1>") && page.contains("If one more fails, the cluster stops."))
         #expect(page.contains("not connected") && !page.contains("one of Go etcd"))
     }
 
     @Test("each alarm names its member and the commands that end it")
     func alarms() {
         var data = healthy
-        data.alarms = [AlarmMember(memberID: 2, alarm: .noSpace), AlarmMember(memberID: 3, alarm: .corrupt)]
+        (data.observed.noSpaceAlarms, data.observed.corruptAlarms) = ([2], [3])
         for position in data.members.indices { data.members[position].report?.sizeBytes = 1_900_000_000 }
         data.members[1].report?.errors = ["memberID:2 alarm:NOSPACE", "memberID:3 alarm:CORRUPT"]
-        let findings = data.findings
+        let findings = data.seen.findings
         #expect(findings.map(\.severity) == [.critical, .critical], "the quota and the errors of the status say the same")
         #expect(
             findings.first?.commands
                 == ["etcdctl compaction --physical 77", "etcdctl defrag --cluster", "etcdctl alarm disarm"])
-        #expect(findings.last?.text.contains("for m3.") == true)
-        #expect(findings.last?.commands == ["etcdctl endpoint hashkv --cluster -w table", "etcdctl alarm disarm"])
+        #expect(findings.last?.text.contains("It names m3.") == true)
+        #expect(findings.last?.commands == ["etcdctl endpoint hashkv --cluster -w table"])
     }
 
     @Test("a warning comes at 80 % of the quota")
     func quota() {
         var data = healthy
-        data.members[0].report?.sizeBytes = 1_599_000_000
-        #expect(data.findings.isEmpty)
+        data.members[2].report?.sizeBytes = 1_599_000_000
+        #expect(data.seen.findings.isEmpty)
         data.members[0].report?.sizeBytes = 1_700_000_000
         data.members[2].report?.sizeBytes = 1_600_000_000
-        #expect(data.findings.map(\.title) == ["The quota is nearly reached on m1 and m3"])
-        #expect(data.findings.first?.text.hasPrefix("85 % are used.") == true)
+        #expect(data.seen.findings.map(\.title) == ["store-filling: m3"])
+        #expect(data.seen.findings.first?.text.contains("(80 %)") == true && page(data).contains("<h1>Needs attention</h1>"))
         #expect(page(data).contains("<path class=\"used\" d=\"M0 0H85V4H0z\"/>"))
     }
 
-    @Test("problems that a member reports itself are shown")
+    @Test("the errors of an earlier release become findings")
     func reported() {
         var data = healthy
-        data.members[0].report?.errors = [QuotaMonitor.refusalText]
+        data.members[1].report?.errors = [QuotaMonitor.refusalText]
         data.members[2].report?.errors = ["the database file is damaged: page 3", EtcdError.noLeader.message]
-        #expect(data.findings.map(\.title) == ["m1 refuses ordinary writes", "m3 reports a problem"])
+        #expect(data.seen.findings.map(\.title) == ["store-full: m2", "data-disputed: m3"])
     }
 
     @Test("a running repair needs no replacement, and a finished one is a notice")
     func repairs() {
         var data = healthy
         data.members[0].report?.lastRepair = "It has taken its database from m2"
-        data.members[2].report?.errors = ["the database file is damaged: page 3", RepairStatus.runningText + " with a copy from m2"]
-        #expect(data.findings.map(\.title) == ["m3 is repairing itself", "m1 has repaired itself"])
+        data.members[2].report?.errors = ["the database file is damaged: page 3"]
+        data.members[2].report?.code = .databaseDamaged
+        #expect(data.seen.findings.map(\.title) == ["database-damaged: m3", "m1 has repaired itself"])
         #expect(!page(data).contains("member replace"))
     }
 
-    @Test("learners, members that never started and those that lag are no reason to worry, or only if they lag far")
+    @Test("learners and members that lag are no reason to worry, or only if they lag far")
     func progress() {
         var data = healthy
         data.members.append(member(4, isLearner: true))
-        data.members.append(member(5, name: "", isLearner: true))
-        data.members[4].contact = .unreachable
         data.members[2].entriesBehind = 5000
-        #expect(data.findings.map(\.title) == ["m4 is a learner", "5 has not started yet"])
-        #expect(data.findings.first?.commands == ["etcdctl member promote 4"])
+        #expect(data.seen.findings.map(\.title) == ["m4 is a learner"])
+        #expect(data.seen.findings.first?.commands == ["etcdctl member promote 4"])
         let page = page(data)
         #expect(page.contains("<h1>Healthy</h1>") && page.contains("All 3 voting") && page.contains("5,000 entries"))
         data.members[2].entriesBehind = 5001
-        #expect(data.findings.first?.title == "m3 is 5,001 entries behind")
+        #expect(data.seen.findings.first?.title == "member-lags: m3")
     }
 
-    @Test("a disk that hangs is critical, and one that is slow most of the time needs attention")
-    func disk() {
+    @Test("a member of this release is shown with its own findings, and its texts are not read")
+    func ownFindings() {
         var data = healthy
-        data.samples = (0..<6).map { sample(time: $0, slowLogSync: $0 > 3 ? 0.01 : 0.25) }
-        #expect(data.findings.map(\.severity) == [.warning])
-        data.samples.removeFirst()
-        #expect(data.findings.isEmpty, "the member has started less than a minute ago")
-        data.samples = (0..<6).map { sample(time: $0, slowLogSync: $0 > 2 ? 0.01 : 0.25) }
-        #expect(data.findings.isEmpty)
-        data.stalledFor = .seconds(12)
-        #expect(data.findings.first?.text.contains("for 12 s.") == true)
-    }
-
-    private func sample(time: Int64, slowLogSync: Double?) -> StatusSample {
-        StatusSample(
-            time: time, sizeBytes: 1, sizeInUseBytes: 1, requestsPerSecond: nil, medianRequest: nil, slowRequest: nil,
-            slowLogSync: slowLogSync, slowCommit: nil)
+        data.members[1].report?.links = MemberLinks()
+        data.members[1].report?.errors = ["a text about damage"]
+        data.members[1].report?.findings = [FindingReport(Finding(.diskSlow, cause: "slow", detail: "300 ms"))]
+        #expect(data.seen.findings.map(\.title) == ["disk-slow: m2"])
+        #expect(page(data).contains("slow (300 ms)") && !page(data).contains("<pre>"))
     }
 
     @Test("what a member of Go etcd does not say is unknown")
@@ -214,7 +223,7 @@ struct StatusPageTests {
         #expect(Array("a'\u{301}b".shellWord.utf8) == Array("'a'\\''\u{301}b'".utf8), "the mark belongs to no quote for a shell")
         data.members[2] = member(3, name: "--endpoints=evil")
         data.members[2].contact = .unreachable
-        #expect(data.findings.first?.commands.last == "etcdctl member replace --peer-urls=URL -- '--endpoints=evil'")
+        #expect(data.seen.findings.first?.commands.last == "etcdctl member replace --peer-urls=URL -- '--endpoints=evil'")
     }
 
     @Test("only addresses of web pages become links")

@@ -149,7 +149,7 @@ struct ScalingStepTests {
     @Test("a running pod loses its volume only if it says that it was removed, and the quorum agrees")
     func removedPod() {
         var state = ReleaseState(running: 3, wanted: 3)
-        state.voters.places[2].pod?.answer = ReadinessAnswer(isRemoved: true)
+        state.voters.places[2].pod?.answer = ReadinessAnswer(status: 503, text: "", code: "member-removed")
         #expect(ScalingStep(state) == .done)
         state.voters.places[2].member = nil
         #expect(ScalingStep(state) == .deleteClaim("data-e-2", uid: "c"))

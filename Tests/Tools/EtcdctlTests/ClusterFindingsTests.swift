@@ -17,7 +17,7 @@ struct ClusterFindingsTests {
         }
         var third = MemberReport(.with { ($0.id, $0.name, $0.isLearner) = (3, name, isLearner) })
         third.failure = failure
-        return ClusterFindings(sound + [third]).entries.first?.report
+        return ClusterDiagnosis(ObservedCluster(reports: sound + [third])).entries.first?.report
     }
 
     @Test("a member that shows a certificate runs, and is not replaced")
@@ -25,6 +25,7 @@ struct ClusterFindingsTests {
         #expect(finding(failure: "connection refused")?.commands == ["etcdctl member replace m3 --peer-urls=URL"])
         #expect(finding(failure: "tls: x509: certificate has expired or is not yet valid")?.code == "certificate-expired")
         #expect(finding(failure: "tls: x509: certificate signed by unknown authority")?.code == "status-refused")
+        #expect(finding(failure: "remote error: tls: unknown certificate authority")?.code == "status-refused")
     }
 
     @Test("a member that is cut off from the leader of the others has a critical finding")
@@ -34,7 +35,7 @@ struct ClusterFindingsTests {
             report.status.leader = id == 2 ? 0 : 1
             return report
         }
-        let findings = ClusterFindings(reports)
+        let findings = ClusterDiagnosis(ObservedCluster(reports: reports))
         #expect(findings.entries.map(\.report.code) == ["no-leader"] && findings.entries.map(\.members) == [["m2"]])
         #expect(findings.criticalCount == 1)
     }

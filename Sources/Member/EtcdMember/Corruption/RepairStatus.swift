@@ -15,8 +15,6 @@ package enum RepairEvent: Sendable {
 }
 
 package struct RepairStatus: Sendable, Equatable {
-    /// The beginnings of `text`, by which the status page tells the states apart.
-    package static let runningText = "this member is repairing its database"
     package static let blockedText = "this member cannot repair itself"
 
     package enum State: Sendable, Equatable {
@@ -36,7 +34,7 @@ package struct RepairStatus: Sendable, Equatable {
     /// A sentence for the errors in the member's status; nil unless it is damaged.
     var problem: String? {
         switch state {
-        case .running(let source): "\(Self.runningText) with a copy from \(source)"
+        case .running(let source): "this member is repairing its database with a copy from \(source)"
         case .blocked(let reason): "\(Self.blockedText): \(reason)"
         case .none, .finished: nil
         }

@@ -136,7 +136,10 @@ package struct Doorkeeper: Sendable {
         case .assurance:
             // A member that was removed while it was down must not return by way of its damage.
             guard membership.members.contains(where: { request.asker.sharesURL(with: $0.peerURLs) }) else {
-                return Self.refuse("has no member with this peer URL, so this one was removed; delete its data directory to let it join")
+                return .answer(
+                    .refused(
+                        "has no member with this peer URL, so this one was removed; delete its data directory to let it join",
+                        isRemoved: true))
             }
             return .answer(.granted(membership.members))
         }

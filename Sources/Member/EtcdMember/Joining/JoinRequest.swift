@@ -46,5 +46,6 @@ package enum JoinAnswer: Sendable, Equatable {
     /// The asker's number is the ID of a removed member.
     case removed
     /// The reason is the end of a sentence that begins with the voter's name. The asker may try again.
-    case refused(String)
+    /// - Parameter isRemoved: whether the asker has the data of a removed member.
+    case refused(String, isRemoved: Bool = false)
 }

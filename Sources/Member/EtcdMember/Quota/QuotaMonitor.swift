@@ -2,6 +2,7 @@
 
 package import EtcdBBolt
 package import EtcdBase
+import EtcdCondition
 package import EtcdMessages
 
 /// A change that the host writes to its log output.
@@ -18,7 +19,7 @@ package enum QuotaEvent: Sendable, Equatable {
 
 package struct QuotaMonitor: Sendable {
     /// Describes the state in which `refusesWrites` is true.
-    package static let refusalText = "ordinary writes are refused: the rest of the quota is reserved for deletes and compactions"
+    package static let refusalText: String = StoreRoom.refusalText
 
     package let policy: QuotaPolicy
     /// Whether the database has reached 80 % of its quota.

@@ -6,6 +6,7 @@
 
 package import EtcdBBolt
 package import EtcdBase
+import EtcdCondition
 package import EtcdMessages
 import EtcdStateMachine
 
@@ -74,7 +75,7 @@ package struct QuotaPolicy: Sendable, Equatable {
     // MARK: The warning
 
     /// The member warns when the database reaches this percentage of the quota.
-    package static let warningPercent = 80.0
+    package static let warningPercent: Double = StoreRoom.warningPercent
     /// The member warns again only after the database was smaller than this percentage.
     private static let warningEndPercent = 75.0
 

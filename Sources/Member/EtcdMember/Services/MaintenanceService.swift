@@ -81,16 +81,24 @@ final class MaintenanceService {
         var reader = WireReader(request)
         guard (try? reader.next())?.number == FindingReport.statusField else { return writer.succeed(status()) }
         var response = WireWriter()
-        response.append(status())
-        for finding in member.findings { response.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
+        response.append(statusWithFindings())
         response.explicit(FindingReport.learnersMaxField, "\(member.learnersMax)")
         if let origin = member.identity.origin { response.explicit(FindingReport.originField, "\(origin)") }
         writer.succeed(response.bytes)
     }
 
+    /// The status with fields that etcd's message does not have.
+    func statusWithFindings() -> Bytes {
+        var response = WireWriter()
+        response.append(status())
+        if let outcome = repair?.status.outcome { response.explicit(1000, outcome) }
+        for finding in member.findings { response.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
+        response.explicit(MemberLinks.statusField, member.links.encoded)
+        return response.bytes
+    }
+
     /// The response to a `Status` request.
-    /// - Parameter isForPage: adds the last repair, in a field that etcd's message does not have.
-    func status(isForPage: Bool = false) -> Bytes {
+    private func status() -> Bytes {
         let raft = member.raftStatus
         let statistics = member.statistics
         let membership = member.membership
@@ -116,7 +124,6 @@ final class MaintenanceService {
         downgrade.field(1, membership.downgrade.isEnabled)
         downgrade.field(2, membership.downgrade.targetVersion)
         writer.explicit(13, downgrade.bytes)
-        if isForPage, let outcome = repair?.status.outcome { writer.explicit(1000, outcome) }
         if let finding = member.finding { writer.explicit(Finding.Code.statusField, finding.code.rawValue) }
         return member.message(member.view.latestRevision, writer.bytes, term: raft.term)
     }

@@ -96,10 +96,8 @@ struct VitalsMonitor {
         if let since = link.steadySince, now - since >= timeout * Self.settling { cluster.own.steady.insert(member) }
     }
 
-    /// Whether this member or one that it reaches has vitals of the member.
-    func isKnownToRun(_ member: MemberID) -> Bool {
-        links[member]?.vitals != nil || cluster.reached.values.contains { $0.steady.contains(member) }
-    }
+    /// Whether the member's vitals have arrived within an election timeout.
+    func hears(_ member: MemberID, now: Instant) -> Bool { links[member].map { $0.vitals != nil && now - $0.heardAt < timeout } ?? false }
 
     /// Nil unless the member lags.
     func entriesBehind(applied: LogIndex) -> UInt64? {

@@ -23,6 +23,8 @@ final class Peer {
     var supportsCheckpoints = false
     /// The role that the peer named then; empty if it named none, and nil before that.
     var role: String?
+    /// Why the last request for a stream has failed; nil if it has not.
+    var dialError: String?
     private(set) var isPaused = false
     /// Whether the member is removed, so that only its open streams are used. Another one may have its address by now.
     private(set) var isRetired: Bool = false
@@ -149,7 +151,7 @@ final class Peer {
 
     func reportUnreachable() { transport.delegate?.reportUnreachable(id) }
 
-    func streamBegan() { hasStreamed = true }
+    func streamBegan() { (hasStreamed, dialError) = (true, nil) }
 
     /// A peer that has never sent a stream, or still sends one, may only be behind a firewall.
     func refusedConnection() {

@@ -194,6 +194,7 @@ final class StreamReader: StreamingRequestObserver {
         case .refused(_, let head): refused(head)
         case .requesting:
             peer.picker.failed(url)
+            peer.dialError = error.description
             peer.deactivated("dial", on: kind.description, error)
             // A process that is ending may still accept a connection after it has closed its streams. It refuses the next one.
             scheduleRequest(isHurried: hadStream && !error.isRefusal)
@@ -227,6 +228,7 @@ final class StreamReader: StreamingRequestObserver {
         case 412: reason = peer.recordMismatch(response)
         default: reason = "unhandled http status \(response.status)"
         }
+        peer.dialError = reason
         peer.deactivated("dial", on: kind.description, PeerRequestError(reason))
         scheduleRequest()
     }

@@ -56,8 +56,6 @@ final class StreamWriter {
         self.channel = channel
         takesBoundProposals = request.contains(name: PeerHeader.boundProposals)
         takesVitals = request.contains(name: PeerHeader.vitals)
-        // A dead stream would otherwise be trusted until its buffer is full.
-        channel.limitUnacknowledgedTime(peer.settings.writeTimeout)
         chunks = try? channel.pipeline.syncOperations.context(handlerType: HTTPResponseEncoder.self)
         appendEncoder = AppendStreamEncoder()
         fullSince = nil

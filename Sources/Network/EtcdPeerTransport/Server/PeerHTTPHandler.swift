@@ -237,6 +237,8 @@ final class PeerHTTPHandler: ChannelDuplexHandler {
         context.writeAndFlush(wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: .ok, headers: headers))), promise: nil)
         let mark = ChannelOptions.Types.WriteBufferWaterMark(low: PeerLimit.streamBufferLow, high: PeerLimit.streamBufferHigh)
         try? context.channel.syncOptions?.setOption(.writeBufferWaterMark, value: mark)
+        // A dead stream would otherwise be trusted until its buffer is full.
+        context.channel.limitUnacknowledgedTime(transport.settings.writeTimeout)
         writer = peer.attach(context.channel, kind, request: head.headers)
         if writer == nil { context.close(promise: nil) }
     }

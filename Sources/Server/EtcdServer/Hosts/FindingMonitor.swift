@@ -1,12 +1,13 @@
-// Watches the certificates, the settings and the backup, and logs the findings that are no damage. Damage is logged where it is found.
+// Watches the certificates, the settings, the backup and the log outputs, and logs the member's findings. Damage is logged where it is
+// found.
 
 import EtcdBackup
 import EtcdBackupThread
 import EtcdBase
 import EtcdCondition
-import EtcdGoCompatibility
 import EtcdMember
 import EtcdMembership
+import EtcdPeerTransport
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdTransportSecurity
@@ -14,23 +15,13 @@ import FoundationEssentials
 import NIOCore
 import NIOPosix
 
-/// A certificate file that a member uses, and the authorities that the same port trusts.
-struct WatchedCertificate: Sendable {
-    let flag: String, trustedFlag: String
-    var ends: CertificateEnds
-
-    var expiries: [CertificateExpiry] {
-        [(flag, false, ends.certificate), (trustedFlag, true, ends.authority)].compactMap { flag, isAuthority, end in
-            end.map { CertificateExpiry(flag: flag, isAuthority: isAuthority, end: $0) }
-        }
-    }
-}
-
 /// Confined to the member's event loop.
 final class FindingMonitor {
     /// The time between two calls of `run`.
     static let interval: TimeAmount = .seconds(5)
     private static let reminderInterval: Duration = .seconds(24 * 3600)
+    /// A log output or the database may pause for less without a finding, because no client waits for them.
+    private static let pauseSecondsMax: UInt64 = 5
 
     private unowned let member: MemberHost
     private var certificates: [WatchedCertificate]
@@ -40,21 +31,24 @@ final class FindingMonitor {
     private var seen: [Finding] = []
     private var logged: [(finding: Finding, time: Instant)] = []
 
-    init(_ member: MemberHost, _ certificates: [WatchedCertificate]) { (self.member, self.certificates) = (member, certificates) }
+    init(_ member: MemberHost, _ certificates: [WatchedCertificate]) {
+        (self.member, self.certificates) = (member, certificates)
+        member.state.hostFindings = { [weak self] in self?.hostFindings ?? [] }
+        member.state.linkError = { [weak member] in member?.transport?.dialError($0) }
+    }
 
     var expiries: [CertificateExpiry] { certificates.flatMap(\.expiries) }
 
     func run() {
         readCertificates()
-        member.state.hostFindings = hostFindings
-        let (findings, now): ([Finding], Instant) = (member.state.otherFindings, MemberHost.now())
+        let (findings, now): ([Finding], Instant) = (member.state.otherFindings + member.state.linkFindings, MemberHost.now())
         for (finding, _) in logged where !findings.contains(where: { $0.code == finding.code && $0.cause == finding.cause }) {
             member.logger.info("a finding has ended", [.string("ended", finding.code.rawValue), .error(finding.cause)])
         }
-        logged.removeAll { !findings.contains($0.finding) || now >= $0.time + Self.reminderInterval }
-        for finding in findings where seen.contains(finding) && !logged.contains(where: { $0.finding == finding }) {
+        logged.removeAll { !findings.contains(where: $0.finding.isSame) || now >= $0.time + Self.reminderInterval }
+        for finding in findings where seen.contains(where: finding.isSame) && !logged.contains(where: { finding.isSame(as: $0.finding) }) {
             logged.append((finding, now))
-            let (message, fields): (String, [LogField]) = ("this member has a finding", [.error(finding.cause)] + finding.fields)
+            let (message, fields): (String, [LogField]) = ("this member has a finding", [.error(finding.fullCause)] + finding.fields)
             if finding.code.isCritical { member.logger.error(message, fields) } else { member.logger.warn(message, fields) }
         }
         seen = findings
@@ -62,7 +56,26 @@ final class FindingMonitor {
 
     private var hostFindings: [Finding] {
         let rival: Finding? = member.backup?.rival.map { Finding(.historyContinued, cause: $0.cause, Circumstances(member.configuration)) }
-        return [rival].compactMap(\.self) + certificateFindings + settingFindings
+        return [rival, backupFinding, stalledCommit].compactMap(\.self) + certificateFindings + blockedOutputs + settingFindings
+    }
+
+    private var backupFinding: Finding? {
+        guard let measured = member.backup?.meter.all else { return nil }
+        let age: Double = measured.age(now: Date().timeIntervalSince1970)
+        let problem: String? = BackupAge.problem(isFailing: measured.isFailing, hasFullSnapshot: measured.hasFullSnapshot, seconds: age)
+        return problem.map { Finding(.backupFailing, cause: $0, detail: measured.error) }
+    }
+
+    private var stalledCommit: Finding? {
+        guard !member.isStalled, let begun = member.threads.commitBegun.value, MemberHost.now() >= begun + .seconds(Self.pauseSecondsMax)
+        else { return nil }
+        return Finding(.diskStalled, cause: "a write of its database does not end")
+    }
+
+    private var blockedOutputs: [Finding] {
+        member.logger.outputs.filter { $0.blockedSeconds >= Self.pauseSecondsMax }.map {
+            Finding(.logBlocked, cause: "its log output \($0.name) takes no lines", detail: $0.lostLines > 0 ? "\($0.lostLines) lost" : nil)
+        }
     }
 
     private var settingFindings: [Finding] {
@@ -76,17 +89,17 @@ final class FindingMonitor {
         let now: Int64 = Int64(Date().timeIntervalSince1970)
         pool.runIfActive(eventLoop: member.eventLoop) { [certificates] in
             var updated: [WatchedCertificate] = certificates
-            for position in updated.indices { updated[position].ends.update(now: now) }
+            for position in updated.indices { updated[position].files.update(now: now) }
             return updated
         }.assumeIsolated().whenSuccess { [weak self] updated in
             guard let self else { return }
             (certificates, isReading) = (updated, false)
-            certificateFindings = expiries.compactMap { expiry in
-                // Certificates may end after the year 2262, which the nanoseconds do not reach.
-                let seconds: Int64 = max(0, min(expiry.end, Int64.max / 1_000_000_000))
-                return expiry.finding(now: now, date: WallTime(unixNanoseconds: seconds * 1_000_000_000).description)
-            }
-            member.state.hostFindings = hostFindings
+            certificateFindings = updated.flatMap { $0.findings(now: now) }
         }
     }
+}
+
+extension Finding {
+    /// The commands for a full store have the newest revision.
+    fileprivate func isSame(as other: Finding) -> Bool { (code, cause, remedy.action) == (other.code, other.cause, other.remedy.action) }
 }

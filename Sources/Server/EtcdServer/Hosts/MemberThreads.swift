@@ -38,6 +38,8 @@ final class MemberThreads: Sendable {
     private let commitThread: WriterThread<CommitRequest>
     /// Set when `stop` waits for the jobs under way. They pause no more then.
     let isStopping = Flag()
+    /// Nil unless batches are being written. Other work of that thread may take any time.
+    let commitBegun: SharedInstant = SharedInstant()
     private let hasLogFailed: Flag = Flag()
     private let workers: [JobKind: WorkerThreads<(UInt64, Job)>]
     private let walWriter: Guarded<WALWriter>
@@ -68,7 +70,7 @@ final class MemberThreads: Sendable {
                 return false
             }
         }
-        commitThread = WriterThread(name: "etcd-commit") { batch in
+        commitThread = WriterThread(name: "etcd-commit") { [commitBegun] batch in
             do {
                 var parts = CommitRequest.parts(of: batch)
                 batch = []
@@ -76,6 +78,8 @@ final class MemberThreads: Sendable {
                     // Frees each part when it is written, because the member then accepts new writes in its place.
                     let part = parts.removeFirst()
                     let begun = DispatchTime.now().uptimeNanoseconds
+                    commitBegun.value = part.allSatisfy(\.isRoutine) ? HostClock.now() : nil
+                    defer { commitBegun.value = nil }
                     let stopwatch = CommitStopwatch()
                     let replies = try backendWriter.use { (writer: inout BackendWriter) in
                         try writer.receive(part, reached: stopwatch.reached)
@@ -146,6 +150,24 @@ final class MemberThreads: Sendable {
                 for threads in workers.values { threads.waitForEnd() }
             }
             writer.close()
+        }
+    }
+}
+
+final class SharedInstant: Sendable {
+    private let stored: Mutex<Instant?> = Mutex(nil)
+
+    var value: Instant? {
+        get { stored.withLock { $0 } }
+        set { stored.withLock { $0 = newValue } }
+    }
+}
+
+extension CommitRequest {
+    fileprivate var isRoutine: Bool {
+        switch self {
+        case .defragment, .install, .repair: false
+        default: true
         }
     }
 }

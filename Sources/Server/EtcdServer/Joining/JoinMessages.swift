@@ -160,7 +160,8 @@ extension JoinAnswer {
                     "removedIDs": removed.map { .array($0.sorted().map { .unsigned($0) }) } ?? .null,
                 ]).encoded)
         case .removed: Bytes(JSONValue.object(["removed": .bool(true)]).encoded)
-        case .refused(let reason): Bytes(JSONValue.object(["refused": .string(reason)]).encoded)
+        case .refused(let reason, let isRemoved):
+            Bytes(JSONValue.object(["refused": .string(reason), "removed": .bool(isRemoved)]).encoded)
         }
     }
 
@@ -169,7 +170,7 @@ extension JoinAnswer {
         if let members = members(in: json["granted"]) {
             self = .granted(members, removed: json["removedIDs"]?.array.map { Set($0.compactMap(\.unsigned)) })
         } else if let reason = json["refused"]?.string {
-            self = .refused(reason)
+            self = .refused(reason, isRemoved: json["removed"]?.bool == true)
         } else if json["removed"]?.bool == true {
             self = .removed
         } else {

@@ -3,6 +3,7 @@
 
 import EtcdBase
 import EtcdClientListener
+import EtcdCondition
 import EtcdHTTPClient
 import EtcdListener
 import EtcdMember
@@ -103,16 +104,17 @@ final class WaitingPorts: Sendable {
 
     private func respond(toClient head: HTTPRequestHead) -> PeerResponse {
         let reason = answers.reason
+        let headers: HTTPHeaders = [Finding.Code.header: answers.code.rawValue]
         switch head.uri.prefix(while: { $0 != "?" }).split(separator: "/").first {
         case "livez": return .text(200, "ok")
-        case "readyz": return .text(503, "[-]membership failed: \(reason)\n")
+        case "readyz": return .text(503, "[-]membership failed: \(reason)\n", headers: headers)
         case "health":
             // With this parameter, it is the liveness probe of manifests from before `/livez`.
             let query: [Substring] = head.uri.drop { $0 != "?" }.dropFirst().split(separator: "&")
             let isAlive: Bool = query.first { $0.hasPrefix("serializable=") } == "serializable=true"
             return .json(
                 isAlive ? 200 : 503, Bytes(JSONValue.object(["health": .string("\(isAlive)"), "reason": .string(reason)]).encoded))
-        default: return .text(503, "this member serves no clients: \(reason)")
+        default: return .text(503, "this member serves no clients: \(reason)", headers: headers)
         }
     }
 }

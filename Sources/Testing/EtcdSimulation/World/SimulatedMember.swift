@@ -59,7 +59,7 @@ final class SimulatedMember {
     var diskHangsUntil: VirtualTime = 0
     /// How long each sync of the log takes; nil for a random time.
     var syncTime: VirtualTime?
-    var sickDisk: SickDiskMarks = SickDiskMarks()
+    var sickness: Sickness = Sickness()
     /// The revision of the last snapshot that the member installed from a leader.
     var replacedAt: Int64 = 0
     var harm = HarmMarks()

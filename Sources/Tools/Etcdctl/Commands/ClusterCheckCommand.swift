@@ -3,7 +3,9 @@
 import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdMessages
+import FoundationEssentials
 import SwiftProtobuf
 
 enum ClusterCheckCommand {
@@ -15,9 +17,9 @@ enum ClusterCheckCommand {
         "",
         "Shows what is wrong with the cluster, and what to do",
         long: """
-            Asks every member for its findings, and prints them, the worst first. Each has its cause, the commands that help,
-            and what these may lose. It changes nothing, and needs no quorum. The exit code is 0 without findings, 1 with a
-            critical one, 7 with only warnings, and 2 if no endpoint responds.
+            Tries a linearizable read at every member, asks it for its findings, and prints them, the worst first. Each has its
+            cause, the commands that help, and what these may lose. It changes nothing, and needs no quorum. The exit code is 0
+            without findings, 1 with a critical one, 7 with only warnings, and 2 if no endpoint responds.
             """,
         example: "  etcdctl check cluster\n  etcdctl check cluster -w json"
     ) { call in
@@ -29,13 +31,16 @@ enum ClusterCheckCommand {
             throw CommandExit(ExitCode.badFeature, "\(format.rawValue) not supported as output format")
         }
         let answers: [EndpointAnswer] = await inParallel(context.client.configuration.endpoints) { await ask(endpoint: $0, context) }
-        let reports: [MemberReport] = await inParallel(members(answers)) { await ask($0, context) }
+        let first: [MemberReport] = await inParallel(members(answers)) { await ask($0, context) }
+        let reports: [MemberReport] = await inParallel(first) { await read(at: $0, context) }
         if reports.allSatisfy({ $0.failure != nil && $0.page?.isOfMember != true }) {
             let causes: [String] = reports.map { "\($0.name): \($0.failure ?? "")" }
             throw CommandExit(ExitCode.badConnection, "no member responds (\(causes.joined(separator: "; ")))")
         }
-        let findings: ClusterFindings = ClusterFindings(
-            reports, endpoints: answers.compactMap { answer in answer.cluster.map { (answer.endpoint, $0) } })
+        let cluster: ObservedCluster = ObservedCluster(
+            reports: reports, endpoints: answers.compactMap { answer in answer.cluster.map { (answer.endpoint, $0) } },
+            applied: answers.map(\.appliedIndex).max() ?? 0)
+        let findings: ClusterDiagnosis = ClusterDiagnosis(cluster)
         Terminal.out(format == .json ? String(decoding: findings.json.encoded, as: UTF8.self) + "\n" : findings.text)
         let (all, critical): (Int, Int) = (findings.entries.count, findings.criticalCount)
         if all > 0 {
@@ -105,6 +110,22 @@ enum ClusterCheckCommand {
             }
             report.page = try? await fetched.get()
         }
+        return report
+    }
+
+    /// Also asks for the status again. The member may only now have noticed what has made the read or another member fail.
+    private static func read(at asked: MemberReport, _ context: Context) async -> MemberReport {
+        guard let endpoint = asked.endpoint else { return asked }
+        var report: MemberReport = asked
+        do throws(ClientError) {
+            let request: Etcdserverpb_RangeRequest = .with { ($0.key, $0.countOnly) = (.init("health".utf8), true) }
+            if asked.status.leader != 0 { _ = try await context.client.call(.range, request, at: endpoint, timeout: timeout(context)) }
+        } catch {
+            // These refuse the caller or the kind of call, and say nothing against the member.
+            let refusals: [EtcdError] = [.permissionDenied, .userEmpty, .notSupportedForLearner]
+            if !refusals.map(\.message).contains(error.message) { report.readError = error.message }
+        }
+        report.status = (try? await context.client.call(.status, .withFindings, at: endpoint, timeout: timeout(context))) ?? asked.status
         return report
     }
 

@@ -1,99 +1,72 @@
-// Puts together what the members say about themselves and what only a look from outside shows.
+// Hands what `check cluster` has observed to the diagnosis, and prints its result.
 
 import EtcdBase
 import EtcdCondition
 import EtcdMessages
 
-struct ClusterFindings {
-    struct Entry: Equatable {
-        /// Those that have this finding. Empty if it is about the whole cluster.
-        var members: [String]
-        let report: FindingReport
-    }
-
-    /// The critical ones first.
-    private(set) var entries: [Entry] = []
-    private let memberCount: Int
-
+extension ObservedCluster {
     /// - Parameters:
     ///   - reports: one for each member of the cluster.
     ///   - endpoints: the clusters that answer at the tool's endpoints.
-    init(_ reports: [MemberReport], endpoints: [(address: String, cluster: ClusterIdentity)] = []) {
-        memberCount = reports.count
+    ///   - applied: an index that some member had applied before the reports were made.
+    init(reports: [MemberReport], endpoints: [(address: String, cluster: ClusterIdentity)] = [], applied: LogIndex = 0) {
+        self.init(reports.map { ObservedMember($0, applied: applied) })
         let responding: [MemberReport] = reports.filter { $0.failure == nil }
-        let places: [(address: String, cluster: ClusterIdentity)] =
-            endpoints + responding.map { ($0.endpoint ?? $0.name, $0.status.cluster) }
-        if let (one, other) = ClusterIdentity.conflict(among: places.map(\.cluster)) {
-            let texts: [String] = [places[one], places[other]].map { "\($0.address) is in the cluster \($0.cluster)" }
-            add(FindingReport(Finding(.twoClusters, cause: texts.joined(separator: ", but "))), nil)
-        }
-        let leaders: [Bool] =
-            responding.map { $0.status.leader != 0 } + reports.compactMap { $0.page?.value(of: "etcd_server_has_leader") }.map { $0 == 1 }
-        if !leaders.isEmpty, !leaders.contains(true) {
-            add(FindingReport(Finding(.noLeader, cause: "no member has a leader, so writes and linearizable reads fail")), nil)
-        } else {
-            let cause: String = "it has no leader, although others have one. Check its network, and its log for refused certificates"
-            for report in responding where report.status.leader == 0 { add(FindingReport(Finding(.noLeader, cause: cause)), report.name) }
-        }
-        for report in reports { for finding in Self.findings(of: report, among: reports) { add(finding, report.name) } }
-        for (alarm, code) in [("NOSPACE", Finding.Code.noSpaceAlarm), ("CORRUPT", .corruptAlarm)] {
-            let ids: Set<UInt64> = Set(responding.flatMap(\.status.errors).compactMap { KnownDamage.member(with: alarm, in: $0) })
-            let names: [String] = ids.sorted().map { id in reports.first { $0.member.id == id }?.name ?? "member \(hex(id))" }
-            guard !names.isEmpty else { continue }
-            var circumstances: Circumstances = Circumstances(name: "", others: .unknown)
-            circumstances.revision = responding.map(\.status.header.revision).max()
-            let cause: String = "the alarm \(alarm) stops writes. It names " + names.joined(separator: ", ")
-            add(FindingReport(Finding(code, cause: cause, circumstances)), nil)
-        }
-        // These judge one of the clusters, and their commands may reach the other one.
-        if entries.contains(where: { $0.report.code == Finding.Code.twoClusters.rawValue }) {
-            entries.removeAll { [.memberSilent, .noLeader].contains(Finding.Code(rawValue: $0.report.code)) }
-        }
-        entries = entries.filter(\.report.isCritical) + entries.filter { !$0.report.isCritical }
+        let errors: [String] = responding.flatMap(\.status.errors)
+        places = endpoints + responding.map { ($0.endpoint ?? $0.name, $0.status.cluster) }
+        noSpaceAlarms = Set(errors.compactMap { KnownDamage.member(with: "NOSPACE", in: $0) })
+        corruptAlarms = Set(errors.compactMap { KnownDamage.member(with: "CORRUPT", in: $0) })
+        revision = responding.map(\.status.header.revision).max()
+        learnersMax = reports.flatMap { $0.status.extra(FindingReport.learnersMaxField) }.compactMap { Int($0.description) }.min()
     }
+}
 
-    private static func findings(of report: MemberReport, among reports: [MemberReport]) -> [FindingReport] {
-        var found: [FindingReport] = report.findings
+extension ObservedMember {
+    init(_ report: MemberReport, applied: LogIndex = 0) {
+        let (member, status): (Etcdserverpb_Member, Etcdserverpb_StatusResponse) = (report.member, report.status)
+        self.init(id: member.id, name: member.name, peerURLs: member.peerUrls, isLearner: member.isLearner)
+        // Any learner may be one, and must not come back as a voter.
+        isReadReplica = member.isLearner
+        (isDamaged, findings, readError) = (report.code != nil, report.findings, report.readError)
         if let failure = report.failure {
-            let finding: Finding =
-                switch report.page {
-                case let page? where page.waitingReason != nil: Finding(.memberWaiting, cause: page.waitingReason ?? "")
-                // A login needs a quorum, and a member with sound users.
-                case let page? where page.isOfMember:
-                    Finding(.statusRefused, cause: "it runs, but refuses its status (\(failure))")
-                // Only a process that runs can show a certificate, so nobody must take it for lost.
-                case _ where failure.contains("x509: certificate has expired"): Finding(.certificateExpired, cause: failure)
-                case _ where failure.contains("x509: "):
-                    Finding(.statusRefused, cause: "it runs, but its certificate is refused (\(failure))")
-                default: Finding(.memberSilent, cause: "it does not respond (\(failure))", report.circumstances(among: reports))
-                }
-            found.append(FindingReport(finding))
-            for code in report.page?.findingCodes ?? [] {
-                // The remedy for damage or another peer URL depends on what only the member knows.
-                let known: Finding.Code? = Finding.Code(rawValue: code).flatMap {
-                    $0 == .twoClusters || !$0.isCritical && $0 != .peerURLDiffers ? $0 : nil
-                }
-                var shown: FindingReport = FindingReport(Finding(known ?? .memberWaiting, cause: "its metrics show this finding"))
-                shown.code = code
-                found.append(shown)
-            }
-        } else if report.code == nil, let error = report.status.errors.first(where: KnownDamage.isReportOfDamage) {
-            // The texts of Go etcd and of earlier releases do not show whether the member has the only right data.
-            found.append(FindingReport(Finding(.dataDisputed, cause: error)))
+            contact = Self.refusal(failure, report.page).map(Contact.refuses) ?? .silent(error: failure)
+            hasLeader = report.page?.value(of: "etcd_server_has_leader").map { $0 == 1 }
+            let derived: [String] = ClusterDiagnosis.derivedCodes.map(\.rawValue) + [Finding.Code.backupFailing.rawValue]
+            let codes: [String] = report.page?.findingCodes.filter { !derived.contains($0) } ?? []
+            findings += codes.map { FindingReport(code: $0, cause: "its metrics show this finding") }
+        } else {
+            hasLeader = status.leader != 0
+            links = status.extra(MemberLinks.statusField).first.flatMap(MemberLinks.init(decoding:))
         }
-        if let problem = report.page?.backupProblem { found.append(FindingReport(Finding(.backupFailing, cause: problem))) }
-        return found
+        // The status of etcd 3.5 lacks the quota.
+        let quota: UInt64? = report.page?.value(of: "etcd_server_quota_backend_bytes").flatMap(UInt64.init(exactly:))
+        inferFindings(
+            errors: status.errors, damage: report.code,
+            room: StoreRoom(sizeBytes: UInt64(clamping: status.dbSize), quotaBytes: quota ?? UInt64(clamping: status.dbSizeQuota)),
+            revision: status.header.revision, backupProblem: report.page?.backupProblem,
+            entriesBehind: report.failure == nil ? applied - min(applied, status.raftAppliedIndex) : 0)
     }
 
-    private mutating func add(_ report: FindingReport, _ member: String?) {
-        let names: [String] = member.map { [$0] } ?? []
-        guard let position = entries.firstIndex(where: { $0.report == report }) else {
-            return entries.append(Entry(members: names, report: report))
+    /// Nil if nothing shows that the member runs.
+    private static func refusal(_ failure: String, _ page: MetricsPage?) -> Finding? {
+        if let reason = page?.waitingReason {
+            return Finding(page?.waitingCode == .memberRemoved ? .memberRemoved : .memberWaiting, cause: reason)
         }
-        entries[position].members += names
+        // A login needs a quorum, and a member with sound users.
+        if page?.isOfMember == true { return Finding(.statusRefused, cause: "it runs, but refuses its status", detail: failure) }
+        // Only a process that runs can show or refuse a certificate, so nobody must take it for lost.
+        if failure.contains("x509: certificate has expired") { return Finding(.certificateExpired, cause: failure) }
+        guard failure.contains("x509: ") || failure.contains("tls: ") else { return nil }
+        var circumstances: Circumstances = Circumstances(name: "", others: .unknown)
+        circumstances.isUnreachable = true
+        let cause: String =
+            failure.contains("x509: ") ? "it runs, but its certificate is refused" : "it runs, but refuses the TLS connection"
+        return Finding(.statusRefused, cause: cause, detail: failure, circumstances)
     }
+}
 
-    var criticalCount: Int { entries.count(where: \.report.isCritical) }
+extension ClusterDiagnosis {
+    private var memberCount: Int { cluster.members.count }
 
     var text: String {
         guard !entries.isEmpty else { return "\(memberCount) member\(memberCount == 1 ? "" : "s") checked: no findings\n" }
@@ -102,8 +75,7 @@ struct ClusterFindings {
             let lines: [(label: String, text: String)] =
                 [("cause", report.cause), ("remedy", report.remedy)] + report.commands.map { ("run", $0) }
                 + (report.loss.map { [("may lose", $0)] } ?? [])
-            let subject: String = entry.members.isEmpty ? "the cluster" : entry.members.joined(separator: ", ")
-            return oneLine("\(report.severity.uppercased())  \(report.code): \(subject)")
+            return oneLine("\(report.severity.uppercased())  \(entry.title)")
                 + lines.map { oneLine("    \($0.label):" + String(repeating: " ", count: 9 - $0.label.count) + $0.text) }.joined()
         }.joined(separator: "\n") + "\nThe findings are explained in \(Finding.manual)\n"
     }

@@ -17,7 +17,7 @@ struct KnownDamage: Equatable {
     init(_ reports: [MemberReport]) {
         let alarmed = Set(reports.flatMap(\.status.errors).compactMap(Self.corruptMember))
         for report in reports {
-            if let error = report.status.errors.first(where: Self.isReportOfDamage) ?? report.code?.rawValue {
+            if let error = report.status.errors.first(where: ObservedMember.isReportOfDamage) ?? report.code?.rawValue {
                 reasons[report.member.id] = "\(report.name) reports damage (\(error))"
             } else if alarmed.contains(report.member.id) {
                 reasons[report.member.id] = "\(report.name) has the alarm CORRUPT"
@@ -55,11 +55,6 @@ struct KnownDamage: Equatable {
         report.status = status
         if let reason = KnownDamage([report]).reasons[id] { return "member \(reason)" }
         return status.errors.contains { corruptMember($0) == 0 } ? "the cluster has an alarm CORRUPT that can mean any member" : nil
-    }
-
-    /// The status of Go etcd or an earlier release has only texts, and some are about other troubles: alarms, a missing leader, a full quota.
-    static func isReportOfDamage(_ error: String) -> Bool {
-        error.split(separator: " ").contains { word in ["damage", "differ", "corrupt"].contains(where: word.hasPrefix) }
     }
 
     /// The member that an error in a status names, if the error is the alarm CORRUPT; 0 if no majority has shown which member is meant.

@@ -21,20 +21,11 @@ extension MemberReport {
 
     /// - Parameter damaged: members that count as damaged although they do not say so.
     func circumstances(among reports: [MemberReport], damaged: Set<UInt64> = []) -> Circumstances {
-        let voters: [MemberReport] = reports.filter { !$0.member.isLearner && $0.member.id != member.id }
-        let others: Circumstances.Others = Circumstances.Others(
-            voters.map { ($0.failure == nil, $0.code != nil || damaged.contains($0.member.id)) },
-            isSilentVoter: failure != nil && !member.isLearner)
-        var circumstances: Circumstances = Circumstances(
-            name: member.name.isEmpty ? "NAME" : name, id: member.id, peerURLs: member.peerUrls, others: others)
-        // Any learner may be one, and must not come back as a voter.
-        circumstances.isReadReplica = member.isLearner
-        if member.name.isEmpty, failure != nil { circumstances.process = .neverStarted }
-        let limits: [Int] = reports.flatMap { $0.status.extra(FindingReport.learnersMaxField) }.compactMap { Int($0.description) }
-        circumstances.hasLearnerPlace = Circumstances.hasLearnerPlace(
-            startedLearners: reports.filter { $0.member.isLearner && $0.member.id != member.id }.map { !$0.member.name.isEmpty },
-            limit: limits.min())
-        return circumstances
+        var cluster: ObservedCluster = ObservedCluster(reports: reports)
+        for position in cluster.members.indices where damaged.contains(cluster.members[position].id) {
+            cluster.members[position].isDamaged = true
+        }
+        return ObservedMember(self).circumstances(among: cluster.members, learnersMax: cluster.learnersMax)
     }
 }
 
@@ -45,7 +36,7 @@ extension Etcdserverpb_StatusResponse {
     }
 
     /// The fields with this number, which etcd's message does not have.
-    fileprivate func extra(_ number: Int) -> [Bytes] {
+    func extra(_ number: Int) -> [Bytes] {
         var (reader, found): (WireReader, [Bytes]) = (WireReader(Bytes(unknownFields.data)), [])
         while let field = try? reader.next() {
             if field.number == number, let bytes = try? reader.bytes(field) {

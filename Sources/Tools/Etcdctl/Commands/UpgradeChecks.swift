@@ -19,6 +19,8 @@ struct MemberReport: Sendable {
     /// The hash of the member's keys at a revision that all members have; nil if it is unavailable, as on learners.
     var hash: Etcdserverpb_HashKVResponse?
     var page: MetricsPage?
+    /// The error of a linearizable read; nil if it has succeeded or was not tried.
+    var readError: String?
     /// The permissions of each role. Learners report none.
     var roles: [(name: String, permissions: [Authpb_Permission])] = []
     /// The reason why not all roles could be read; nil if they could.

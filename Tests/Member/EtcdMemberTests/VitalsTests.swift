@@ -1,0 +1,69 @@
+import EtcdBase
+import Testing
+
+@testable import EtcdMember
+
+/// Member 1 beside member 2, with an election timeout of ten ticks.
+private struct Observer {
+    var monitor = VitalsMonitor(id: 1, electionTimeout: .seconds(1))
+    var now = Instant(nanoseconds: 0)
+
+    mutating func run(ticks: Int, hearing vitals: Vitals? = nil, sync: Duration? = nil) {
+        for _ in 0..<ticks {
+            now = now + .milliseconds(100)
+            if let vitals { monitor.heard(2, vitals, now: now) }
+            var times = HostTimes()
+            times.sync = sync
+            _ = monitor.tick(Vitals(), times, others: [2], commit: 0, now: now)
+        }
+    }
+}
+
+@Suite("Vitals of members")
+struct VitalsTests {
+    @Test func theyArriveAsTheyWereSent() throws {
+        let vitals = Vitals(
+            sync: .zero, lateness: .seconds(1), isStalled: true, isFitToLead: false, applied: 7, unheard: [2], steady: [3, .max])
+        for sent in [vitals, Vitals()] { #expect(try Vitals(decoding: sent.encoded) == sent && !sent.encoded.isEmpty) }
+    }
+
+    @Test func aLinkStopsBeingSteadyWellBeforeItIsLost() {
+        var observer = Observer()
+        observer.run(ticks: 25, hearing: Vitals())
+        #expect(observer.monitor.cluster.own.steady.isEmpty)
+        observer.run(ticks: 10, hearing: Vitals())
+        #expect(observer.monitor.cluster.own.steady == [2])
+        observer.run(ticks: 10)
+        #expect(observer.monitor.cluster.own.steady.isEmpty && observer.monitor.cluster.lost.isEmpty)
+        observer.run(ticks: 10)
+        #expect(observer.monitor.cluster.lost == [2] && observer.monitor.cluster.own.unheard == [2])
+        observer.run(ticks: 1, hearing: Vitals(unheard: [1]))
+        #expect(observer.monitor.cluster.lost == [2] && observer.monitor.cluster.own.unheard.isEmpty)
+    }
+
+    @Test func aPausedProcessMissesNobody() {
+        var observer = Observer()
+        observer.run(ticks: 5, hearing: Vitals())
+        observer.now = observer.now + .seconds(30)
+        observer.run(ticks: 5)
+        #expect(observer.monitor.cluster.lost.isEmpty)
+    }
+
+    @Test func aBurstHasNoMedian() {
+        var observer = Observer()
+        observer.run(ticks: 20, sync: .seconds(1))
+        #expect(observer.monitor.cluster.own.sync == nil)
+        observer.run(ticks: 15, sync: .seconds(1))
+        #expect(observer.monitor.cluster.own.sync == .seconds(1))
+        observer.run(ticks: 50)
+        #expect(observer.monitor.cluster.own.sync == nil)
+    }
+
+    @Test func aMemberLagsByTimeAndNotByEntries() {
+        var observer = Observer()
+        observer.run(ticks: 45, hearing: Vitals(applied: 1_000_000))
+        #expect(observer.monitor.entriesBehind(applied: 0) == nil)
+        observer.run(ticks: 15, hearing: Vitals(applied: 1_000_000))
+        #expect(observer.monitor.entriesBehind(applied: 999_999) == 1 && observer.monitor.entriesBehind(applied: 1_000_000) == nil)
+    }
+}
