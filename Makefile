@@ -159,7 +159,7 @@ simulate: ## Simulate clusters under faults: SEEDS=number of runs (default 100)
 planted-bugs: ## Plant bugs in a copy of the services, and check that the simulator finds each
 	SWIFT="$(SWIFT)" dev/planted-bugs.py
 
-model: ## Search all states of the model of --initial-cluster-state=auto with spin, also with planted errors
+model: ## Search all states of the models in Tests/Model with spin, also with planted errors
 	@dev/install-tools.sh model
 	dev/check-model.sh
 

@@ -14,6 +14,7 @@ import http.client
 import json
 import os
 import resource
+import shutil
 import signal
 import socket
 import statistics
@@ -34,6 +35,7 @@ import machine
 import pages
 import pauses
 import secure_load
+import sickness
 
 Figures = dict[str, float]
 QUOTA_BYTES = 8 << 30
@@ -167,7 +169,7 @@ class Cluster:
 @contextlib.contextmanager
 def cluster(
     program: Path | Sequence[Path], size: int, directory: Path, round_trip_seconds: float = 0, quota_bytes: int = QUOTA_BYTES,
-    has_tls: bool = False,
+    has_tls: bool = False, flags: Sequence[str] = (), has_groups: bool = False,
 ) -> Iterator[Cluster]:
     """`program` is that of all members, or of each."""
     programs = [program] * size if isinstance(program, Path) else program
@@ -190,8 +192,8 @@ def cluster(
                     [programs[number], *["--auto-tls", "--peer-auto-tls"] * has_tls, f"--name=m{number}", f"--data-dir={folder}/{number}",
                      f"--initial-cluster={peers}", f"--listen-client-urls={listened}", f"--advertise-client-urls={client}",
                      f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={advertised[number]}",
-                     f"--quota-backend-bytes={quota_bytes}", "--log-level=fatal"],
-                    env=environment, stderr=log))
+                     f"--quota-backend-bytes={quota_bytes}", "--log-level=fatal", *flags],
+                    env=environment, stderr=log, group=60_000 + number if has_groups else None))
             started.port(of_follower=False)
             yield started
         except (SystemExit, OSError):
@@ -296,6 +298,14 @@ def compare_pauses(loss: LeaderLoss, options: argparse.Namespace) -> str:
     return pauses.line(loss.title, [ours for ours, _ in rounds], [theirs for _, theirs in rounds])
 
 
+def sicken(case: sickness.Sickness, program: Path, options: argparse.Namespace) -> list[str]:
+    with tempfile.TemporaryDirectory() as folder, sickness.log_pipe(Path(folder, "log")) as flags:
+        with cluster(program, 3, options.directory, flags=flags * (case.fault is sickness.blocked_logs), has_groups=True) as started:
+            members = list(map(sickness.Member, started.processes, started.ports))
+            leader = members.pop(started.ports.index(started.port(of_follower=False)))
+            return sickness.measure(case, leader, members)
+
+
 def measure_large_store(program: Path, options: argparse.Namespace) -> Figures:
     size = int(options.gigabytes * 1e9)
     with cluster(program, 1, options.directory, quota_bytes=QUOTA_BYTES + 4 * size) as member:
@@ -336,7 +346,7 @@ def parse_options() -> argparse.Namespace:
     parser = parser_of_programs(__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2.5, help="of each program in a round")
-    parser.add_argument("--cases", nargs="+", choices=[*CASES, *MORE_CASES, *LEADER_LOSSES, LARGE_STORE])
+    parser.add_argument("--cases", nargs="+", choices=[*CASES, *MORE_CASES, *LEADER_LOSSES, *sickness.CASES, LARGE_STORE])
     parser.add_argument("--losses", type=int, default=20, help="of a leader, for each program in each such case")
     parser.add_argument("--gigabytes", type=float, default=30, help=f"of the case {LARGE_STORE}; the disk needs one and a half times that")
     options = parse_programs(parser)
@@ -344,6 +354,8 @@ def parse_options() -> argparse.Namespace:
         parser.error("--rounds, --seconds, --losses and --gigabytes must be above 0")
     if LARGE_STORE in (options.cases or []) and not options.ours.with_name("etcdctl").is_file():
         parser.error(f"{LARGE_STORE} needs etcdctl beside {options.ours}")
+    if sickness.CASES.keys() & (options.cases or []) and (os.geteuid() or not all(map(shutil.which, ["ip", "nft", "strace"]))):
+        parser.error("the cases with a sick member need root, ip, nft and strace")
     return options
 
 
@@ -357,6 +369,11 @@ def main() -> None:
         print(f"Beside {peer}. Medians of {options.losses} losses. {machine.description(options.directory)}\n\n{pauses.HEAD}", flush=True)
         for loss in losses:
             print(compare_pauses(loss, options), flush=True)
+    if sicknesses := [sickness.CASES[name] for name in options.cases or [] if name in sickness.CASES]:
+        sickness.enter_own_network()
+        print(f"In brackets: {peer}. One run each. {machine.description(options.directory)}\n\n{sickness.HEAD}", flush=True)
+        for case in sicknesses:
+            print(sickness.line(case.title, sicken(case, options.ours, options), sicken(case, options.peer, options)), flush=True)
     if LARGE_STORE in (options.cases or []):
         print(f"One run each. {machine.description(options.directory)}\n", flush=True)
         ours, theirs = (measure_large_store(program, options) for program in (options.ours, options.peer))

@@ -71,4 +71,11 @@ search 1 -DHEARS_WITHOUT_READ_INDEX
 search 1 -DPROPOSES_WITHOUT_READ_INDEX
 search 1 -DFORGETS_CLIENTS
 search 1 -DNEVER_HEARS
+model=receipts.pml
+search 0 -DTERMS=3
+search 1 -DSTORES_ALL_APPLIED
+search 1 -DHIGH_WATER_MARK
+search 1 -DRECEIPTS_MATCH
+search 1 -DNO_RECEIPTS
+search 1 -DKEEPS_RECEIPTS
 [ -n "$known" ] || { echo "There is no search $chosen: the numbers are 1 to $count." >&2; exit 2; }

@@ -71,6 +71,30 @@ tests:
             exp_annotations: {runbook: "Documentation/Operations/Runbook.md#history-continued", summary: "Another cluster was restored from the backup of a. Both may take writes."}
       - {eval_time: 25m, alertname: EtcdHistoryContinued}
 
+  - name: partial failures last for a while
+    interval: 1m
+    input_series:
+      - {series: 'etcd_server_finding{job="etcd", instance="a", code="certificate-unusable"}', values: 1x10 0x10}
+      - {series: 'etcd_server_finding{job="etcd", instance="a", code="writes-stalled"}', values: 1x10 0x10}
+      - {series: 'etcd_server_finding{job="etcd", instance="a", code="link-down"}', values: 1x10 0x10}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: EtcdMemberSick}
+      - eval_time: 8m
+        alertname: EtcdCertificateUnusable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a, code: certificate-unusable}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#certificate-unusable", summary: "New connections of a may fail (certificate-unusable). Its log names the file."}
+      - eval_time: 8m
+        alertname: EtcdWritesStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a, code: writes-stalled}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#sick-members-and-links", summary: "No write succeeds at a (writes-stalled)."}
+      - eval_time: 8m
+        alertname: EtcdMemberSick
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a, code: link-down}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#sick-members-and-links", summary: "a works only in part (link-down)."}
+
   - name: the reserve refuses writes for a while
     interval: 1m
     input_series:

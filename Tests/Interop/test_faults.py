@@ -225,6 +225,7 @@ def test_no_member_is_healthy_while_the_disks_of_a_majority_hang(tmp_path):
                     assert [member.get(path)[0] for path in ("/health", "/health?serializable=true", "/livez")] == [503, 200, 200]
                 assert all(str(disk.mount) in member.get("/readyz")[1]["text"] for member in followers)
                 assert harness.etcdctl(leader, "endpoint", "health", "--command-timeout=2s", check=False).returncode == 1
+                assert "CRITICAL  disk-stalled: m1, m2" in harness.etcdctl(leader, "check", "cluster", check=False).stdout
             cluster.wait_ready_all()
     finally:
         disk.detach()

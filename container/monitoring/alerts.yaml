@@ -106,6 +106,27 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} ends soon, or has ended. `etcdctl check cluster` names it."
           runbook: Documentation/Operations/Runbook.md#certificate-expires
+      - alert: EtcdCertificateUnusable
+        expr: etcd_server_finding{job="etcd",code=~"certificate-unusable|certificate-refused"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "New connections of {{ $labels.instance }} may fail ({{ $labels.code }}). Its log names the file."
+          runbook: Documentation/Operations/Runbook.md#certificate-unusable
+      - alert: EtcdWritesStalled
+        expr: etcd_server_finding{job="etcd",code=~"writes-stalled|calls-fail"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No write succeeds at {{ $labels.instance }} ({{ $labels.code }})."
+          runbook: Documentation/Operations/Runbook.md#sick-members-and-links
+      - alert: EtcdMemberSick
+        expr: etcd_server_finding{job="etcd",code=~"link-down|disk-stalled|disk-slow|process-starved|member-lags|log-blocked"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} works only in part ({{ $labels.code }})."
+          runbook: Documentation/Operations/Runbook.md#sick-members-and-links
       - alert: EtcdAlarm
         expr: max by (job, alarm_type, server_id) (etcd_debugging_server_alarms{job="etcd"}) > 0
         labels: {severity: critical}

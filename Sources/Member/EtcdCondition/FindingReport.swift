@@ -31,6 +31,13 @@ package struct FindingReport: Sendable, Equatable {
         self.code = code
     }
 
+    /// Without the errors that may have addresses, paths or a command's output.
+    package var publicCause: String {
+        let hidden: [Finding.Code?] = [.linkDown, .backupFailing, .certificateUnusable, .certificateRefused]
+        guard hidden.contains(Finding.Code(rawValue: code)), let detail = cause.firstIndex(of: "(") else { return cause }
+        return String(cause[..<detail].dropLast())
+    }
+
     package var severity: String { isCritical ? "critical" : "warning" }
 
     package var json: JSONValue {

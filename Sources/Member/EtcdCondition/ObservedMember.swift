@@ -60,7 +60,9 @@ package struct ObservedMember: Sendable {
         errors: [String], damage: Finding.Code?, room: StoreRoom, revision: Int64, backupProblem: String?, entriesBehind: UInt64
     ) {
         guard links == nil else { return }
-        if let error = errors.first(where: Self.isReportOfDamage), !findings.contains(where: { $0.code == damage?.rawValue }) {
+        let error: String? =
+            errors.first(where: Self.isReportOfDamage) ?? damage.map { _ in errors.last ?? "its status names this finding" }
+        if let error, !findings.contains(where: { $0.code == damage?.rawValue }) {
             // A text alone does not show whether the member has the only right data.
             findings.append(
                 damage.map { FindingReport(code: $0.rawValue, cause: error) } ?? FindingReport(Finding(.dataDisputed, cause: error)))

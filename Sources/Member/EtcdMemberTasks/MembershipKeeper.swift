@@ -253,7 +253,7 @@ package final class MembershipKeeper {
         if progress.isJoining, !witnesses.isEmpty { return ask(.assurance, of: witnesses[progress.requests % witnesses.count], done) }
         guard !flags.isReadReplica, member.membership.local?.isStarted == true, member.condition.allows(.vouch) else { return done() }
         let voter: ListedMember = voters[progress.requests % voters.count]
-        host.catchUp { [self] error in
+        host.catchUpDurably { [self] error in
             guard error == nil, let host = self.host, removeNote() else { return done() }
             if exchange(&hasNeverAsked, with: false) { host.report(.asksForPromotion) }
             ask(.promotion(members: host.state.membership.members.map(\.id)), of: voter, done)
@@ -318,7 +318,7 @@ package final class MembershipKeeper {
         guard unlistedVoters(host.state.membership) != progress.unlistedVoters || (newestCopy != nil && !progress.hasRemovedCopies),
             host.state.raftStatus.lead != 0
         else { return }
-        host.catchUp { [self] error in
+        host.catchUpDurably { [self] error in
             guard error == nil, let host = self.host else { return }
             let voters: [String] = unlistedVoters(host.state.membership)
             if exchange(&progress.unlistedVoters, with: voters) != voters, !voters.isEmpty { host.report(.unlistedVoters(voters)) }

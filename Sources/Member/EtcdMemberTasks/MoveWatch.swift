@@ -84,7 +84,7 @@ final class MoveWatch {
 
     /// A member that lags may have the new peer URLs only because it has moved back to them.
     private func finish(_ host: any TaskHost, _ done: @escaping () -> Void) {
-        host.catchUp { [self] error in
+        host.catchUpDurably { [self] error in
             defer { done() }
             guard error == nil, let host = self.host, let own = host.state.membership.local, flags.local.hasSameURLs(as: own.peerURLs)
             else { return }

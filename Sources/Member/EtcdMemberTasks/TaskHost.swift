@@ -64,6 +64,14 @@ extension TaskHost {
             if case .failure(let error) = outcome { finish(error) } else { finish(nil) }
         }
     }
+
+    /// Also waits for this member's disks. What it has applied may so far be stored only by others.
+    func catchUpDurably(_ finish: @escaping (EtcdError?) -> Void) {
+        catchUp { [weak self] error in
+            guard error == nil else { return finish(error) }
+            self?.request(.readDatabase) { _ in finish(nil) }
+        }
+    }
 }
 
 /// The flags that concern joining.

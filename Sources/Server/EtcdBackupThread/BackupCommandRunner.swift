@@ -137,9 +137,10 @@ struct BackupCommandRunner {
     }
 
     private mutating func failed(_ name: String, _ reason: String, _ now: Instant) {
+        let said: String = String(decoding: errorBytes, as: UTF8.self).split(whereSeparator: \.isNewline).last.map { "; \($0)" } ?? ""
         meter.record { measurements in
             measurements.failures[.command, default: 0] += 1
-            measurements.failing[.command] = "--backup-command: \(reason)"
+            measurements.failing[.command] = "--backup-command: \(reason)\(said)"
         }
         let pause = queue.failed(now: now)
         let errors = takeErrors()

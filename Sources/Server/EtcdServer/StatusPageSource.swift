@@ -114,7 +114,7 @@ extension MemberHost {
         let measured = backup?.meter.all
         return StatusReport.encoded(
             services.statusResponse, isBackupFailing: measured?.isFailing == true, lacksFullBackup: measured?.hasFullSnapshot == false,
-            backupAge: measured?.age(now: Date().timeIntervalSince1970))
+            backupAge: measured?.age(now: Date().timeIntervalSince1970), damage: state.finding)
     }
 }
 

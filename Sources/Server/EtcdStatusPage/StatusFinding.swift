@@ -1,6 +1,7 @@
 // The diagnosis of the cluster as the page shows it, and notes about what needs no attention.
 
 import EtcdBase
+import EtcdClientListener
 import EtcdCondition
 import EtcdMembership
 
@@ -24,10 +25,11 @@ extension StatusPageData {
         cluster.members = observed.members.map(completed)
         let diagnosed: [StatusFinding] = ClusterDiagnosis(cluster).entries.map { entry in
             let report: FindingReport = entry.report
+            let cause: String = audience == .administrator ? report.cause : report.publicCause
             let loss: String = report.loss.map { " The commands may lose \($0)." } ?? ""
             return StatusFinding(
                 severity: report.isCritical ? .critical : .warning, title: entry.title,
-                text: "Cause: \(report.cause). \(report.remedy).\(loss)", commands: report.commands)
+                text: "Cause: \(cause). \(report.remedy).\(loss)", commands: report.commands)
         }
         return diagnosed + members.flatMap(notes)
     }
@@ -45,6 +47,9 @@ extension StatusPageData {
             backupProblem: BackupAge.problem(
                 isFailing: report.isBackupFailing, hasFullSnapshot: !report.lacksFullBackup, seconds: report.backupAge),
             entriesBehind: shown.entriesBehind ?? 0)
+        if let position = other.findings.firstIndex(where: { $0.code == report.code?.rawValue }) {
+            (other.findings[position].commands, other.findings[position].loss) = (report.commands, report.loss)
+        }
         return other
     }
 

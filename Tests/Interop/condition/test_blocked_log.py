@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 import harness
+from support.members import findings
 
 
 @contextlib.contextmanager
@@ -38,11 +39,11 @@ def test_a_member_serves_and_its_lines_follow_later(tmp_path, is_blocking):
         member.wait_ready(20)
         assert member.post("/v3/kv/compaction", {"revision": member.put("k", "v"), "physical": True})[0] == 200
         harness.wait_for(lambda: "finished scheduled compaction" in member.log())
-        harness.wait_for(lambda: metric(member, "etcd_log_blocked_seconds", "stderr") >= 1)
+        harness.wait_for(lambda: metric(member, "etcd_log_blocked_seconds", "stderr") >= 1 and "log-blocked" in findings(member))
         read, expected = bytearray(), set(member.log().encode().split(b"\n")[:-1])
         harness.wait_for(lambda: read.extend(pipe.read() or b"") or expected <= set(bytes(read).splitlines()))
         harness.wait_for(lambda: metric(member, "etcd_log_blocked_seconds", "stderr") == 0)
-        assert metric(member, "etcd_log_lost_lines_total", "stderr") == 0
+        assert metric(member, "etcd_log_lost_lines_total", "stderr") == 0 and "log-blocked" not in findings(member)
 
 
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, -signal.SIGTERM), (signal.SIGQUIT, 2)])

@@ -30,7 +30,15 @@ TESTS = {
     "setPasswords": "test_a_password_with_another_hash_ends_when_it_is_set_again",
     "compareLeases": "test_a_difference_in_leases_is_only_a_finding_and_ends_with_them",
     "freeSpace": "test_the_commands_for_a_full_database_end_the_alarm",
-    "readLog": "test_the_log_says_why_a_backup_fails",
+    "readLog": "test_a_lost_database_comes_back_when_the_other_voters_are_repaired",
+    "mendBackup": "test_the_finding_says_why_a_backup_fails",
+    "mendDisk": "test_a_member_with_a_stalled_log_serves_and_stores_nothing_ahead_of_it",
+    "giveProcessor": "test_a_starved_leader_gives_way",
+    "mendLink": "test_leadership_goes_to_the_member_that_reaches_all",
+    "mendClientPort": "test_a_member_that_only_the_others_reach_is_not_replaced",
+    "awaitCatchingUp": "test_a_stalled_member_that_cannot_apply_sends_its_clients_elsewhere",
+    "unblockLog": "test_a_member_serves_and_its_lines_follow_later",
+    "mendCertificate": "test_certificate_files_are_tried_before_a_restart_needs_them",
     "logIn": "test_a_valid_user_gets_the_status_that_was_refused",
     "renewCertificate": "test_an_expired_certificate_is_renewed_without_a_restart",
     "alignSettings": "test_different_settings_are_one_warning_until_they_are_equal",
@@ -134,17 +142,17 @@ def test_the_lists_of_members_show_which_one_to_replace(tmp_path):
         assert len({frozenset(column(finish(paste(command, member)), "ID")) for member in members}) == 1 and len(voters(sound)) == 3
 
 
-def test_the_log_says_why_a_backup_fails(tmp_path):
+def test_the_finding_says_why_a_backup_fails(tmp_path):
     target = tmp_path / "copies"
     flags = [f"--backup-to={tmp_path}/backup", f"--backup-command=cp %p {shlex.quote(str(target))}/%f"]
     with Member(tmp_path / "m", extra=flags) as member:
         member.put("k", RIGHT)
         wait_for(lambda: "\netcd_backup_failing 1\n" in member.get("/metrics")[1]["text"])
-        _, command = wait_finding(member, "backup-failing", "what this member's log says")
-        assert "backup-failing" in finish(paste(command, member), 7)
+        finding, _ = wait_finding(member, "backup-failing", "tries again by itself")
+        assert re.search(r"--backup-command: .*cp: .*/copies/", finding["cause"])
         wait_for(lambda: re.search(r"cp: .*/copies/", member.log()))
         target.mkdir()
-        wait_no_findings(member, command)
+        wait_no_findings(member)
         assert list(target.glob("*.db")) and value(member) == RIGHT
 
 
@@ -257,7 +265,7 @@ def test_a_lost_database_comes_back_when_the_other_voters_are_repaired(tmp_path)
         for member in cluster.members:
             member.start(wait=False)
         repairs = [wait_remedy(member, "repair-keys") for member in others]
-        finding, _ = wait_finding(others[0], "member-waiting", "delete no data")
+        finding, command = wait_finding(others[0], "member-waiting", "delete no data")
         assert finding["members"] == [victim.name] and finding["cause"].startswith("database-unusable")
         # The victim serves no clients, so the command fails after it has shown the others.
         table = finish(paste(wait_remedy(victim, "follow their findings first"), others[0]), 1)
@@ -269,5 +277,5 @@ def test_a_lost_database_comes_back_when_the_other_voters_are_repaired(tmp_path)
             finish(paste(advice.replace("BACKUP", shlex.quote(str(tmp_path / "saved.db"))), member))
             member.start(wait=False)
         wait_served(*cluster.members)
-        wait_no_findings(victim)
+        wait_no_findings(victim, command)
         assert all(len(member.all_keys()) == 2 for member in cluster.members)

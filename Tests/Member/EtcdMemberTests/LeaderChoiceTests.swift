@@ -263,6 +263,27 @@ struct AbdicationTests {
         #expect(leader.secondsUntilGranting(2) == 0)
     }
 
+    @Test func aPauseOfTheWritesMakesNoDiskQuick() {
+        var leader = Voter(syncs: [1, 300, 1], priorities: [1, 5, 1])
+        leader.run(1)
+        leader.set(syncs: [nil, nil, nil])
+        #expect(leader.secondsUntilGranting(2) == nil)
+    }
+
+    @Test func priorityZeroGivesWayToASlowerMember() {
+        var leader = Voter(syncs: [1, 300, 300], priorities: [0, 1, 1])
+        #expect(leader.secondsUntilGranting(2) == 0)
+    }
+
+    @Test func aLearnersLinkGivesNoLeadershipToAnUnwantedOrSlowMember() {
+        var leader = Voter(syncs: [1, 1, 300], priorities: [1, 0, 1])
+        leader.situation.cluster.lost = [4]
+        for id: MemberID in [2, 3] { leader.situation.cluster.reached[id]?.steady.insert(4) }
+        #expect(leader.run()?.step == nil)
+        leader.situation.cluster.reached[3]?.sync = .milliseconds(1)
+        #expect(leader.run(2)?.step == .handOn(to: 3, for: .reach))
+    }
+
     @Test func theOperatorsChoiceHoldsUnlessItTurnsSlowLater() {
         var leader = Voter(syncs: [1, 1, 1])
         leader.elect(3)

@@ -146,6 +146,16 @@ struct StatusPageTests {
         #expect(data.seen.findings.map(\.title) == ["store-full: m2", "data-disputed: m3"])
     }
 
+    @Test("the commands of an earlier release are shown with their loss")
+    func earlierRemedy() {
+        var data = healthy
+        data.members[2].report?.code = .cannotRepair
+        data.members[2].report?.commands = ["etcdctl member replace m3"]
+        data.members[2].report?.loss = "its newest writes"
+        #expect(data.seen.findings.map(\.commands) == [["etcdctl member replace m3"]])
+        #expect(page(data).contains("may lose its newest writes"))
+    }
+
     @Test("a running repair needs no replacement, and a finished one is a notice")
     func repairs() {
         var data = healthy
@@ -239,6 +249,8 @@ struct StatusPageTests {
     func audience(_ audience: StatusPages.Audience) {
         var data = healthy
         data.audience = audience
+        data.members[1].report?.links = MemberLinks(lost: [3: "dial tcp 10.0.0.3:2380: i/o timeout"])
+        #expect(page(data).contains("the link between m2 and m3 is down."))
         #expect(!page(data).contains("10.0.0.") && page(data).contains("Addresses, clients and keys are shown"))
     }
 

@@ -15,8 +15,11 @@ struct Abdication {
     /// In election timeouts.
     private static let pauses: [Int] = [30, 120, 480, 1920]
     private static let memory: Int = 3600
+    private static let diskMemory: Int = 600
 
     private let timeout: Duration
+    /// When each member's disk was last slower than this one's. A pause of the writes does not make it quick.
+    private var slowDisks: [MemberID: Instant] = [:]
     private var betterSince: Instant?
     private var slowLeaders: (count: Int, at: Instant)?
 
@@ -33,6 +36,7 @@ struct Abdication {
     /// Call this once per tick.
     /// - Returns: the members that should lead instead of this one, the best first.
     mutating func successors(_ situation: LeaderChoice.Situation, now: Instant) -> [(id: MemberID, reason: HandoverReason)] {
+        compareDisks(situation.cluster, now)
         let voters = situation.raft.role == .leader ? situation.voters : []
         let better = voters.compactMap { id in reason(for: id, situation, now).map { (id: id, reason: $0) } }
         betterSince = better.isEmpty ? nil : betterSince ?? now
@@ -40,12 +44,25 @@ struct Abdication {
         return better.sorted { situation.rank(of: $0.id) > situation.rank(of: $1.id) }
     }
 
+    func isSlower(_ follower: MemberID, _ situation: LeaderChoice.Situation) -> Bool {
+        slowDisks[follower] != nil || situation.cluster.reached[follower]?.isSlow(beside: situation.cluster.own) == true
+    }
+
+    private mutating func compareDisks(_ cluster: ClusterVitals, _ now: Instant) {
+        slowDisks = slowDisks.filter { now - $0.value < timeout * Self.diskMemory }
+        for (id, theirs) in cluster.reached where theirs.sync != nil && cluster.own.sync != nil {
+            slowDisks[id] = Vitals.isSlow(theirs.sync, beside: cluster.own.sync) ? now : nil
+        }
+    }
+
     private func reason(for id: MemberID, _ situation: LeaderChoice.Situation, _ now: Instant) -> HandoverReason? {
         guard let theirs = situation.cluster.reached[id], theirs.isFitToLead else { return nil }
-        if situation.gain(with: id) > (0, 0) { return situation.isElectable(id) ? .reach : nil }
-        guard situation.cluster.own.isSlow(beside: theirs), !situation.isWorse(id), situation.roles[id]?.leaderPriority != 0 else {
-            return nil
-        }
+        guard !situation.reachesFewer(id) else { return nil }
+        let gain = situation.gain(with: id)
+        if gain.voters > 0 { return .reach }
+        guard !isSlower(id, situation), situation.roles[id]?.leaderPriority != 0 else { return nil }
+        if gain.all > 0 { return .reach }
+        guard situation.cluster.own.isSlow(beside: theirs) else { return nil }
         guard let (count, last) = slowLeaders else { return .slowness }
         return now - last >= timeout * Self.pauses[min(count, Self.pauses.count) - 1] ? .slowness : nil
     }
@@ -54,10 +71,10 @@ struct Abdication {
 extension LeaderChoice.Situation {
     fileprivate func vitals(of id: MemberID) -> Vitals? { id == raft.id ? cluster.own : cluster.reached[id] }
 
-    /// Whether the vitals speak against moving leadership from this member to the follower.
-    func isWorse(_ follower: MemberID) -> Bool {
-        guard let theirs = cluster.reached[follower] else { return cluster.lost.contains(follower) }
-        return theirs.isSlow(beside: cluster.own) || gain(with: follower) < (0, 0) || !isElectable(follower)
+    /// Whether the links speak against moving leadership from this member to the follower.
+    func reachesFewer(_ follower: MemberID) -> Bool {
+        guard cluster.reached[follower] != nil else { return cluster.lost.contains(follower) }
+        return gain(with: follower) < (0, 0) || !isElectable(follower)
     }
 
     var isSlow: Bool { cluster.reached.values.contains(where: cluster.own.isSlow) }

@@ -156,7 +156,7 @@ struct LeaderChoice {
 
     private func canTakeOver(_ follower: MemberID, _ situation: Situation, _ now: Instant) -> Bool {
         situation.roles[follower]?.leaderPriority ?? 0 > role.leaderPriority && isReady(follower, situation, now)
-            && !situation.isWorse(follower)
+            && !situation.reachesFewer(follower) && (role.leaderPriority == 0 || !abdication.isSlower(follower, situation))
     }
 
     private func isReady(_ follower: MemberID, _ situation: Situation, _ now: Instant) -> Bool {

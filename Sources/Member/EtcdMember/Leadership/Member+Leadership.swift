@@ -91,7 +91,8 @@ extension Member {
         let own = Vitals(isStalled: state.isStalled, isFitToLead: tasks.hasPublished && isFitToLead, applied: state.appliedIndex)
         let commit = state.replica.stall.knownCommit
         guard let vitals = state.vitals.tick(own, times, others: others, commit: commit, now: state.now) else { return }
-        for id in others where state.roles[id]?.knowsPartialFailures == true {
+        // A member that waits for its first snapshot knows no others.
+        for id in Set(others).union(state.connections.keys).sorted() where state.roles[id]?.knowsPartialFailures == true {
             state.replica.outbox.peers.append(Message(vitals: vitals.encoded, to: id, from: localID))
         }
     }

@@ -81,18 +81,21 @@ final class MaintenanceService {
         var reader = WireReader(request)
         guard (try? reader.next())?.number == FindingReport.statusField else { return writer.succeed(status()) }
         var response = WireWriter()
-        response.append(statusWithFindings())
+        response.append(status(with: member.findings, inDetail: member.isAdministrator(metadata)))
         response.explicit(FindingReport.learnersMaxField, "\(member.learnersMax)")
         if let origin = member.identity.origin { response.explicit(FindingReport.originField, "\(origin)") }
         writer.succeed(response.bytes)
     }
 
     /// The status with fields that etcd's message does not have.
-    func statusWithFindings() -> Bytes {
+    func status(with findings: [Finding], inDetail: Bool) -> Bytes {
         var response = WireWriter()
         response.append(status())
         if let outcome = repair?.status.outcome { response.explicit(1000, outcome) }
-        for finding in member.findings { response.explicit(FindingReport.statusField, Bytes(FindingReport(finding).json.encoded)) }
+        for var report in findings.map(FindingReport.init) {
+            if !inDetail { report.cause = report.publicCause }
+            response.explicit(FindingReport.statusField, Bytes(report.json.encoded))
+        }
         response.explicit(MemberLinks.statusField, member.links.encoded)
         return response.bytes
     }
@@ -203,6 +206,8 @@ final class MaintenanceService {
 
     func snapshot(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
+        // The database waits for the log.
+        if member.isStalled { throw .declined }
         jobs.flush(then: .snapshot(writer))
     }
 

@@ -102,7 +102,7 @@ package struct StallMonitor: Sendable {
         if openAppends.isEmpty { logProgressedAt = ticks }
         if !awaitsDatabase { databaseProgressedAt = ticks }
         // The entries of an earlier leader may only wait to be replaced.
-        let awaitsQuorum = status.basic.lead != 0 && commit < lastIndex && lastTerm == status.basic.term
+        let awaitsQuorum = status.basic.lead != 0 && commit < lastIndex && lastTerm == status.basic.term && knownCommit <= commit
         if !awaitsQuorum || status.basic.commit != commit { quorumProgressedAt = ticks }
         commit = status.basic.commit
         leaderCommitted(commit)

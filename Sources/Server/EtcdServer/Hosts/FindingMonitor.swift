@@ -42,7 +42,7 @@ final class FindingMonitor {
     func run() {
         readCertificates()
         let (findings, now): ([Finding], Instant) = (member.state.otherFindings + member.state.linkFindings, MemberHost.now())
-        for (finding, _) in logged where !findings.contains(where: { $0.code == finding.code && $0.cause == finding.cause }) {
+        for (finding, _) in logged where !findings.contains(where: { $0.subject == finding.subject }) {
             member.logger.info("a finding has ended", [.string("ended", finding.code.rawValue), .error(finding.cause)])
         }
         logged.removeAll { !findings.contains(where: $0.finding.isSame) || now >= $0.time + Self.reminderInterval }
@@ -100,6 +100,9 @@ final class FindingMonitor {
 }
 
 extension Finding {
+    /// The cause of a late backup has its age.
+    fileprivate var subject: (Code, String?) { (code, code == .backupFailing ? nil : cause) }
+
     /// The commands for a full store have the newest revision.
-    fileprivate func isSame(as other: Finding) -> Bool { (code, cause, remedy.action) == (other.code, other.cause, other.remedy.action) }
+    fileprivate func isSame(as other: Finding) -> Bool { subject == other.subject && remedy.action == other.remedy.action }
 }

@@ -121,9 +121,9 @@ enum ClusterCheckCommand {
             let request: Etcdserverpb_RangeRequest = .with { ($0.key, $0.countOnly) = (.init("health".utf8), true) }
             if asked.status.leader != 0 { _ = try await context.client.call(.range, request, at: endpoint, timeout: timeout(context)) }
         } catch {
-            // These refuse the caller or the kind of call, and say nothing against the member.
-            let refusals: [EtcdError] = [.permissionDenied, .userEmpty, .notSupportedForLearner]
-            if !refusals.map(\.message).contains(error.message) { report.readError = error.message }
+            // These refuse the caller or the kind of call, or ask for a repetition, and say nothing against the member.
+            let refusals: [EtcdError] = [.permissionDenied, .userEmpty, .notSupportedForLearner, .leaderChanged]
+            if !refusals.map(\.message).contains(error.message), error.code != .resourceExhausted { report.readError = error.message }
         }
         report.status = (try? await context.client.call(.status, .withFindings, at: endpoint, timeout: timeout(context))) ?? asked.status
         return report
