@@ -27,7 +27,7 @@ package struct ClusterDiagnosis: Sendable {
     }
 
     /// The codes that no member has by itself.
-    package static let derivedCodes: [Finding.Code] = [.noLeader, .memberSilent]
+    package static let derivedCodes: [Finding.Code] = [.corruptAlarm, .memberSilent, .noLeader, .noSpaceAlarm]
 
     /// The critical ones first.
     package private(set) var entries: [Entry] = []

@@ -174,7 +174,8 @@ extension Remedy.Action {
         switch self {
         case .wait: "No command is needed: this member repairs itself"
         case .startMembers:
-            "Start the members that are down, and remove none that runs. If a majority has lost its data, see \(Self.lostMajority)"
+            "Start the members that are down, check the network, and remove none that runs. "
+                + "If a majority has lost its data, see \(Self.lostMajority)"
         case .startVoters:
             "Start the other voters, and keep this member's data. Only if one of them has lost its data for good, start this member once "
                 + "with --initial-cluster-state=existing"
@@ -201,17 +202,21 @@ extension Remedy.Action {
         case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
         case .compareLeases:
             "Give all members the same --election-timeout, which sets the shortest lease. The difference ends with the leases that differ"
-        case .freeSpace: "Raise --quota-backend-bytes, which loses nothing. Or delete the keys that you no longer need, and free the space"
+        case .freeSpace:
+            "Raise --quota-backend-bytes, which loses nothing. Or delete the keys that you no longer need, "
+                + "check again for the new revision, and free the space"
         case .readLog: "Follow what this member's log says, and delete no data before that. Then check again"
-        case .mendDisk: "Look for errors of the disk, and for other programs that use it. Remove no member: it goes on when its disk does"
+        case .mendDisk: "Look for errors of the disk, and for other programs that use it. Remove no member, and stop no other voter"
         case .giveProcessor: "Raise or remove this member's CPU limit, or move other programs and heavy clients away from it"
         case .mendLink: "Check firewalls, routes and peer certificates between the two, in both directions. Both run, so remove neither"
         case .mendClientPort:
-            "Check the member's client URLs, the way there, and the certificates of both sides. It runs, so do not replace it"
+            "Check the member's log, its client URLs, the way there, and the certificates of both sides. "
+                + "It runs, so do not replace it, and restart it only with sound certificate files"
         case .awaitCatchingUp: "Follow the other findings, and check this member's disk and network. It catches up by itself"
         case .unblockLog: "Restart the program that reads this output, or mend its disk. The member serves on, but drops lines"
-        case .mendBackup: "Remove the cause, and the member tries again by itself. Without an error, the bucket or --backup-command is slow"
-        case .mendCertificate: "Put files in place that belong together, which needs no restart. Until then, restart no member"
+        case .mendBackup: "Mend what makes the backup fail or lag, and the member tries again by itself"
+        case .mendCertificate:
+            "Put files in place that belong together and that the others accept, which needs no restart. Until then, restart no member"
         case .logIn:
             "Give etcdctl a valid --user or certificate. A login also needs a quorum, so start the members that are down. Then check again"
         case .renewCertificate:

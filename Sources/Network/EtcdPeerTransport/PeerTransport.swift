@@ -177,7 +177,7 @@ package final class PeerTransport {
         (peers[id]?.status.activeSince).map { Instant(nanoseconds: $0.uptimeNanoseconds) }
     }
 
-    package func dialError(_ id: MemberID) -> String? { peers[id]?.dialError }
+    package var dialErrors: [MemberID: String] { peers.compactMapValues(\.dialError) }
 
     package var activePeers: Int { peers.values.count { $0.status.isActive } }
     package var peerIDs: [MemberID] { peers.keys.sorted() }

@@ -106,6 +106,7 @@ final class MemberHost {
         let heartbeat = Duration.milliseconds(configuration.raft.heartbeatMilliseconds)
         schedule.every(TimeAmount(heartbeat)) { [self] in
             metrics.recordTick(at: Self.now(), interval: heartbeat)
+            findingMonitor?.tellMember()
             iterate(.tick(connections: connections, roles: roles, times: exchange(&times, with: HostTimes())))
         }
         sampleLateness()

@@ -61,11 +61,12 @@ extension MemberMetrics {
         page.gauge("etcd_server_is_leader", raft.role == .leader ? 1 : 0)
         page.gauge("etcd_server_is_learner", member.membership.isLocalLearner ? 1 : 0)
         page.gauge("etcd_server_is_corrupt", member.isCorrupt ? 1 : 0)
-        page.family(
-            "etcd_server_finding", "gauge",
-            Finding.Code.allCases.sorted { $0.rawValue < $1.rawValue }.map {
-                (MetricPage.label("code", $0.rawValue), member.findings.contains($0) ? 1 : 0)
-            })
+        let flag = { (code: Finding.Code) -> (String, Double) in
+            (MetricPage.label("code", code.rawValue), member.findings.contains(code) ? 1 : 0)
+        }
+        let ownCodes = Finding.Code.allCases.filter { !ClusterDiagnosis.derivedCodes.contains($0) }
+        page.family("etcd_server_finding", "gauge", ownCodes.sorted { $0.rawValue < $1.rawValue }.map(flag))
+        page.family("etcd_server_cluster_finding", "gauge", ClusterDiagnosis.derivedCodes.map(flag))
         page.family(
             "etcd_server_certificate_expiry_timestamp_seconds", "gauge",
             member.certificates.map { (MetricPage.label("flag", $0.flag), Double($0.end)) })

@@ -151,6 +151,7 @@ enum MetricHelp {
         "etcd_server_swift_etcd_version": "Which release of swift-etcd is running. 1 for 'swift_etcd_version' label with current version.",
         "etcd_server_certificate_expiry_timestamp_seconds":
             "When the certificate or the first authority in the file of this flag expires, in seconds since 1970.",
+        "etcd_server_cluster_finding": "Whether the member sees the finding with this code in its cluster.",
         "etcd_server_finding": "Whether the member has the finding with this code. Its log names the cause and the remedy.",
         "etcd_server_unconfirmed_rows":
             "The number of rows whose checksums were made from the database file, and not yet compared with a majority.",

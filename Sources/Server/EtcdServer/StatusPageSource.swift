@@ -94,6 +94,7 @@ final class StatusPageSource {
             return shown
         }
         shown.contact = host.transport?.activeSince(member.id) == nil ? .unreachable : .reachable
+        shown.hasAnswered = shown.contact == .reachable && !reports.unanswered.contains(member.id)
         guard shown.contact == .reachable else { return shown }
         shown.report = reports.reports[member.id]
         // Only a leader knows the logs of the others. It needs this for members that do not respond to `StatusReports`.

@@ -36,8 +36,15 @@ extension StatusPageData {
 
     /// Adds what another member has said about itself.
     private func completed(_ known: ObservedMember) -> ObservedMember {
-        guard let shown = member(known.id), shown.contact == .reachable else { return known }
         var other: ObservedMember = known
+        if known.contact == .runs, member(known.id)?.hasAnswered == false {
+            let cause: String = "it runs, but its peer port has not answered this page, so its findings are unknown"
+            other.findings = [FindingReport(code: Finding.Code.statusRefused.rawValue, cause: cause)]
+            // Its clients may notice nothing.
+            other.findings[0].isCritical = false
+            return other
+        }
+        guard let shown = member(known.id), shown.contact == .reachable else { return known }
         let report: StatusReport = shown.report ?? StatusReport()
         if shown.report != nil { (other.contact, other.hasLeader) = (.runs, report.hasLeader) }
         (other.findings, other.links, other.isDamaged) = (report.findings, report.links, report.code != nil)

@@ -105,12 +105,13 @@ struct StatusPage {
         let respond = quorum.responding == quorum.voters ? "All \(quorum.voters)" : "\(quorum.responding) of \(quorum.voters)"
         let spare =
             switch quorum.spare {
-            case _ where quorum.responding < quorum.needed: "\(quorum.needed) are needed."
+            case _ where quorum.responding - quorum.stalled < quorum.needed: "\(quorum.needed) are needed."
             case 0: "If one more fails, the cluster stops."
             case 1: "The cluster keeps working if one fails."
             default: "The cluster keeps working if \(quorum.spare) fail."
             }
-        return "\(respond) voting members respond. \(spare)"
+        let stalled = quorum.stalled == 0 ? "" : ", but only \(quorum.responding - quorum.stalled) can store writes"
+        return "\(respond) voting members respond\(stalled). \(spare)"
     }
 
     // MARK: Findings

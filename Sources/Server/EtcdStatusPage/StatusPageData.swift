@@ -20,6 +20,8 @@ package struct StatusPageData: Sendable {
         package var contact = Contact.reachable
         /// Nil if the member did not say anything about itself, as those of Go etcd.
         package var report: StatusReport?
+        /// Whether the request for the report has got any response.
+        package var hasAnswered: Bool = true
         /// How many committed entries the member has not applied yet; nil if that is unknown.
         package var entriesBehind: UInt64?
         package var isReceivingSnapshot = false
@@ -65,14 +67,17 @@ extension StatusPageData {
     struct Quorum: Equatable {
         let voters: Int
         let responding: Int
+        /// Those that respond, but store nothing.
+        var stalled: Int = 0
 
         var needed: Int { voters / 2 + 1 }
         /// How many more voters can fail before the cluster stops.
-        var spare: Int { max(0, responding - needed) }
+        var spare: Int { max(0, responding - stalled - needed) }
     }
 
     var quorum: Quorum {
         let voters = members.filter { !$0.member.isLearner }
-        return Quorum(voters: voters.count, responding: voters.count { $0.contact != .unreachable })
+        let stalled = voters.count { $0.report?.findings.contains { $0.code == Finding.Code.diskStalled.rawValue } == true }
+        return Quorum(voters: voters.count, responding: voters.count { $0.contact != .unreachable }, stalled: stalled)
     }
 }

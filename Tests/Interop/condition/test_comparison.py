@@ -68,6 +68,7 @@ def test_unconfirmed_users_are_not_copied_without_a_majority(tmp_path):
         assert "unhealthy" in finish(paste(wait_remedy(doubtful, "remove none that runs"), doubtful), 1)
         # The damaged member has confirmed the keys from its checksums.
         assert findings(doubtful) == ["data-unconfirmed", "data-undecided"]
+        wait_for(lambda: '\netcd_server_cluster_finding{code="member-silent"} 1\n' in doubtful.get("/metrics")[1]["text"])
         assert "\netcd_server_unconfirmed_rows 0\n" in doubtful.get("/metrics")[1]["text"]
         wait_for(lambda: f"{doubtful.name} has data that no majority has confirmed" in damaged.log())
         sound.start(wait=False)
@@ -115,7 +116,7 @@ def test_a_difference_in_leases_is_only_a_finding_and_ends_with_them(tmp_path):
         forget_checksums(victim, b"\x08\x4d\x10\xff\x7f", b"\x08\x4d\x10\xfe\x7f")
         victim.start()
         assert "000000000000004d" in finish(paste(wait_remedy(victim, "--election-timeout"), victim))
-        wait_for(lambda: f"{victim.name} reports a problem: leases-differ" in other.get("/status")[1]["text"])
+        wait_for(lambda: f"leases-differ: {victim.name}" in other.get("/status")[1]["text"])
         assert findings(victim) == ["leases-differ"] and value(victim) == RIGHT and "errors" not in cluster.status(victim)
         assert call(other, "lease/revoke", ID="77")
         wait_for(lambda: '"ended":"leases-differ"' in victim.log(), 60)

@@ -7,6 +7,7 @@ import shutil
 import signal
 import threading
 import time
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
@@ -157,3 +158,15 @@ def test_certificate_files_are_tried_before_a_restart_needs_them(tmp_path):
         for renewed, path in zip(authority.issue("renewed", last_day=20)[:2], own, strict=True):
             os.replace(renewed, path)
         wait_for(lambda: not {"certificate-unusable", "certificate-refused"} & checked(member).keys())
+
+
+def test_only_administrators_read_the_errors_of_a_backup(tmp_path):
+    flags = [f"--backup-to={tmp_path}/backup", "--backup-command=echo secret %p >&2; false", "--bcrypt-cost=4"]
+    with Member(tmp_path / "m", extra=flags) as member:
+        wait_for(lambda: "secret" in wait_finding(member, "backup-failing")["cause"])
+        finish(paste("etcdctl user add root:r && etcdctl user add bob:b && etcdctl auth enable", member))
+        assert "secret" in finish(paste("etcdctl check cluster --user root:r", member), 7)
+        with urllib.request.urlopen(f"http://127.0.0.1:{member.peer}/members/status", timeout=20) as response:
+            for_peers = response.read().decode(errors="replace")
+        for text in for_peers, finish(paste("etcdctl check cluster --user bob:b", member), 7):
+            assert "backup-failing" in text and "secret" not in text

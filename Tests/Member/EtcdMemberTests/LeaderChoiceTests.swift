@@ -188,7 +188,7 @@ struct LeaderChoiceTests {
 
     @Test func rolesOnTheWire() {
         let role = MemberRole(leaderPriority: 7, isReadReplica: true)
-        #expect(role.text == "priority=7,replica,bound-proposals")
+        #expect(role.text == "priority=7,replica,bound-proposals,vitals")
         #expect(!MemberRole(text: "priority=7,replica").takesBoundProposals)
         #expect(MemberRole(text: "later," + role.text) == role)
         for text in ["", "priority=", "priority=99999999999999999999"] {

@@ -146,6 +146,22 @@ struct StatusPageTests {
         #expect(data.seen.findings.map(\.title) == ["store-full: m2", "data-disputed: m3"])
     }
 
+    @Test("a member that has not answered is not taken for healthy")
+    func unanswered() {
+        var data = healthy
+        (data.members[2].report, data.members[2].hasAnswered) = (nil, false)
+        #expect(data.seen.findings.map(\.title) == ["status-refused: m3"] && page(data).contains("<h1>Needs attention</h1>"))
+    }
+
+    @Test("a voter with a stalled disk is no spare")
+    func stalledVoters() {
+        var data = healthy
+        data.members[1].report?.findings = [FindingReport(Finding(.diskStalled, cause: "it hangs"))]
+        #expect(page(data).contains("but only 2 can store writes. If one more fails, the cluster stops."))
+        data.members[2].report = data.members[1].report
+        #expect(page(data).contains("but only 1 can store writes. 2 are needed."))
+    }
+
     @Test("the commands of an earlier release are shown with their loss")
     func earlierRemedy() {
         var data = healthy

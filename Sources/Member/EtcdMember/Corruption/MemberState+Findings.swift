@@ -13,7 +13,7 @@ extension MemberState {
 
     /// Those that do not count as damage.
     package var otherFindings: [Finding] {
-        [otherCluster, mismatch, otherPeerURLs].compactMap(\.self) + sicknesses + hostFindings() + readiness.findings(condition)
+        [otherCluster, mismatch, otherPeerURLs].compactMap(\.self) + sicknesses + hostFindings + readiness.findings(condition)
     }
 
     private var otherPeerURLs: Finding? {

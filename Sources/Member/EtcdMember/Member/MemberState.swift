@@ -61,8 +61,8 @@ package final class MemberState {
     /// The same for a difference from other members that does not count as damage.
     package internal(set) var mismatch: Finding?
     /// What only the host can see, such as certificates that end, and the last error in dialing a member. No decision depends on them.
-    package var hostFindings: () -> [Finding] = { [] }
-    package var linkError: (MemberID) -> String? = { _ in nil }
+    package var hostFindings: [Finding] = []
+    package var linkErrors: [MemberID: String] = [:]
     /// Nil unless the last answers of other members have named another cluster.
     package var otherCluster: Finding?
     /// Nil without `auto`. etcd ignores the flag after the first start, so many such members do not get it.

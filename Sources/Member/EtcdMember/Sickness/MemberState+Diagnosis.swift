@@ -50,8 +50,8 @@ extension MemberState {
     private static func text(median: Duration) -> String { "a median of \(median.wholeNanoseconds / 1_000_000) ms" }
 
     package var links: MemberLinks {
-        var links = MemberLinks(heard: Set(connections.keys.filter { vitals.hears($0, now: now) }))
-        for id in vitals.cluster.lost { links.lost[id] = linkError(id) ?? "" }
+        var links = MemberLinks(heard: Set(membership.members.map(\.id).filter { vitals.hears($0, now: now) }))
+        for id in vitals.cluster.lost { links.lost[id] = linkErrors[id] ?? "" }
         return links
     }
 
@@ -81,14 +81,14 @@ extension MemberState {
     }
 
     private func seemsToRun(_ id: MemberID) -> Bool {
-        guard vitals.cluster.lost.contains(id) else { return connections[id] != nil }
-        return vitals.hears(id, now: now) || vitals.cluster.reached.values.contains { $0.steady.contains(id) }
+        if vitals.hears(id, now: now) || vitals.cluster.reached.values.contains(where: { $0.steady.contains(id) }) { return true }
+        return connections[id] != nil && !vitals.cluster.lost.contains(id)
     }
 
     /// This member's part of the diagnosis, for its log.
     package var linkFindings: [Finding] {
         membership.members.filter { vitals.cluster.lost.contains($0.id) && seemsToRun($0.id) }.map {
-            Finding(linkBetween: settings.name, $0.isStarted ? $0.name : hexadecimal($0.id), error: linkError($0.id) ?? "")
+            Finding(linkBetween: settings.name, $0.isStarted ? $0.name : hexadecimal($0.id), error: linkErrors[$0.id] ?? "")
         }
     }
 }

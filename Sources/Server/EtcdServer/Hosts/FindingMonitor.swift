@@ -26,6 +26,7 @@ final class FindingMonitor {
     private unowned let member: MemberHost
     private var certificates: [WatchedCertificate]
     private var certificateFindings: [Finding] = []
+    private var settingFindings: [Finding] = []
     private var isReading: Bool = false
     /// The findings of the last call. One is logged when two calls have seen it, because a start or a join causes some for a moment.
     private var seen: [Finding] = []
@@ -33,17 +34,17 @@ final class FindingMonitor {
 
     init(_ member: MemberHost, _ certificates: [WatchedCertificate]) {
         (self.member, self.certificates) = (member, certificates)
-        member.state.hostFindings = { [weak self] in self?.hostFindings ?? [] }
-        member.state.linkError = { [weak member] in member?.transport?.dialError($0) }
     }
 
     var expiries: [CertificateExpiry] { certificates.flatMap(\.expiries) }
 
     func run() {
         readCertificates()
+        judgeSettings()
+        tellMember()
         let (findings, now): ([Finding], Instant) = (member.state.otherFindings + member.state.linkFindings, MemberHost.now())
         for (finding, _) in logged where !findings.contains(where: { $0.subject == finding.subject }) {
-            member.logger.info("a finding has ended", [.string("ended", finding.code.rawValue), .error(finding.cause)])
+            member.logger.info("a finding has ended", [.string("ended", finding.code.rawValue), .error(finding.fullCause)])
         }
         logged.removeAll { !findings.contains(where: $0.finding.isSame) || now >= $0.time + Self.reminderInterval }
         for finding in findings where seen.contains(where: finding.isSame) && !logged.contains(where: { finding.isSame(as: $0.finding) }) {
@@ -54,9 +55,12 @@ final class FindingMonitor {
         seen = findings
     }
 
-    private var hostFindings: [Finding] {
+    /// Called with every tick.
+    func tellMember() {
+        member.state.linkErrors = member.transport?.dialErrors ?? [:]
         let rival: Finding? = member.backup?.rival.map { Finding(.historyContinued, cause: $0.cause, Circumstances(member.configuration)) }
-        return [rival, backupFinding, stalledCommit].compactMap(\.self) + certificateFindings + blockedOutputs + settingFindings
+        member.state.hostFindings =
+            [rival, backupFinding, stalledCommit].compactMap(\.self) + certificateFindings + blockedOutputs + settingFindings
     }
 
     private var backupFinding: Finding? {
@@ -78,9 +82,9 @@ final class FindingMonitor {
         }
     }
 
-    private var settingFindings: [Finding] {
+    private func judgeSettings() {
         let (settings, names): (ServerConfiguration, [String]) = (member.configuration, member.state.membership.members.map(\.name))
-        return [settings.backup.doubtAboutDirectory, names.isEmpty ? nil : settings.doubtAboutPriorities(members: names)]
+        settingFindings = [settings.backup.doubtAboutDirectory, names.isEmpty ? nil : settings.doubtAboutPriorities(members: names)]
             .compactMap { $0.map { Finding(.settingMisread, cause: $0) } }
     }
 
@@ -95,6 +99,7 @@ final class FindingMonitor {
             guard let self else { return }
             (certificates, isReading) = (updated, false)
             certificateFindings = updated.flatMap { $0.findings(now: now) }
+            tellMember()
         }
     }
 }

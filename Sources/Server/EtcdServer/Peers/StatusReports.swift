@@ -18,6 +18,7 @@ final class StatusReports {
     private static let timeout = TimeAmount.seconds(1)
 
     private(set) var reports: [MemberID: StatusReport] = [:]
+    private(set) var unanswered: [MemberID] = []
     /// The highest index that was committed when the members were asked. They are compared with this one, because a busy cluster
     /// commits thousands of entries until their responses are used.
     private(set) var commitIndex: LogIndex = 0
@@ -56,6 +57,7 @@ final class StatusReports {
     /// Members of Go etcd respond with 404, and have no report.
     private func take(_ responses: [(member: ClusterMember, response: PeerResponse?)]) {
         reports = [:]
+        unanswered = responses.filter { $0.response == nil }.map(\.member.id)
         for (member, response) in responses {
             guard let response, response.status == 200 else { continue }
             reports[member.id] = try? StatusReport(response.body)

@@ -31,8 +31,8 @@ extension ObservedMember {
         if let failure = report.failure {
             contact = Self.refusal(failure, report.page).map(Contact.refuses) ?? .silent(error: failure)
             hasLeader = report.page?.value(of: "etcd_server_has_leader").map { $0 == 1 }
-            let derived: [String] = ClusterDiagnosis.derivedCodes.map(\.rawValue) + [Finding.Code.backupFailing.rawValue]
-            let codes: [String] = report.page?.findingCodes.filter { !derived.contains($0) } ?? []
+            // The page tells more about the backup than its code.
+            let codes: [String] = report.page?.findingCodes.filter { $0 != Finding.Code.backupFailing.rawValue } ?? []
             findings += codes.map { FindingReport(code: $0, cause: "its metrics show this finding") }
         } else {
             hasLeader = status.leader != 0
