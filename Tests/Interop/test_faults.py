@@ -15,6 +15,7 @@ import pytest
 import harness
 from cluster import Cluster, retry
 from processes import Faults
+from support.members import finish, paste
 from test_disk import Writers, check
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for loop devices")
@@ -225,7 +226,7 @@ def test_no_member_is_healthy_while_the_disks_of_a_majority_hang(tmp_path):
                     assert [member.get(path)[0] for path in ("/health", "/health?serializable=true", "/livez")] == [503, 200, 200]
                 assert all(str(disk.mount) in member.get("/readyz")[1]["text"] for member in followers)
                 assert harness.etcdctl(leader, "endpoint", "health", "--command-timeout=2s", check=False).returncode == 1
-                assert "CRITICAL  disk-stalled: m1, m2" in harness.etcdctl(leader, "check", "cluster", check=False).stdout
+                assert "CRITICAL  disk-stalled: m1, m2" in finish(paste("etcdctl check cluster", leader), 1)
             cluster.wait_ready_all()
     finally:
         disk.detach()

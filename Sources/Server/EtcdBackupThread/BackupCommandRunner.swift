@@ -137,6 +137,7 @@ struct BackupCommandRunner {
     }
 
     private mutating func failed(_ name: String, _ reason: String, _ now: Instant) {
+        readErrors()
         let said: String = String(decoding: errorBytes, as: UTF8.self).split(whereSeparator: \.isNewline).last.map { "; \($0)" } ?? ""
         meter.record { measurements in
             measurements.failures[.command, default: 0] += 1

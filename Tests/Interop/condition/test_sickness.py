@@ -41,11 +41,11 @@ def wait_end(member, code):
 
 
 @contextlib.contextmanager
-def own_disk(folder, flags=()):
+def own_disk(folder, flags=(), others="ours"):
     """A cluster that the first member leads, and the disk with the last one's log."""
     disk = LoopDisk(folder, 400)
     try:
-        cluster = Cluster(folder)
+        cluster = Cluster(folder, kinds=(others, others, "ours"))
         cluster.members[2].extra += [f"--wal-dir={disk.mount}/wal", *flags]
         with cluster:
             cluster.lead(cluster.members[0])
@@ -93,6 +93,22 @@ def test_a_stalled_member_that_cannot_apply_sends_its_clients_elsewhere(tmp_path
             finish(paste("etcdctl put once v", SimpleNamespace(endpoint=f"{sick.endpoint},{first.endpoint}")))
             assert call(first, "kv/range", key=b64("once"))["kvs"][0]["version"] == "1"
         assert next(health) == b"\x08\x01"
+        wait_served(sick)
+
+
+@needs_root
+@needs_fsfreeze
+def test_beside_go_a_stalled_member_serves_until_a_new_leader_probes_it(tmp_path):
+    with own_disk(tmp_path, others="go") as (cluster, disk):
+        first, second, sick = cluster.members
+        with frozen(disk.mount, 120):
+            first.put("other", "unsaved")
+            wait_served(sick)
+            cluster.lead(second)
+            for number in range(100):
+                first.put("other", str(number))
+            wait_for(lambda: value(sick) is None and "calls-fail" in findings(sick), 60)
+            assert {"disk-stalled", "writes-stalled"} & checked(first).keys() == {"disk-stalled"}
         wait_served(sick)
 
 
@@ -161,7 +177,7 @@ def test_certificate_files_are_tried_before_a_restart_needs_them(tmp_path):
 
 
 def test_only_administrators_read_the_errors_of_a_backup(tmp_path):
-    flags = [f"--backup-to={tmp_path}/backup", "--backup-command=echo secret %p >&2; false", "--bcrypt-cost=4"]
+    flags = [f"--backup-to={tmp_path}/backup", f"--backup-command=cp %p {tmp_path}/secret/%f", "--bcrypt-cost=4"]
     with Member(tmp_path / "m", extra=flags) as member:
         wait_for(lambda: "secret" in wait_finding(member, "backup-failing")["cause"])
         finish(paste("etcdctl user add root:r && etcdctl user add bob:b && etcdctl auth enable", member))
