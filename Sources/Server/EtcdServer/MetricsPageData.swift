@@ -70,6 +70,7 @@ struct MetricsPageData: Sendable {
         membership = member.membership
         alarms = member.alarms
         isCorrupt = !member.condition.allows(.vouch)
+        member.findingMonitor?.tellMember()
         findings = ClusterDiagnosis(member.state.observedCluster).entries.compactMap(\.code)
         certificates = member.findingMonitor?.expiries ?? []
         unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount

@@ -55,7 +55,7 @@ final class FindingMonitor {
         seen = findings
     }
 
-    /// Called with every tick.
+    /// Called with every tick, and for each page, whose findings must agree with its figures.
     func tellMember() {
         member.state.linkErrors = member.transport?.dialErrors ?? [:]
         let rival: Finding? = member.backup?.rival.map { Finding(.historyContinued, cause: $0.cause, Circumstances(member.configuration)) }
