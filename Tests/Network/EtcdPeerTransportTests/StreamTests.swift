@@ -1,6 +1,7 @@
 // Tests two members on loopback: messages through streams and posts, and the loss of one member.
 
 import EtcdBase
+import EtcdHTTPClient
 import EtcdRaftMessages
 import NIOCore
 import NIOEmbedded
@@ -304,6 +305,19 @@ struct StreamTests {
             a.value.transport.send([vitals, posted])
         }
         try await loop.wait(b) { $0.received == [vitals, posted] }
+        try await loop.stop(a, b)
+    }
+
+    @Test("the failure of a request from before a peer became active leaves it active")
+    func outdatedFailure() async throws {
+        let (a, b) = try await loop.pair()
+        try await loop.run { _ in
+            let peer = a.value.transport.peer(2)
+            peer?.deactivated("write", on: "pipeline", PeerRequestError("503"), begun: .distantPast)
+            #expect(a.value.transport.activeSince(2) != nil)
+            peer?.deactivated("write", on: "pipeline", PeerRequestError("503"))
+            #expect(a.value.transport.activeSince(2) == nil)
+        }
         try await loop.stop(a, b)
     }
 

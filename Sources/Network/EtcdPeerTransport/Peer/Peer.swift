@@ -164,7 +164,9 @@ final class Peer {
         if status.activate() { transport.log(PeerLogLine(.info, "peer became active", ["peer-id": .id(id)])) }
     }
 
-    func deactivated(_ action: String, on source: String, _ reason: PeerRequestError) {
+    /// - Parameter begun: the time of the request. If the peer has become active since, it may only have been starting then.
+    func deactivated(_ action: String, on source: String, _ reason: PeerRequestError, begun: NIODeadline = .now()) {
+        if let since = status.activeSince, begun < since { return }
         let text = "failed to \(action) \(hexadecimal(id)) on \(source) (\(reason))"
         if status.deactivate() {
             counters.disconnects += 1

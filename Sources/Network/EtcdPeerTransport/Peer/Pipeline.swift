@@ -51,16 +51,17 @@ final class Pipeline {
     private func post(_ message: Message) {
         let url = peer.picker.picked
         let body = message.encoded()
+        let begun = NIODeadline.now()
         peer.transport.client.request(
             "POST", url, path: Self.path(for: message), headers: peer.settings.requestHeaders(contentType: "application/protobuf"),
             body: body,
             timeout: peer.settings.postTimeout
         ) { [weak self] result in
-            self?.posted(message, body.count, url, result)
+            self?.posted(message, body.count, url, result, begun: begun)
         }
     }
 
-    private func posted(_ message: Message, _ size: Int, _ url: PeerURL, _ result: Result<PeerResponse, any Error>) {
+    private func posted(_ message: Message, _ size: Int, _ url: PeerURL, _ result: Result<PeerResponse, any Error>, begun: NIODeadline) {
         posting -= 1
         defer { work() }
         guard !isStopped else { return }
@@ -74,7 +75,7 @@ final class Pipeline {
             // The response may say that this member was removed, which stops the pipeline.
             guard !isStopped else { return }
             peer.picker.failed(url)
-            peer.deactivated("write", on: "pipeline", PeerRequestError(error))
+            peer.deactivated("write", on: "pipeline", PeerRequestError(error), begun: begun)
             peer.counters.sentFailures += 1
             peer.reportUnreachable()
             if isSnapshot { peer.transport.delegate?.reportSnapshot(message.to, succeeded: false) }

@@ -195,7 +195,7 @@ final class StreamReader: StreamingRequestObserver {
         case .requesting:
             peer.picker.failed(url)
             peer.dialError = error.description
-            peer.deactivated("dial", on: kind.description, error)
+            peer.deactivated("dial", on: kind.description, error, begun: requestedAt)
             // A process that is ending may still accept a connection after it has closed its streams. It refuses the next one.
             scheduleRequest(isHurried: hadStream && !error.isRefusal)
             if error.isRefusal { peer.refusedConnection() }
@@ -221,7 +221,7 @@ final class StreamReader: StreamingRequestObserver {
         case 200: return scheduleRequest()
         case 410:
             reason = "the member has been permanently removed from the cluster"
-            peer.deactivated("dial", on: kind.description, PeerRequestError(reason))
+            peer.deactivated("dial", on: kind.description, PeerRequestError(reason), begun: requestedAt)
             scheduleRequest()
             return peer.transport.localMemberWasRemoved()
         case 404: reason = "peer \(hexadecimal(peer.id)) failed to find local node \(hexadecimal(peer.settings.localID))"
@@ -229,7 +229,7 @@ final class StreamReader: StreamingRequestObserver {
         default: reason = "unhandled http status \(response.status)"
         }
         peer.dialError = reason
-        peer.deactivated("dial", on: kind.description, PeerRequestError(reason))
+        peer.deactivated("dial", on: kind.description, PeerRequestError(reason), begun: requestedAt)
         scheduleRequest()
     }
 }
