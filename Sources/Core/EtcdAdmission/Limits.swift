@@ -69,6 +69,8 @@ package enum Limits {
     package static let unappliedEntries = 5000
     /// Writes wait while more than this waits for the database. With 5 MB of writes a second, a defragmentation has almost two minutes.
     package static let uncommittedBytes = 512 << 20
+    /// A member whose log hangs serves on until this much waits for the log, or for the database behind it. Then it steps aside.
+    package static let unsavedBytes: Int = 64 << 20
 
     // MARK: The work of one iteration
 

@@ -77,7 +77,7 @@ package struct Replica: ~Copyable {
     var committedIndex: LogIndex = 0
     var held: HeldCommits = HeldCommits()
     /// The limit on the entries that are fetched with receipts, and on the changes that are applied ahead of the log.
-    package var unsavedBytesMax: Int = 64 << 20
+    package var unsavedBytesMax: Int = Limits.unsavedBytes
     var sending = SnapshotSending()
     /// Snapshots from a leader that Raft has accepted and that are not installed yet.
     var installing: [Snapshot] = []

@@ -20,7 +20,8 @@ extension Series {
                 }
             },
             Series("one sick member or link fails no call for long, and the diagnosis names it") { findings in
-                for scenario: Scenario in [.stalledLog, .steppingAside, .cutLink, .starvedLeader, .slowCluster, .partialFailures] {
+                let sicknesses: [Scenario] = [.stalledLog, .steppingAside, .cutLink, .absentMember, .starvedLeader, .slowCluster]
+                for scenario in sicknesses + [.partialFailures] {
                     for seed in UInt64(1)...8 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
                 }
             },

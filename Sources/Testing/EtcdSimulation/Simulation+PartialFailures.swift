@@ -1,5 +1,6 @@
 // Scenarios with one sick member or link, and with many of them among all other faults.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdCondition
 import EtcdMember
@@ -36,7 +37,18 @@ extension Simulation {
         try serve(at: sick)
     }
 
-    // MARK: Leaders
+    func stall(joining learner: SimulatedMember) throws(Violation) {
+        loseDisk(of: learner)
+        try wait("the learner has applied its addition") { learner.state?.membership.isLocalLearner == true }
+        (learner.diskHangsUntil, learner.sickness.hangsOnlyLog) = (now + .milliseconds(5000), true)
+        let steps: Int = counts.joiningSteps
+        try commit(puts: 1, at: members[0])
+        try run(until: now + .milliseconds(4000))
+        try require("it has not asked for its promotion", counts.joiningSteps == steps)
+        try require("it keeps up", learner.state?.membership.local?.isStarted == true && learner.state?.isAside == false)
+    }
+
+    // MARK: Links and leaders
 
     func cutLink(of leader: SimulatedMember) throws(Violation) {
         let follower: SimulatedMember = members[(leader.slot + 1) % members.count]
@@ -48,6 +60,24 @@ extension Simulation {
         try require(
             "the link is named", diagnosis.entries.contains { $0.code == .linkDown && Set($0.members) == [leader.name, follower.name] })
         keepLeader()
+    }
+
+    func leaveAndReturn(beside leader: SimulatedMember) throws(Violation) {
+        let absent: SimulatedMember = members[(leader.slot + Int(settings.seed / 2 % 2)) % members.count]
+        try run(until: now + .milliseconds(4000))
+        let end: VirtualTime = now + .milliseconds(.random(in: 2000...4000, using: &rng))
+        if settings.seed % 2 == 0 {
+            absent.pausedUntil = end
+        } else {
+            absent.isRestartScheduled = true
+            crash(absent, "power")
+            scheduler.schedule(.restart(slot: absent.slot), after: end - now)
+        }
+        while now < end + .milliseconds(4000) {
+            try run(until: now + .milliseconds(10))
+            try require("no link is blamed", members.compactMap(\.state).allSatisfy(\.linkFindings.isEmpty) && !diagnosis.has(.linkDown))
+        }
+        try require("the member is back", diagnosis.criticalCount == 0)
     }
 
     func starve(_ leader: SimulatedMember) throws(Violation) {
@@ -84,7 +114,7 @@ extension Simulation {
         case 0..<4:
             member.diskHangsUntil = min(now + .milliseconds(.random(in: 300...18_000, using: &rng)), faultsEnd)
             member.sickness.hangsOnlyLog = kind < 3
-            member.state?.replica.unsavedBytesMax = [4000, 100_000, 64 << 20].randomElement(using: &rng) ?? 0
+            member.state?.replica.unsavedBytesMax = [4000, 100_000, Limits.unsavedBytes].randomElement(using: &rng) ?? 0
         case 4: member.syncTime = member.syncTime == nil ? .milliseconds(.random(in: 30...1500, using: &rng)) : nil
         case 5: member.sickness.isStarved.toggle()
         default:

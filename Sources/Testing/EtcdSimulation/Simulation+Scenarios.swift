@@ -53,6 +53,8 @@ package enum Scenario: String, Sendable, CaseIterable {
     case steppingAside
     /// The link between the leader and a follower is cut in one direction or both. A third member takes over, and stays.
     case cutLink
+    /// A member is down or paused for a while. Nobody takes that, or its return, for a fault of a link.
+    case absentMember
     /// The leader runs for 5 ms in 100. Another member takes over, and stays.
     case starvedLeader
     /// All disks are equally slow, and leadership stays.
@@ -70,7 +72,7 @@ package enum Scenario: String, Sendable, CaseIterable {
         if [.slowLeaderDisk, .hungMajority, .hungFormerLeader].contains(self) {
             (settings.seconds, settings.members) = (self == .hungMajority ? 18 : 12, seed % 3 == 2 ? 5 : 3)
         }
-        if [.stalledLog, .steppingAside, .cutLink, .starvedLeader, .slowCluster, .partialFailures].contains(self) {
+        if [.stalledLog, .steppingAside, .cutLink, .absentMember, .starvedLeader, .slowCluster, .partialFailures].contains(self) {
             (settings.seconds, settings.members) = (self == .stalledLog ? 20 : 16, seed % 3 == 2 ? 5 : 3)
         }
         if self == .partialFailures {
@@ -110,6 +112,7 @@ extension Simulation {
         case .stalledLog: try stallLog(beside: leader)
         case .steppingAside: try stepAside(beside: leader)
         case .cutLink: try cutLink(of: leader)
+        case .absentMember: try leaveAndReturn(beside: leader)
         case .starvedLeader: try starve(leader)
         case .slowCluster: try slowDownAll(with: leader)
         case .partialFailures: break

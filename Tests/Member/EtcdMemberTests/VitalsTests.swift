@@ -41,6 +41,27 @@ struct VitalsTests {
         #expect(observer.monitor.cluster.lost == [2] && observer.monitor.cluster.own.unheard.isEmpty)
     }
 
+    @Test func theOtherEndHasTimeToHearAMemberThatWasAway() {
+        var observer = Observer()
+        observer.run(ticks: 25)
+        #expect(observer.monitor.brokenLinks(now: observer.now) == [2])
+        observer.monitor.heard(2, Vitals(unheard: [1]), now: observer.now)
+        #expect(observer.monitor.brokenLinks(now: observer.now).isEmpty)
+        observer.run(ticks: 19, hearing: Vitals(unheard: [1]))
+        #expect(observer.monitor.brokenLinks(now: observer.now).isEmpty)
+        observer.run(ticks: 1, hearing: Vitals(unheard: [1]))
+        #expect(observer.monitor.brokenLinks(now: observer.now) == [2])
+        #expect(observer.monitor.hasWitness(for: 2, now: observer.now))
+    }
+
+    @Test func aSilentMemberIsNoWitness() {
+        var observer = Observer()
+        observer.run(ticks: 5, hearing: Vitals(steady: [3]))
+        #expect(observer.monitor.hasWitness(for: 3, now: observer.now))
+        observer.run(ticks: 10)
+        #expect(!observer.monitor.hasWitness(for: 3, now: observer.now))
+    }
+
     @Test func aPausedProcessMissesNobody() {
         var observer = Observer()
         observer.run(ticks: 5, hearing: Vitals())

@@ -13,7 +13,10 @@ struct JoiningTests {
 
     @Test(
         "a cluster heals by itself while a majority keeps its data",
-        arguments: [(JoiningPlan.Script.founderCutOff, 1), (.damagedLog, 1), (.deletedLog, 1), (.twoOfFive, 2), (.silentLearner, 2)])
+        arguments: [
+            (JoiningPlan.Script.founderCutOff, 1), (.damagedLog, 1), (.deletedLog, 1), (.twoOfFive, 2), (.silentLearner, 2),
+            (.stalledLearner, 1),
+        ])
     func heals(script: JoiningPlan.Script, replaced: Int) {
         let result = run(.script(script)), counts = result.counts
         #expect(result.violation == nil)

@@ -51,7 +51,7 @@ extension MemberState {
 
     package var links: MemberLinks {
         var links = MemberLinks(heard: Set(membership.members.map(\.id).filter { vitals.hears($0, now: now) }))
-        for id in vitals.cluster.lost { links.lost[id] = linkErrors[id] ?? "" }
+        for id in vitals.brokenLinks(now: now) { links.lost[id] = linkErrors[id] ?? "" }
         return links
     }
 
@@ -81,13 +81,13 @@ extension MemberState {
     }
 
     private func seemsToRun(_ id: MemberID) -> Bool {
-        if vitals.hears(id, now: now) || vitals.cluster.reached.values.contains(where: { $0.steady.contains(id) }) { return true }
-        return connections[id] != nil && !vitals.cluster.lost.contains(id)
+        vitals.hasWitness(for: id, now: now) || connections[id] != nil && !vitals.cluster.lost.contains(id)
     }
 
     /// This member's part of the diagnosis, for its log.
     package var linkFindings: [Finding] {
-        membership.members.filter { vitals.cluster.lost.contains($0.id) && seemsToRun($0.id) }.map {
+        let broken = vitals.brokenLinks(now: now)
+        return membership.members.filter { broken.contains($0.id) && seemsToRun($0.id) }.map {
             Finding(linkBetween: settings.name, $0.isStarted ? $0.name : hexadecimal($0.id), error: linkErrors[$0.id] ?? "")
         }
     }

@@ -28,6 +28,8 @@ struct VitalsMonitor {
         /// Or when the wait for the member began.
         var heardAt: Instant
         var vitals: Vitals?
+        /// When the last silence ended; nil while it lasts.
+        var heardSince: Instant?
         var steadySince: Instant?
     }
 
@@ -56,6 +58,7 @@ struct VitalsMonitor {
     mutating func heard(_ member: MemberID, _ vitals: Vitals?, now: Instant) {
         links[member]?.heardAt = now
         links[member]?.vitals = vitals
+        if links[member]?.heardSince == nil { links[member]?.heardSince = now }
     }
 
     /// Call this once per tick.
@@ -82,7 +85,7 @@ struct VitalsMonitor {
         var link = links[member] ?? Link(heardAt: now)
         defer { links[member] = link }
         if now - link.heardAt >= timeout * Self.silence {
-            link.vitals = nil
+            (link.vitals, link.heardSince) = (nil, nil)
             cluster.own.unheard.insert(member)
         }
         if cluster.own.unheard.contains(member) || link.vitals?.unheard.contains(id) == true {
@@ -98,6 +101,16 @@ struct VitalsMonitor {
 
     /// Whether the member's vitals have arrived within an election timeout.
     func hears(_ member: MemberID, now: Instant) -> Bool { links[member].map { $0.vitals != nil && now - $0.heardAt < timeout } ?? false }
+
+    /// Whether this member hears it, or hears another one that has a steady link to it.
+    func hasWitness(for member: MemberID, now: Instant) -> Bool {
+        hears(member, now: now) || cluster.reached.contains { $0.value.steady.contains(member) && hears($0.key, now: now) }
+    }
+
+    /// The lost members, without those whose silence has just ended. Their first vitals tell of the time when one end was away.
+    func brokenLinks(now: Instant) -> Set<MemberID> {
+        cluster.lost.filter { member in links[member]?.heardSince.map { now - $0 >= timeout * Self.silence } ?? true }
+    }
 
     /// Nil unless the member lags.
     func entriesBehind(applied: LogIndex) -> UInt64? {

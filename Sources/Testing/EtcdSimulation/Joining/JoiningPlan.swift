@@ -53,6 +53,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case laggingSurvivor
         /// A joining learner is cut off until it has lost its place to another one.
         case silentLearner
+        /// The log of a joining learner hangs. It keeps up from memory, but does not ask for a vote.
+        case stalledLearner
         /// Two of three lose their checksums, and get the same wrong values. No advice may give up the third one's data.
         case outvotedSoundMember
         /// A bit flips in a key of a branch page, and the member cannot repair itself. Its commits must not make that worse.

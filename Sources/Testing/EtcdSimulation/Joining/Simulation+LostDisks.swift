@@ -206,6 +206,7 @@ extension Simulation {
             cutOff(members[3])
             loseDisk(of: members[4])
             try wait("the other one is a voter") { members[4].isVoter }
+        case .stalledLearner: try stall(joining: members[2])
         }
     }
 
