@@ -77,6 +77,16 @@ def test_damage_comes_first_with_the_members_own_command(tmp_path):
         assert "FAIL  database-damaged: m2" in finish(paste("etcdctl check upgrade --to=3.7", sound), 1)
 
 
+def test_a_read_that_is_denied_is_not_passed_over(tmp_path):
+    with Member(tmp_path / "m", extra=["--bcrypt-cost=4"]) as member:
+        finish(paste("etcdctl user add root:r && etcdctl user add bob:b && etcdctl auth enable", member))
+        denied = check(member, "--user=bob:b")
+        assert denied.returncode == 0 and "reads at default could not be checked (etcdserver: permission denied)" in denied.stderr
+        finish(paste("etcdctl --user=root:r role add checker && etcdctl --user=root:r user grant-role bob checker", member))
+        finish(paste("etcdctl --user=root:r role grant-permission checker read health", member))
+        assert check(member, "--user=bob:b").stderr == ""
+
+
 def test_different_settings_are_one_warning_until_they_are_equal(tmp_path):
     with Cluster(tmp_path, extra=[*QUICK_ELECTIONS, "--enable-status-page"]) as cluster:
         first, _, third = cluster.members

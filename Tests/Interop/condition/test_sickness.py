@@ -69,6 +69,7 @@ def test_a_member_with_a_stalled_log_serves_and_stores_nothing_ahead_of_it(tmp_p
             assert value(sick) == "unsaved-599"
             finding = wait_finding(first, "disk-stalled")
             assert (finding["members"], finding["severity"]) == ([sick.name], "warning") and sick.get("/readyz")[0] == 503
+            assert "unhealthy cluster" in finish(paste(f"etcdctl snapshot save {tmp_path}/snapshot", sick), 5)
             assert b"unsaved" not in (sick.directory / "member/snap/db").read_bytes()
         wait_end(first, "disk-stalled")
         sick.stop()

@@ -123,7 +123,11 @@ enum ClusterCheckCommand {
         } catch {
             // These refuse the caller or the kind of call, or ask for a repetition, and say nothing against the member.
             let refusals: [EtcdError] = [.permissionDenied, .userEmpty, .notSupportedForLearner, .leaderChanged]
-            if !refusals.map(\.message).contains(error.message), error.code != .resourceExhausted { report.readError = error.message }
+            if !refusals.map(\.message).contains(error.message), error.code != .resourceExhausted {
+                report.readError = error.message
+            } else if error.message != EtcdError.notSupportedForLearner.message {
+                Terminal.error(oneLine("Warning: reads at \(asked.name) could not be checked (\(error.message))"))
+            }
         }
         report.status = (try? await context.client.call(.status, .withFindings, at: endpoint, timeout: timeout(context))) ?? asked.status
         return report

@@ -80,11 +80,6 @@ extension ClusterDiagnosis {
         }.joined(separator: "\n") + "\nThe findings are explained in \(Finding.manual)\n"
     }
 
-    /// Names and causes come from other processes, and must not forge lines or control the terminal.
-    private func oneLine(_ text: String) -> String {
-        String(String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? "\u{fffd}" : $0 })) + "\n"
-    }
-
     var json: JSONValue {
         let findings: [JSONValue] = entries.map { entry in
             .object(
@@ -92,4 +87,9 @@ extension ClusterDiagnosis {
         }
         return .object(["members": .unsigned(UInt64(memberCount)), "findings": .array(findings), "manual": .string(Finding.manual)])
     }
+}
+
+/// Names and causes come from other processes, and must not forge lines or control the terminal.
+func oneLine(_ text: String) -> String {
+    String(String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? "\u{fffd}" : $0 })) + "\n"
 }
