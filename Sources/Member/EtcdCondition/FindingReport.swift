@@ -13,6 +13,8 @@ package struct FindingReport: Sendable, Equatable {
     package var code: String
     package var isCritical: Bool
     package var cause: String
+    /// Without the errors that may have addresses, paths or a command's output. Members tell each other no more than this.
+    package let publicCause: String
     /// What to do, without a full stop.
     package var remedy: String
     package var commands: [String]
@@ -21,6 +23,8 @@ package struct FindingReport: Sendable, Equatable {
     package init(_ finding: Finding) {
         (code, isCritical, cause) = (finding.code.rawValue, finding.code.isCritical, finding.fullCause)
         (remedy, commands, loss) = (finding.remedy.text, finding.remedy.commands, finding.remedy.loss)
+        let hidden: [Finding.Code] = [.linkDown, .backupFailing, .certificateUnusable, .certificateRefused]
+        publicCause = hidden.contains(finding.code) ? finding.cause : finding.fullCause
     }
 
     /// For a finding that a member has named without its remedy, which depends on what only that member knows.
@@ -29,13 +33,6 @@ package struct FindingReport: Sendable, Equatable {
         let isGeneral: Bool = known == .twoClusters || known?.isCritical == false && known != .peerURLDiffers
         self.init(Finding(isGeneral ? known ?? .memberWaiting : .memberWaiting, cause: cause))
         self.code = code
-    }
-
-    /// Without the errors that may have addresses, paths or a command's output.
-    package var publicCause: String {
-        let hidden: [Finding.Code?] = [.linkDown, .backupFailing, .certificateUnusable, .certificateRefused]
-        guard hidden.contains(Finding.Code(rawValue: code)), let detail = cause.firstIndex(of: "(") else { return cause }
-        return String(cause[..<detail].dropLast())
     }
 
     package var severity: String { isCritical ? "critical" : "warning" }
@@ -53,5 +50,6 @@ package struct FindingReport: Sendable, Equatable {
         else { return nil }
         (self.code, isCritical, self.cause, self.remedy) = (code, json["severity"]?.string != "warning", cause, remedy)
         (commands, loss) = (json["commands"]?.array?.compactMap(\.string) ?? [], json["loss"]?.string)
+        publicCause = cause
     }
 }

@@ -30,6 +30,11 @@ struct ClusterDiagnosisTests {
         #expect(titles { ($0[0].links, $0[1].links) = (nil, nil) }.isEmpty)
     }
 
+    @Test func thePublicCauseLacksOnlyTheError() {
+        let report = FindingReport(Finding(linkBetween: "a (old)", "b", error: "10.0.0.1 refuses"))
+        #expect(report.publicCause == "the link between a (old) and b is down" && report.cause.hasSuffix("(10.0.0.1 refuses)"))
+    }
+
     @Test func aMemberThatAnotherOneHearsIsNotSilent() {
         #expect(titles { ($0[0].links, $0[1].contact) = (MemberLinks(heard: [2]), .silent(error: "EOF")) } == ["status-refused: m2!"])
     }

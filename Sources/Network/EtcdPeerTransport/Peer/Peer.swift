@@ -166,9 +166,10 @@ final class Peer {
 
     /// - Parameter begun: the time of the request. If the peer has become active since, it may only have been starting then.
     func deactivated(_ action: String, on source: String, _ reason: PeerRequestError, begun: NIODeadline = .now()) {
-        if let since = status.activeSince, begun < since { return }
         let text = "failed to \(action) \(hexadecimal(id)) on \(source) (\(reason))"
-        if status.deactivate() {
+        if let since = status.activeSince, begun < since {
+            transport.log(PeerLogLine(.debug, "an earlier request to an active peer failed", ["peer-id": .id(id), "error": .text(text)]))
+        } else if status.deactivate() {
             counters.disconnects += 1
             transport.log(
                 PeerLogLine(
