@@ -3,7 +3,8 @@
 // A torn tail is the unfinished write of a machine that lost power. Some sectors of the last frame still have the zeroes of
 // preallocation, or the frame extends past the end of the file. The write was never acknowledged and may be cut off.
 // Everything else is damage. The checksum does not cover the length field, so a frame that seems torn is checked again:
-// if a valid record with the expected checksum follows the length field, only that field is wrong.
+// if a valid record with the expected checksum follows the length field, only that field is wrong. And what was
+// written of the record must agree with that field, or foreign bytes could pass for a frame that covers the rest of the log.
 //
 // Disks write whole sectors. If a length field is in the last eight bytes of a sector, it may be lost although its
 // record in the next sector was written.
@@ -159,10 +160,20 @@ struct WALReader {
             // If the length is right, the record is complete and only its padding is missing at the end of the file.
             if field & WALFormat.sizeMask != UInt64(size) { throw damage(.wrongLength(field)) }
         }
+        guard try headAgreesWithLength() else { throw damage(reason) }
         return .end(
             at: position,
             torn: WALDamage(path: segments[position.segment].path, offset: position.offset, reason: reason)
         )
+    }
+
+    /// The head of a record ends in the sector after its length field at the latest. Zeroes up to that sector's end may be unwritten.
+    private mutating func headAgreesWithLength() throws(WALError) -> Bool {
+        let sectorSize = UInt64(WALFormat.sectorSize)
+        let end = min(bytes.size, (position.offset / sectorSize + 2) * sectorSize)
+        let frame = try bytes.bytes(at: position.offset, count: Int(end - position.offset))
+        guard let last = frame.array.lastIndex(where: { $0 != 0 }), last >= WALFormat.lengthFieldSize else { return true }
+        return WALRecord.canBegin(with: frame[WALFormat.lengthFieldSize..<last + 1], size: littleEndian(frame) & WALFormat.sizeMask)
     }
 
     /// The size of the record right after the length field; nil if there is no valid record with the expected checksum.

@@ -32,6 +32,24 @@ struct WALRecord: Equatable {
         }
     }
 
+    /// Whether a record of this size can begin with these bytes, which may end anywhere.
+    static func canBegin(with bytes: Bytes, size: UInt64) -> Bool {
+        var reader = WireReader(bytes)
+        do throws(WireError) {
+            for number in RecordField.type...RecordField.data {
+                guard let field = try reader.next() else { return true }
+                guard field.number == number else { return false }
+                let value = try reader.varint()
+                let headSize = UInt64(bytes.count - reader.rest.count)
+                if headSize >= size { return headSize == size }
+                if number == RecordField.data { return value == size - headSize }
+            }
+        } catch {
+            return error == .truncated
+        }
+        return false
+    }
+
     /// Decodes the record at the front of `bytes` without knowing its length. A record ends with its data field, as all
     /// writers encode it. Returns the record and its size, or nil if there is no record.
     static func atFront(of bytes: Bytes) -> (record: WALRecord, size: Int)? {

@@ -39,11 +39,15 @@ enum WALRepair {
         if cleared { try file.synchronizeData() }
     }
 
-    /// Whether anything is written behind the first sector that has only zeroes from `offset` on.
+    /// Whether anything is written behind the invalid frame at `offset`, or behind a sector of it that has only zeroes.
     static func hasHole(_ file: any File, from offset: UInt64) throws(FileError) -> Bool {
+        let size = littleEndian(Bytes(try file.read(count: WALFormat.lengthFieldSize, at: offset))) & WALFormat.sizeMask
+        let recordEnd = offset + UInt64(WALFormat.lengthFieldSize) + size
         let sectorSize = UInt64(WALFormat.sectorSize)
         var (next, isFound) = (offset / sectorSize, false)
         try forEachNonzeroPiece(of: file, from: offset, try file.size()) { start, piece in
+            let inRecord = min(UInt64(piece.count), max(recordEnd, start) - start)
+            if !isZero(piece.dropFirst(Int(inRecord))) { isFound = true }
             var lower = 0
             while lower < piece.count, !isFound {
                 let sector = (start + UInt64(lower)) / sectorSize, upper = min(piece.count, Int((sector + 1) * sectorSize - start))

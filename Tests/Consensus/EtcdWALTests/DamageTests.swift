@@ -158,6 +158,45 @@ import Testing
         #expect(Int(offset) == position)
     }
 
+    /// Foreign data has zeroes and small numbers, which resemble the end of the log and the length of an unfinished frame.
+    @Test(arguments: 0..<4)
+    func overwrittenRecordsNeverEndTheLogInSilence(seed: UInt64) throws {
+        let disk = SimulatedDisk(seed: 1)
+        let (saves, ends) = try build(disk, lastBatch: 40)
+        let whole = LogModel(saves.flatMap { $0 })
+        var random = SeededRandom(seed: seed)
+        for start in stride(from: ends[0], to: ends[5] - 1024, by: 8) {
+            for first: UInt64 in [0, 24, 4000, random.next() >> 8] {
+                let count = [0, 1, 4, 63 - start % 512 / 8][Int(random.next() % 4)]
+                let words = [first] + (0..<count).map { _ in random.next() % 3 < seed ? 0 : random.next() }
+                let foreign = words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }
+                let copy = disk.copy()
+                try copy.overwrite(firstSegment(), at: start, with: Bytes(foreign))
+                guard let contents = try? WriteAheadLog.read(copy, "wal", at: origin), LogModel(contents) != whole else { continue }
+                #expect(try WriteAheadLog.signOfLoss(copy, "wal", contents, options: options) != nil, "\(words.prefix(2)) at \(start)")
+            }
+        }
+    }
+
+    @Test func aLongRecordThatEndsAtAnyByteIsNoSignOfLoss() throws {
+        for before in stride(from: 380, to: 460, by: 8) {
+            let disk = SimulatedDisk(seed: 1)
+            var random = SeededRandom(seed: 5)
+            var log = try WriteAheadLog.create(disk, "wal", metadata: "meta", options: options)
+            try log.save([entry(1, text(before, &random))], HardState())
+            let start = Int(log.offset)
+            try log.save([entry(2, text(2000, &random))], HardState())
+            try log.close()
+            for cut in start + 8..<start + 40 {
+                let copy = disk.copy()
+                try copy.overwrite(firstSegment(), at: cut, with: Bytes([UInt8](repeating: 0, count: 3000)))
+                let contents = try WriteAheadLog.read(copy, "wal", at: origin)
+                #expect(contents.entries.count == 1 && contents.tornTail != nil)
+                #expect(try WriteAheadLog.signOfLoss(copy, "wal", contents, options: options) == nil)
+            }
+        }
+    }
+
     @Test func damageInAnEarlierSegmentIsNeverATornTail() throws {
         let disk = SimulatedDisk(seed: 1)
         var log = try WriteAheadLog.create(disk, "wal", metadata: "meta", options: .init(segmentSizeBytes: 2048))
