@@ -29,7 +29,8 @@ extension Membership {
             }
             var member = context.member
             member.isLearner = change.type == .addLearnerNode
-            let wasRefused: Bool = local == nil && known.contains(localID) && !known.contains(member.id)
+            let isBeforeJoin: Bool = local == nil && !removed.contains(localID)
+            let wasRefused: Bool = isBeforeJoin && known.contains(localID) && !known.contains(member.id)
             try checkAddition(of: member, learnersMax: wasRefused ? min(learnersMax, 1) : learnersMax)
             insert(member)
             return .added(member)
