@@ -103,24 +103,37 @@ let modules: [Target] = [
             "EtcdAuth", "EtcdMembership",
         ]),
     module(
-        "EtcdReplica", in: "Member",
+        "EtcdDataDirectory", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend",
-            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission", "EtcdCondition",
+            "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdCondition",
+        ]),
+    module(
+        "EtcdReplica", in: "Member",
+        [
+            "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend",
+            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission", "EtcdCondition", "EtcdDataDirectory",
+        ]),
+    module(
+        "EtcdRestore", in: "Member",
+        [
+            "CEtcdZlib", "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO",
+            "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdCondition",
+            "EtcdDataDirectory", "EtcdReplica", crypto,
         ]),
     module(
         "EtcdMember", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdTracing", "EtcdMetrics", "EtcdRaftMessages", "EtcdMessages", "EtcdBBolt", "EtcdBackend",
             "EtcdMVCC", "EtcdRaft", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdAdmission", deque,
-            "EtcdCondition", "EtcdBackup",
+            "EtcdCondition", "EtcdBackup", "EtcdDataDirectory",
         ]),
     // A separate module, because these tasks wait in closures, and the member keeps its waiting requests as values.
     module(
         "EtcdMemberTasks", in: "Member",
         [
             "EtcdBase", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdMVCC", "EtcdRaft", "EtcdMembership", "EtcdReplica", "EtcdMember",
-            "EtcdCondition", "EtcdBackup",
+            "EtcdCondition", "EtcdBackup", "EtcdDataDirectory", "EtcdRestore",
         ]),
     // A separate module, because the client library and the member share it.
     module("EtcdHostLookup", in: "Network", [nioCore, nioPosix]),
@@ -201,10 +214,12 @@ let modules: [Target] = [
             "EtcdHTTP2", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdProfiling", "EtcdClientListener", "EtcdCredentials",
             "EtcdTraceExport", "EtcdServerLog", "EtcdServerConfiguration", "EtcdBackup", "EtcdListener", nioCore, nioPosix, nioHTTP1,
             "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition", "EtcdMemberTasks", "EtcdS3",
-            "EtcdBackupWriter", "EtcdHTTPClient",
+            "EtcdBackupWriter", "EtcdHTTPClient", "EtcdDataDirectory",
         ]),
     module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
-    module("EtcdCommandLineKit", in: "Tools", ["CEtcdArguments", "CEtcdSystem", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog"]),
+    module(
+        "EtcdCommandLineKit", in: "Tools",
+        ["CEtcdArguments", "CEtcdSystem", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdFileIO"]),
     module(
         "EtcdGRPCProxy", in: "Server",
         [
@@ -216,16 +231,17 @@ let modules: [Target] = [
     module(
         "EtcdKubernetes", in: "Tools",
         [
-            "EtcdBase", "EtcdThreads", "EtcdMessages", "EtcdFileIO", "EtcdCondition", "EtcdReplica", "EtcdHTTPClient", "EtcdCertificates",
+            "EtcdBase", "EtcdThreads", "EtcdMessages", "EtcdFileIO", "EtcdCondition", "EtcdHTTPClient", "EtcdCertificates",
             "EtcdClient", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioHTTP1, nioSSL,
+            "EtcdDataDirectory", "EtcdRestore",
         ]),
     module(
         "Etcdctl", in: "Tools",
         [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
-            "EtcdHTTPClient", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdReplica",
-            "EtcdMembership", "EtcdCondition", "EtcdWireFormat", "EtcdS3", "EtcdKubernetes",
+            "EtcdHTTPClient", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdMembership",
+            "EtcdCondition", "EtcdWireFormat", "EtcdS3", "EtcdKubernetes", "EtcdRestore",
         ]),
     module(
         "Etcdutl", in: "Tools",
@@ -233,13 +249,13 @@ let modules: [Target] = [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup",
             "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdServerLog",
             "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", "EtcdTransportSecurity", protobuf, crypto, "EtcdCondition",
-            "CEtcdZlib", "EtcdS3",
+            "EtcdS3", "EtcdDataDirectory", "EtcdRestore",
         ]),
     module(
         "EtcdProgram", in: "Tools",
         [
             "CEtcdSystem", "EtcdBase", "EtcdGoCompatibility", "EtcdThreads", "EtcdFileIO", "EtcdListener", "EtcdTransportSecurity",
-            "EtcdServerLog", "EtcdServerConfiguration", "EtcdServer", "EtcdCommandLineKit", "EtcdGRPCProxy", nioCore,
+            "EtcdServerLog", "EtcdServerConfiguration", "EtcdServer", "EtcdCommandLineKit", "EtcdGRPCProxy", nioCore, "EtcdDataDirectory",
         ]),
     program("EtcdctlMain", in: "Tools", ["EtcdCommandLineKit", "Etcdctl"]),
     program("EtcdutlMain", in: "Tools", ["EtcdCommandLineKit", "Etcdutl"]),
@@ -252,6 +268,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC",
             "EtcdRaft", "EtcdWAL", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember",
             "EtcdSimulatedDisk", "EtcdAdmission", heap, "EtcdCondition", "EtcdMemberTasks", "EtcdBackup", "EtcdBackupWriter",
+            "EtcdDataDirectory", "EtcdRestore",
         ]),
     program("EtcdSimulateMain", in: "Testing", ["EtcdMember", "EtcdSimulation"]),
     module("EtcdDataDriven", in: "Testing", []),
@@ -271,7 +288,7 @@ let modules: [Target] = [
         "EtcdBackupTests", in: "Storage",
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC",
-            "EtcdLease", "EtcdStateMachine", "EtcdReplica", "EtcdSimulatedDisk",
+            "EtcdLease", "EtcdStateMachine", "EtcdReplica", "EtcdSimulatedDisk", "EtcdRestore",
         ]),
     tests("EtcdBBoltTests", in: "Storage", ["EtcdBase", "EtcdFileIO", "EtcdBBolt", "EtcdSimulatedDisk"]),
     tests("EtcdBackendTests", in: "Storage", ["EtcdBase", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdSimulatedDisk"]),
@@ -288,17 +305,28 @@ let modules: [Target] = [
     tests("EtcdConditionTests", in: "Member", ["EtcdBase", "EtcdCondition"]),
     tests("EtcdMembershipTests", in: "Member", ["EtcdBase", "EtcdMembership"]),
     tests(
+        "EtcdDataDirectoryTests", in: "Member",
+        ["EtcdBase", "EtcdFileIO", "EtcdRaft", "EtcdCondition", "EtcdDataDirectory", "EtcdSimulatedDisk"]),
+    tests(
+        "EtcdRestoreTests", in: "Member",
+        [
+            "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend",
+            "EtcdMVCC", "EtcdRaft", "EtcdWAL",
+            "EtcdMembership", "EtcdStateMachine", "EtcdCondition", "EtcdDataDirectory", "EtcdReplica", "EtcdRestore", "EtcdSimulatedDisk",
+        ]),
+    tests(
         "EtcdReplicaTests", in: "Member",
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdRaft", "EtcdWAL",
             "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdSimulatedDisk", "EtcdCondition",
+            "EtcdDataDirectory",
         ]),
     tests(
         "EtcdMemberTests", in: "Member",
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdRaft", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdLease",
             "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdMember", "EtcdSimulatedDisk", protobuf, "EtcdAdmission",
-            "EtcdCondition", "EtcdBackup",
+            "EtcdCondition", "EtcdBackup", "EtcdDataDirectory",
         ]),
     tests("EtcdMemberTasksTests", in: "Member", ["EtcdBase", "EtcdMemberTasks"]),
     tests("EtcdHostLookupTests", in: "Network", ["EtcdHostLookup", nioCore, nioPosix]),
@@ -355,7 +383,7 @@ let modules: [Target] = [
             "EtcdClientListener", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdServer", "EtcdSimulatedDisk", "EtcdMembership", "EtcdWireFormat", nioCore, nioPosix,
             .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage",
-            "EtcdAccessLog", "EtcdCondition", "EtcdBackupWriter", "EtcdHTTPClient",
+            "EtcdAccessLog", "EtcdCondition", "EtcdBackupWriter", "EtcdHTTPClient", "EtcdDataDirectory",
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",
@@ -369,7 +397,10 @@ let modules: [Target] = [
         ]),
     tests(
         "EtcdKubernetesTests", in: "Tools",
-        ["EtcdBase", "EtcdMessages", "EtcdFileIO", "EtcdCondition", "EtcdReplica", "EtcdSimulatedDisk", "EtcdKubernetes", protobuf]),
+        [
+            "EtcdBase", "EtcdMessages", "EtcdFileIO", "EtcdCondition", "EtcdSimulatedDisk", "EtcdKubernetes", protobuf, "EtcdDataDirectory",
+            "EtcdRestore",
+        ]),
     tests(
         "EtcdctlTests", in: "Tools",
         [
@@ -380,7 +411,7 @@ let modules: [Target] = [
         "EtcdutlTests", in: "Tools",
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdWAL",
-            "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdCommandLineKit", "Etcdutl", protobuf, "EtcdCondition",
+            "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdCommandLineKit", "Etcdutl", protobuf, "EtcdCondition", "EtcdRestore",
         ]),
     tests("EtcdSimulatedDiskTests", in: "Testing", ["EtcdBase", "EtcdFileIO", "EtcdSimulatedDisk"]),
     tests(

@@ -519,9 +519,9 @@ BUGS = [
     Bug(
         name="forgetUnreadableSector",
         description="A start maps the database again, although the last process could not read it.",
-        file="../../Storage/EtcdFileIO/LostFiles.swift",
-        text="guard try files.exists(readFailureMark) else",
-        replacement="guard try files.exists(readFailureMark), !PLANTED else",
+        file="../EtcdDataDirectory/MemberDirectory.swift",
+        text="guard try has(.readFailed) else",
+        replacement="guard try has(.readFailed), !PLANTED else",
         checker="healing",
         first_seed=104,
         flags=HARM,

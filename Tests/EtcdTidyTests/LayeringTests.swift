@@ -237,6 +237,28 @@ struct LayeringTests {
         }
     }
 
+    /// The lines of the programs, without comments, that match outside of `owner`.
+    private func matches<Output>(_ pattern: Regex<Output>, near words: [String], outside owner: String) throws -> [String] {
+        try Self.sources().filter { !$0.isGenerated && !$0.path.contains(owner) }.flatMap { source in
+            let texts = source.lines.filter { $0.utf8.contains(UInt8(ascii: "\"")) && !$0.drop { $0 == " " }.hasPrefix("//") }
+            return texts.filter { words.contains(where: $0.contains) && $0.contains(pattern) }.map { "\(source.path): \($0)" }
+        }
+    }
+
+    @Test("only EtcdDataDirectory names the file of a note")
+    func notes() throws {
+        let name =
+            #/(member\)?/|member \+ "/|member, ")(standing|origin|gate|flags|joined|forced|corrupt|history)\b|vote-floor|read-failed/#
+        #expect(try matches(name, near: ["member", "-f"], outside: "/EtcdDataDirectory/") == [])
+    }
+
+    @Test("only Remedy advises deleting a member's files")
+    func deletions() throws {
+        let advice =
+            #/("|[;,.:] |or |and )([dD]elete|[rR]emove|[eE]mpty) ((its|the|their) data|it to|\\\([^)]*([pP]ath|[dD]irectory|layout))/#
+        #expect(try matches(advice, near: ["elete ", "emove ", "mpty "], outside: "/EtcdCondition/Remedy") == [])
+    }
+
     @Test("only the interfaces of the libraries are public")
     func publicInterfaces() throws {
         let interfaces = ["Client/", "Consensus/EtcdRaft/Library/", "Server/EtcdServer/Embedding/"]

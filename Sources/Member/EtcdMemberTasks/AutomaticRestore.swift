@@ -7,16 +7,20 @@
 import EtcdBackup
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdReplica
+import EtcdRestore
+
+typealias PreparedRestore = (staged: StagedMember, history: String)
 
 struct AutomaticRestore {
     /// After a failed request, which needs no operator.
     private static let bucketPauseMax: Duration = .seconds(60)
 
     private let flags: JoinSettings
-    private let files: MemberFiles
+    private let files: MemberDirectory
     /// The last reading of the backup, and when it will have been silent for long enough.
     private var reading: (survey: BackupSurvey, silentAt: Instant)?
     /// Why the last attempt has failed, and when the next one is due.
@@ -26,7 +30,7 @@ struct AutomaticRestore {
     /// Each attempt downloads the whole state again.
     private var pause: RetryPause = RetryPause(.seconds(5) ... .seconds(3600))
 
-    init(_ flags: JoinSettings, _ files: MemberFiles) { (self.flags, self.files) = (flags, files) }
+    init(_ flags: JoinSettings, _ files: MemberDirectory) { (self.flags, self.files) = (flags, files) }
 
     /// - Parameter survey: nil if the backup cannot be read now, or is gone.
     mutating func note(_ survey: BackupSurvey?, now: Instant) {
@@ -53,20 +57,19 @@ struct AutomaticRestore {
     }
 
     /// - Returns: nil if that has failed, or if the backup has changed or is empty.
-    mutating func prepare(as cluster: RestoredCluster, _ settings: BootstrapSettings, _ host: some StartHost) throws -> PreparedRestore? {
+    mutating func prepare(_ restore: Restore, _ settings: BootstrapSettings, _ host: some StartHost) -> PreparedRestore? {
         guard let survey = reading?.survey else { return nil }
         do {
-            if let prepared = try attempt(survey, cluster, settings, host) { return prepared }
+            if let prepared = try attempt(survey, restore, settings, host) { return prepared }
             reading?.silentAt = host.now + BackupDirectory.silenceOfStoppedWriter
         } catch {
             failed(error, now: host.now)
         }
-        try files.abandonRestore()
         return nil
     }
 
     private mutating func attempt(
-        _ survey: BackupSurvey, _ cluster: RestoredCluster, _ settings: BootstrapSettings, _ host: some StartHost
+        _ survey: BackupSurvey, _ given: Restore, _ settings: BootstrapSettings, _ host: some StartHost
     ) throws -> PreparedRestore? {
         let backup: BackupDirectory = try host.openBackup()
         // An installation that was interrupted leaves a log without a snapshot.
@@ -74,37 +77,41 @@ struct AutomaticRestore {
             isEmpty = try backup.isUnchanged(since: survey)
             return nil
         }
-        guard let restore = try backup.newestRestore(after: survey) else { return nil }
-        if let shortage = host.room()?.shortage(databaseBytes: restore.plan.snapshot.sizeBytes, for: "the restore") {
+        guard let newest = try backup.newestRestore(after: survey) else { return nil }
+        if let shortage = host.room()?.shortage(databaseBytes: newest.plan.snapshot.sizeBytes, for: "the restore") {
             throw RestoreDoubt(shortage)
         }
-        guard try files.isVacant else { throw RestoreDoubt("somebody else is writing data into \(settings.directory.path)") }
-        let prepared: PreparedRestore = try files.prepareRestore(restore, from: backup, as: cluster, settings)
-        guard try backup.isUnchanged(since: survey) else { return nil }
+        var restore = given
+        restore.bump = { RevisionBump.amount(from: $0, above: newest.knownRevision) }
+        restore.history = HistoryNote(continuing: newest.history)
+        restore.databaseOptions = settings.databaseOptions
+        restore.logOptions = settings.logOptions
+        let staged = try restore.stage(.backup(newest.plan, in: backup), .automatic, in: files.layout, SilentHost(files.disk))
+        let verdict = Result { try backup.isUnchanged(since: survey) && accepts(staged.state, survey) }
+        if (try? verdict.get()) != true { try staged.abandon() }
+        return try verdict.get() ? (staged, newest.history.name) : nil
+    }
+
+    private mutating func accepts(_ state: RestoredState, _ survey: BackupSurvey) throws -> Bool {
         // A cluster that was lost while it created its root user has never opened, and must not open without one.
-        let hasServed: Bool = prepared.hasUsersOrLeases && (flags.rootPassword == nil || prepared.hasAuthentication)
-        isEmpty = !survey.isOfUsedCluster && prepared.revision <= 1 && !hasServed
-        if isEmpty { return nil }
-        if prepared.hasAuthentication, flags.listsOthers, !flags.trustsPeers {
+        let hasServed: Bool = state.hasUsersOrLeases && (flags.rootPassword == nil || state.hasAuthentication)
+        isEmpty = !survey.isOfUsedCluster && state.revision <= 1 && !hasServed
+        if isEmpty { return false }
+        if state.hasAuthentication, flags.listsOthers, !flags.trustsPeers {
             throw RestoreDoubt(
                 "the backup has authentication enabled, and the peer port verifies no certificates, so no other member could join. Give "
                     + "all members https peer URLs with --peer-trusted-ca-file, or --allow-unverified-join")
         }
-        return prepared
+        return true
     }
 
     /// - Returns: whether the directory has the restored member now.
-    mutating func complete(_ prepared: PreparedRestore, gate: Gate, origin: UInt64, _ settings: BootstrapSettings, now: Instant) throws
-        -> Bool
-    {
+    mutating func complete(_ prepared: PreparedRestore, gate: Gate, now: Instant) -> Bool {
         do {
-            // A flag that is left from an earlier recovery would open the gate.
-            try files.markForced(flags.forcesNewCluster)
-            try files.completeRestore(prepared, gate: gate, origin: origin, settings)
+            try prepared.staged.commit(gate: gate, hasForceFlag: flags.forcesNewCluster)
             return true
         } catch {
             failed(error, now: now)
-            try files.abandonRestore()
             return false
         }
     }

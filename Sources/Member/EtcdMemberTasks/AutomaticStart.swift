@@ -6,10 +6,12 @@
 package import EtcdBackup
 package import EtcdBase
 package import EtcdCondition
+package import EtcdDataDirectory
 import EtcdFileIO
 package import EtcdMember
 import EtcdMembership
 package import EtcdReplica
+import EtcdRestore
 
 /// Whether a backup shows that this is no first start. The texts are those of `Standing.obstacle`.
 package enum BackupKnowledge: Sendable {
@@ -56,7 +58,7 @@ package enum StartStep<Running> {
     /// The same for a member that does not wait, so the ports for clients stay as they are.
     case check([ListedMember])
     /// The result is `answer`.
-    case send(JoinRequest, to: ListedMember, of: ClusterID)
+    case send(JoinRequest, to: ListedMember, of: ClusterIdentity)
     case pause(Duration)
 }
 
@@ -94,12 +96,12 @@ package final class AutomaticStart {
     /// Gets the cluster that a new log belongs to.
     package private(set) var settings: BootstrapSettings
     private let flags: JoinSettings
-    private let files: MemberFiles
+    private let files: MemberDirectory
     private let answers: WaitingAnswers
     private var phase: Phase = .beginning
     /// Why the files must be set aside before the member joins.
     private var damage: String?
-    /// See `MemberFiles.storedMemberCount`. It is read only beside `damage`.
+    /// See `MemberDirectory.storedMemberCount`. It is read only beside `damage`.
     private var storedMemberCount: Int?
     /// Whether the search does not know yet if there is a backup, or has to follow it.
     private var awaitsBackup: Bool = false
@@ -113,7 +115,7 @@ package final class AutomaticStart {
     private var restore: AutomaticRestore?
     private var repeats: RepeatFilter = RepeatFilter()
 
-    package init(_ settings: BootstrapSettings, _ flags: JoinSettings, _ files: MemberFiles, _ answers: WaitingAnswers) {
+    package init(_ settings: BootstrapSettings, _ flags: JoinSettings, _ files: MemberDirectory, _ answers: WaitingAnswers) {
         (self.settings, self.flags, self.files, self.answers) = (settings, flags, files, answers)
         restore = flags.restoresItself ? AutomaticRestore(flags, files) : nil
     }
@@ -148,7 +150,7 @@ package final class AutomaticStart {
     private func begin<Host: StartHost>(_ host: Host) throws -> StartStep<Host.Running> {
         if !flags.forcesNewCluster {
             try files.markForced(false)
-        } else if try files.wasForced {
+        } else if try files.has(.forced) {
             host.report(.forceIgnored)
             settings.forcesNewCluster = false
         } else {
@@ -156,7 +158,7 @@ package final class AutomaticStart {
         }
         guard let stored = files.storedMembership else { return try open(unless: nil, host) }
         let ownership: DataOwnership = DataOwnership(
-            stored, origin: files.originNote(cluster: stored.clusterID, member: stored.localID).origin, local: flags.local,
+            stored, origin: files[.origin(cluster: stored.clusterID, member: stored.localID)], local: flags.local,
             forcesNewCluster: settings.forcesNewCluster)
         if let reason = ownership.refusal(listsOthers: flags.listsOthers) { return try open(unless: reason, host) }
         phase = .checking(ownership)
@@ -194,7 +196,7 @@ package final class AutomaticStart {
             return waitOutside(claim, host)
         case .inDoubt(let log):
             let doubt: LogDoubt = LogDoubt(
-                log, origin: files.originNote(cluster: log.membership.clusterID, member: log.membership.localID).origin,
+                log, origin: files[.origin(cluster: log.membership.clusterID, member: log.membership.localID)],
                 name: flags.local.name, traits: flags.traits, electionTimeout: flags.electionTimeout, now: host.now)
             answers.answer(with: doubt.standing)
             phase = .inDoubt(doubt, cause: log.cause)
@@ -227,9 +229,9 @@ package final class AutomaticStart {
     private func stayOut<Host: StartHost>(
         _ noted: RemovalClaim?, assuredBy assurer: ListedMember?, after result: StartStepResult, _ host: Host
     ) throws -> StartStep<Host.Running> {
-        if try files.areDeleted() {
+        if try files.isDeleted() {
             answers.answer(with: nil)
-            try files.createDirectory()
+            try files.disk.createDirectory(files.layout.path, mode: 0o700)
             return try beginSearch(host)
         }
         guard var claim = noted else { return waitOutside(nil, host) }
@@ -241,9 +243,9 @@ package final class AutomaticStart {
         let voters: [ListedMember] = claim.witnesses(withSuccessorOf: flags.local, round.answers)
         if !claim.leavesNoQuorum {
             host.report(.removalWithdrawn)
-            try files.removeNote()
+            try files.remove(.standing)
         } else if voters.contains(where: { $0 == assurer }) {
-            try files.write(.evicted)
+            try files.write(.standing, .evicted)
         } else {
             guard !voters.isEmpty else { return waitOutside(claim, host) }
             let voter: ListedMember = voters[Int(host.randomNumber(in: 0...UInt64(voters.count - 1)))]
@@ -251,7 +253,7 @@ package final class AutomaticStart {
             // The voter also calls this member's peer URL, which shows that the successor does not run there.
             let request: JoinRequest = JoinRequest(
                 .assurance, asker: flags.local, number: claim.member, token: flags.token, traits: flags.traits)
-            return .send(request, to: voter, of: claim.cluster.id)
+            return .send(request, to: voter, of: claim.cluster)
         }
         answers.answer(with: nil)
         answers.explain("waiting for a leader")
@@ -262,8 +264,9 @@ package final class AutomaticStart {
         let reason: String =
             claim.map {
                 "this member was removed according to \($0.witnessLabels.joined(separator: " and ")), and stays out while that is so; "
-                    + "move \(settings.directory.member) away to let it join as a new member"
-            } ?? "this member was removed, and stays out as long as it has its data; delete \(settings.directory.member) to let it join"
+                    + Remedy.advice(.memberSaidToBeRemoved(settings.directory.member))
+            } ?? "this member was removed, and stays out as long as it has its data; "
+            + Remedy.advice(.removedMember(settings.directory.member))
         answers.explain(reason, .memberRemoved)
         if repeats.admits(reason, now: host.now) { host.report(.staysOut(reason: reason)) }
         phase = .stayingOut(claim, assuredBy: nil)
@@ -291,7 +294,7 @@ package final class AutomaticStart {
         if restore != nil, damage == nil { try files.removeEmptyDirectories() }
         search.wantsRoot = flags.rootPassword != nil
         (search.hasDamagedLog, search.comparesNames) = (damage != nil, !flags.usesRecords)
-        search.wasJoining = try !flags.isReadReplica && files.note() == .learner
+        search.wasJoining = try !flags.isReadReplica && files.read(.standing) == .learner
         let (number, begun): (UInt64, Instant) = (randomNumber(host), host.now)
         answers.withSearch { $0 = ClusterSearch(search, number: number, now: begun) }
         return askAround(begun, host)
@@ -358,7 +361,7 @@ package final class AutomaticStart {
         guard let decision else { preconditionFailure("the search has ended") }
         if let prepared {
             if case .restore(let gate) = decision.step { return try complete(prepared, gate: gate, host) }
-            try files.abandonRestore()
+            try prepared.staged.abandon()
             phase = .searching(since: begun)
         }
         switch decision.step {
@@ -366,37 +369,38 @@ package final class AutomaticStart {
         case .wait(let text): return wait(round.adding(failuresOf: asked, to: text), begun, host)
         case .ask(let voter, let cluster, let request):
             phase = .asking(voter, cluster, request, gate: round.answers[voter]?.gate, since: begun)
-            return .send(request, to: voter, of: cluster.id)
+            return .send(request, to: voter, of: cluster)
         case .setAside:
             if let found = damage.take() { try setAside(found, host) }
             return askAround(begun, host)
         case .found(let gate):
             _ = try flags.rootPassword?().get()
             host.report(.founds(votersAwaited: gate.voters))
-            try files.write(gate: gate)
-            try files.removeNote()
+            try files.apply(.bootstrap(gate, hasForceFlag: flags.forcesNewCluster))
             settings.isNewCluster = true
             settings.initialMembers = [(decision.local.name, decision.local.peerURLs)]
             settings.token = hexadecimal(randomNumber(host)) + hexadecimal(randomNumber(host))
-            return try beginLog(host)
+            return .running(try host.bootstrap(settings))
         }
     }
 
     private func prepareRestore<Host: StartHost>(as local: ListedMember, _ begun: Instant, _ host: Host) throws -> StartStep<Host.Running> {
         answers.explain("restoring the cluster from the backup")
         host.report(.restores)
-        let cluster: RestoredCluster = RestoredCluster(
-            [(local.name, local.peerURLs)], token: hexadecimal(randomNumber(host)) + hexadecimal(randomNumber(host)))
-        guard let prepared = try restore?.prepare(as: cluster, settings, host) else { return askAround(begun, host) }
+        let cluster = try NewCluster(
+            [(local.name, local.peerURLs)], token: hexadecimal(randomNumber(host)) + hexadecimal(randomNumber(host)), localName: local.name)
+        let plan = Restore(cluster, random: randomNumber(host))
+        guard let prepared = restore?.prepare(plan, settings, host) else { return askAround(begun, host) }
         phase = .confirming(prepared, since: begun)
         return .ask(targets)
     }
 
     private func complete<Host: StartHost>(_ prepared: PreparedRestore, gate: Gate, _ host: Host) throws -> StartStep<Host.Running> {
-        guard try restore?.complete(prepared, gate: gate, origin: randomNumber(host), settings, now: host.now) == true else {
+        guard restore?.complete(prepared, gate: gate, now: host.now) == true else {
             return try beginSearch(host)
         }
-        host.report(.restored(history: prepared.history, revision: prepared.revision, raisedTo: prepared.raisedRevision))
+        host.report(
+            .restored(history: prepared.history, revision: prepared.staged.state.revision, raisedTo: prepared.staged.raisedRevision))
         answers.explain("waiting for a leader")
         return try begin(host)
     }
@@ -410,7 +414,8 @@ package final class AutomaticStart {
         switch answer {
         case .refused(let text, let isRemoved):
             defer { if isRemoved { answers.explain(answers.reason, .memberRemoved) } }
-            return wait("\(voter.label) \(text)", begun, host)
+            // The text of an earlier release advises deleting the data.
+            return wait("\(voter.label) \(isRemoved ? Remedy.advice(.memberUnknownToVoters) : text)", begun, host)
         case .removed: return wait("\(voter.label) has removed this member's place; asking again", begun, host)
         case nil: return wait("waiting for an answer from \(voter.label)", begun, host)
         case .granted(let members, let removed):
@@ -420,25 +425,18 @@ package final class AutomaticStart {
             }
             answers.withSearch { $0 = nil }
             answers.explain("catching up with the cluster \(hexadecimal(cluster.id)) as a learner")
-            try files.write(gate: gate.ofJoiningMember)
-            try files.write(.learner)
+            try files.apply(.join(gate.ofJoiningMember, hasForceFlag: flags.forcesNewCluster))
             host.report(.joined(cluster.id, as: request.number))
             (settings.isNewCluster, settings.existingCluster) = (
                 false, ExistingCluster(id: cluster.id, members: members, localID: request.number, origin: cluster.origin)
             )
             settings.existingCluster?.removed = removed
-            return try beginLog(host)
+            return .running(try host.bootstrap(settings))
         }
     }
 
-    /// The mark comes first, because the next start would force a new log, too.
-    private func beginLog<Host: StartHost>(_ host: Host) throws -> StartStep<Host.Running> {
-        try files.markForced(flags.forcesNewCluster)
-        return .running(try host.bootstrap(settings))
-    }
-
     private func setAside(_ damage: String, _ host: some StartHost) throws {
-        let path: String = try files.setAside(as: .damaged(reason: damage))
+        guard let path = try files.apply(.setAside(as: .damaged(reason: damage))) else { return }
         host.report(.setAside(copy: path, damage: damage))
         (awaitsBackup, restore) = (false, nil)
         answers.withSearch { search in

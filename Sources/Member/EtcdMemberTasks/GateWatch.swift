@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
@@ -15,7 +16,7 @@ final class GateWatch {
     private weak var host: (any TaskHost)?
     private let flags: JoinSettings
     private let listed: [ListedMember]
-    private let files: MemberFiles
+    private let files: MemberDirectory
     private let answers: WaitingAnswers?
     private var noted: Gate?
     /// The listed members that have answered as read replicas.
@@ -27,14 +28,14 @@ final class GateWatch {
     private var repeats: RepeatFilter = RepeatFilter()
     var whenOpen: () -> Void = {}
 
-    init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberFiles, _ answers: WaitingAnswers?) throws {
+    init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberDirectory, _ answers: WaitingAnswers?) throws {
         (self.host, self.flags, self.listed, self.files, self.answers) = (host, flags, listed, files, answers)
         guard flags.isAutomatic else {
-            try files.write(gate: nil)
+            try files.remove(.gate)
             return
         }
-        noted = try files.gate(
-            otherwise: Gate(.joined, voters: Gate.healingVoters, needsRoot: flags.rootPassword != nil, needsBackup: flags.restoresItself))
+        let closed = Gate(.joined, voters: Gate.healingVoters, needsRoot: flags.rootPassword != nil, needsBackup: flags.restoresItself)
+        noted = try files.has(.gate) ? files[.gate] ?? closed : nil
         // Hashing takes so long that a leader would miss its heartbeats, so it comes before the member runs.
         if noted != nil { passwordHash = flags.rootPassword?() }
     }
@@ -130,7 +131,7 @@ final class GateWatch {
     private func open() {
         guard let host, noted != nil else { return }
         do throws(FileError) {
-            try files.write(gate: nil)
+            try files.remove(.gate)
         } catch {
             if repeats.admits("\(error)", now: host.now) { host.report(.noteNotRemoved(error)) }
             return

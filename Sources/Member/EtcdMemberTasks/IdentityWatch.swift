@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
@@ -9,7 +10,7 @@ import EtcdRaft
 import EtcdReplica
 
 struct IdentityWatch {
-    let files: MemberFiles
+    let files: MemberDirectory
 
     /// - Parameters:
     ///   - equalVoters: see `MemberState.equalVoters`. Nil unless the round has asked all members after that comparison.
@@ -22,7 +23,7 @@ struct IdentityWatch {
             let origin = ClusterOrigin(equalVoters: equalVoters, answers: answers, member.membership)
         {
             do throws(FileError) {
-                try files.originNote(cluster: member.identity.id, member: host.localID).write(origin)
+                try files.write(.origin(cluster: member.identity.id, member: host.localID), origin)
                 member.replica.origin = origin
                 host.report(.tookOrigin(origin))
             } catch {

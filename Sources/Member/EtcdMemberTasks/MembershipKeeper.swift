@@ -5,11 +5,12 @@
 import EtcdBBolt
 import EtcdBase
 package import EtcdCondition
+package import EtcdDataDirectory
 import EtcdFileIO
 package import EtcdMember
 import EtcdMembership
 import EtcdRaft
-package import EtcdReplica
+import EtcdReplica
 
 package final class MembershipKeeper {
     /// The time between two calls of `tick`, and so between two attempts of a learner to be promoted.
@@ -23,7 +24,7 @@ package final class MembershipKeeper {
     package let joins: JoinService
     private weak var host: (any TaskHost)?
     private let flags: JoinSettings
-    private let files: MemberFiles
+    private let files: MemberDirectory
     private let listed: [ListedMember]
     private let answers: WaitingAnswers?
     /// Set when the note says why the member has to start over.
@@ -54,7 +55,7 @@ package final class MembershipKeeper {
     }
 
     /// - Parameter answers: nil with `new` and `existing`.
-    package init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberFiles, _ answers: WaitingAnswers?)
+    package init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberDirectory, _ answers: WaitingAnswers?)
         throws
     {
         (self.host, self.flags, self.listed, self.files, self.answers) = (host, flags, listed, files, answers)
@@ -63,14 +64,14 @@ package final class MembershipKeeper {
         moves = try MoveWatch(host, flags, files)
         // The note would be outdated at a later start with `auto`.
         guard flags.isAutomatic else {
-            try files.removeNote()
+            try files.remove(.standing)
             try files.markForced(flags.forcesNewCluster)
             progress.lastRound = host.now
             return
         }
         host.state.advertisedPeerURLs = flags.local.peerURLs
         newestCopy = try files.newestCopy()
-        hasNeverAsked = try files.note() == .learner
+        hasNeverAsked = try files.read(.standing) == .learner
         progress.isJoining = !flags.isReadReplica && host.state.membership.local?.isLearner ?? hasNeverAsked
         joins.doorkeeper.traits = moves.savedTraits
         moves.save(joins.doorkeeper.traits)
@@ -121,7 +122,7 @@ package final class MembershipKeeper {
     package func startOver(as note: StandingNote) {
         guard flags.isAutomatic, !startsOver else { return }
         do throws(FileError) {
-            try files.write(note)
+            try files.write(.standing, note)
             startsOver = true
             host?.report(.startsOver)
         } catch {
@@ -288,7 +289,7 @@ package final class MembershipKeeper {
         // The note is another one then.
         if startsOver { return false }
         do throws(FileError) {
-            try files.removeNote()
+            try files.remove(.standing)
             return true
         } catch {
             report(.noteNotRemoved(error), once: "\(error)")

@@ -1,6 +1,7 @@
 // Has the cluster take a member's new peer URLs, and keeps `FlagMemory`, which tells a new flag from an old one.
 
 import EtcdBase
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
@@ -13,7 +14,7 @@ final class MoveWatch {
 
     private weak var host: (any TaskHost)?
     private let flags: JoinSettings
-    private let files: MemberFiles
+    private let files: MemberDirectory
     private let begun: Instant
     private var saved: FlagMemory?
     /// Set while the cluster does not have the new peer URLs.
@@ -22,11 +23,11 @@ final class MoveWatch {
     private var requests: Int = 0
     private var repeats: RepeatFilter = RepeatFilter()
 
-    init(_ host: any TaskHost, _ flags: JoinSettings, _ files: MemberFiles) throws(FileError) {
+    init(_ host: any TaskHost, _ flags: JoinSettings, _ files: MemberDirectory) throws(FileError) {
         (self.host, self.flags, self.files, begun) = (host, flags, files, host.now)
         // The note would be outdated at a later start with `auto`.
-        if !flags.isAutomatic { try files.flagsNote.write(nil) }
-        saved = FlagMemory(json: files.flagsNote.contents)
+        if !flags.isAutomatic { try files.remove(.flags) }
+        saved = FlagMemory(json: files[.flags])
         if let former = saved?.peerURLs, !flags.local.hasSameURLs(as: former) { formerURLs = former }
     }
 
@@ -49,7 +50,7 @@ final class MoveWatch {
         let current: FlagMemory = FlagMemory(peerURLs: formerURLs ?? flags.local.peerURLs, traits: traits)
         guard current != saved else { return }
         do throws(FileError) {
-            try files.flagsNote.write(current.json)
+            try files.write(.flags, current.json)
             saved = current
         } catch {
             if let host, repeats.admits("\(error)", now: host.now) { host.report(.flagsNotNoted(error)) }

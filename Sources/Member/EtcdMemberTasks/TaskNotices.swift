@@ -57,7 +57,7 @@ package enum KeeperNotice: Sendable {
     case otherCluster(members: [String])
     case admitsNobody
     case unlistedVoters([String])
-    /// The member has caught up, so the host may call `MemberFiles.removeOlderCopies`, which takes long.
+    /// The member has caught up, so the host may call `MemberDirectory.removeOlderCopies`, which takes long.
     case olderCopiesAreObsolete
 
     case refused(asker: ListedMember, reason: String)

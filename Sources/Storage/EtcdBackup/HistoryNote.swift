@@ -5,7 +5,6 @@
 
 import Crypto
 package import EtcdBase
-package import EtcdFileIO
 package import EtcdRaftMessages
 import EtcdWireFormat
 
@@ -77,20 +76,5 @@ package struct HistoryNote: Sendable, Hashable {
         } catch {
             return nil
         }
-    }
-
-    /// - Returns: an empty note if there is no file.
-    package static func read(in directory: DataDirectory, _ fileSystem: any FileSystem) throws -> HistoryNote {
-        let path = directory.historyNote
-        guard try fileSystem.exists(path) else { return HistoryNote() }
-        guard let note = HistoryNote(decoding: try fileSystem.contents(of: path)) else {
-            throw BackupError.damaged(path: path, reason: "its checksum is wrong")
-        }
-        return note
-    }
-
-    /// A crash leaves the old note or the new one.
-    package func write(in directory: DataDirectory, _ fileSystem: any FileSystem) throws(FileError) {
-        try fileSystem.replaceContents(of: directory.historyNote, with: encoded)
     }
 }

@@ -62,8 +62,10 @@ package struct FileStatus: Sendable, Hashable {
     package var sizeBytes: UInt64
     /// The permission bits, such as 0o700.
     package var mode: UInt16
+    package var identity: FileIdentity
 
-    package init(isDirectory: Bool, sizeBytes: UInt64, mode: UInt16) {
+    package init(isDirectory: Bool, sizeBytes: UInt64, mode: UInt16, identity: FileIdentity) {
+        self.identity = identity
         self.isDirectory = isDirectory
         self.sizeBytes = sizeBytes
         self.mode = mode
@@ -180,6 +182,12 @@ extension File {
 extension FileSystem {
     package func exists(_ path: String) throws(FileError) -> Bool {
         try status(path) != nil
+    }
+
+    /// False if one of the paths does not exist.
+    package func isSameFile(_ left: String, _ right: String) -> Bool {
+        guard let first = try? status(left), let second = try? status(right) else { return false }
+        return first.identity == second.identity
     }
 
     /// Writes a small file durably. A crash leaves the old content or the new one.

@@ -17,18 +17,3 @@ extension FileSystem {
         }
     }
 }
-
-extension DataDirectory {
-    /// If the last process has left `readFailureMark`, reads the whole database without a mapping. The mark alone proves nothing: the
-    /// file may have been replaced since.
-    package func checkMarkedDatabase(_ files: any FileSystem) throws(FileError) {
-        guard try files.exists(readFailureMark) else { return }
-        if try files.exists(database) {
-            let file: any File = try files.open(database, .read)
-            defer { file.close() }
-            let pieceBytes: Int = 1 << 20
-            for offset in stride(from: 0, to: try file.size(), by: pieceBytes) { _ = try file.read(count: pieceBytes, at: offset) }
-        }
-        try files.remove(readFailureMark)
-    }
-}

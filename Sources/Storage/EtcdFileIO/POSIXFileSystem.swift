@@ -78,7 +78,8 @@ package struct POSIXFileSystem: FileSystem {
         return FileStatus(
             isDirectory: information.st_mode & S_IFMT == S_IFDIR,
             sizeBytes: UInt64(information.st_size),
-            mode: UInt16(information.st_mode & 0o7777)
+            mode: UInt16(information.st_mode & 0o7777),
+            identity: FileIdentity(device: UInt64(information.st_dev), inode: UInt64(information.st_ino))
         )
     }
 
@@ -159,7 +160,8 @@ func retrying<Result: SignedInteger>(_ call: () -> Result) -> Result {
 }
 
 /// The error of the call that just failed, with its text in lower case as Go prints it.
-func systemError(_ operation: String, _ path: String, _ number: Int32 = errno) -> FileError {
+package func systemError(_ operation: String, _ path: String, _ known: Int32? = nil) -> FileError {
+    let number = known ?? errno
     var reason = strerror(number).map { String(cString: $0) } ?? "errno \(number)"
     if let first = reason.first, reason.dropFirst().first?.isUppercase != true {
         reason = first.lowercased() + reason.dropFirst()

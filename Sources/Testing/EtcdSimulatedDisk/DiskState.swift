@@ -32,6 +32,7 @@ struct DiskState {
 
     var files: [Int: FileNode] = [:]
     var directories: [Int: DirectoryNode] = [DiskState.root: DirectoryNode(mode: 0o755)]
+    var mounts: [String] = []
     var pendingChanges: [NameChange] = []
     var handles: [Int: Handle] = [:]
     private var lastNumber = DiskState.root
@@ -161,7 +162,7 @@ struct DiskState {
 
 /// The system errors that this disk can return, with Linux's numbers and messages.
 enum Reason {
-    case notFound, inputOutput, badDescriptor, exists, notADirectory, isDirectory, noSpace, notEmpty, noMemory
+    case notFound, inputOutput, badDescriptor, exists, notADirectory, isDirectory, noSpace, notEmpty, noMemory, busy
 
     var number: Int32 {
         switch self {
@@ -174,6 +175,7 @@ enum Reason {
         case .noSpace: 28
         case .notEmpty: 39
         case .noMemory: 12
+        case .busy: 16
         }
     }
 
@@ -188,6 +190,7 @@ enum Reason {
         case .noSpace: "no space left on device"
         case .notEmpty: "directory not empty"
         case .noMemory: "cannot allocate memory"
+        case .busy: "device or resource busy"
         }
     }
 }

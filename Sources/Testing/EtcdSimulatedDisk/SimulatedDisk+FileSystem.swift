@@ -69,10 +69,11 @@ extension SimulatedDisk {
         try state.withLock { (state) throws(FileError) in
             try state.requirePower("stat", path)
             guard let number = state.node(at: path) else { return nil }
+            let identity = FileIdentity(device: 0, inode: UInt64(number))
             if let file = state.files[number] {
-                return FileStatus(isDirectory: false, sizeBytes: UInt64(file.visible.size), mode: file.mode)
+                return FileStatus(isDirectory: false, sizeBytes: UInt64(file.visible.size), mode: file.mode, identity: identity)
             }
-            return FileStatus(isDirectory: true, sizeBytes: 0, mode: state.directories[number]?.mode ?? 0)
+            return FileStatus(isDirectory: true, sizeBytes: 0, mode: state.directories[number]?.mode ?? 0, identity: identity)
         }
     }
 
@@ -93,6 +94,10 @@ extension SimulatedDisk {
                 } else if isDirectory {
                     throw FileError("rename", both, .notADirectory)
                 }
+            }
+            for mount in state.mounts.map({ $0 + "/" }) {
+                let isMoved = mount.hasPrefix(source + "/") || mount == target + "/"
+                if isMoved || source.hasPrefix(mount) != target.hasPrefix(mount) { throw FileError("rename", both, .busy) }
             }
             let cut = try state.begin("rename", both)
             state.directories[sourceDirectory]?.visible[sourceName] = nil
@@ -120,13 +125,20 @@ extension SimulatedDisk {
             if let there = state.directories[node], !there.visible.isEmpty {
                 throw FileError("remove", path, .notEmpty)
             }
+            if state.mounts.contains(path) { throw FileError("remove", path, .busy) }
             let cut = try state.begin("remove", path)
             state.unlink(name, in: directory)
             if cut { throw .powerFailure("remove", path) }
         }
     }
 
-    package func isLinkOrMountPoint(_ path: String) -> Bool { false }
+    /// Makes a directory a volume of its own, which stands for a link, too. It cannot be moved or removed, and no rename crosses its border.
+    package func mount(_ path: String) throws(FileError) {
+        try createDirectory(path, mode: 0o700)
+        state.withLock { $0.mounts.append(path) }
+    }
+
+    package func isLinkOrMountPoint(_ path: String) -> Bool { state.withLock { $0.mounts.contains(path) } }
 
     package func removeTree(_ path: String) throws(FileError) {
         guard let status = try status(path) else { return }

@@ -4,6 +4,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdLease
 import EtcdMVCC
@@ -138,8 +139,8 @@ extension Simulation {
             // Nothing tells a changed storage version from a real one.
             if member.hasDamage, "\(error)".hasPrefix("cannot open \(SimulatedMember.directory.database): it") { throw .endOfPromise }
             // A changed digit can make the note look like that of a newer release. The error says to delete it.
-            if member.marks.hasLostRecords, (try? member.files.note() == nil) == nil {
-                member.disk.lose(SimulatedMember.directory.standingNote, keepsName: false)
+            if member.marks.hasLostRecords, case .newerNote(let path) = (error as? BootstrapError)?.obstacle {
+                member.disk.lose(path, keepsName: false)
                 return scheduleRestart(member)
             }
             // A removed member ends, also with a sound database. Some member must have applied the removal.

@@ -3,8 +3,10 @@
 import EtcdBase
 package import EtcdClient
 package import EtcdCommandLineKit
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdHTTPClient
+import EtcdRestore
 import EtcdThreads
 import NIOHTTP1
 
@@ -88,7 +90,9 @@ package enum KubernetesCommand {
     ) { call in
         guard call.arguments.count == 1 else { throw badArguments("the data directory is missing") }
         if call.string("record").isEmpty { throw badArguments("--record is missing") }
-        guard try DataSwitch.isDone(record: call.string("record"), data: call.arguments[0], POSIXFileSystem()) else { return }
+        guard try MemberDirectory(DataDirectory(call.arguments[0]), POSIXFileSystem()).hasTaken(record: call.string("record")) else {
+            return
+        }
         throw CommandExit(VolumeWorker.foundRecordCode, "\(call.string("record")) shows that this restore is done")
     }
 
@@ -107,10 +111,13 @@ package enum KubernetesCommand {
     ) { call in
         guard call.arguments.count == 1 else { throw badArguments("the data directory is missing") }
         if call.string("restored").isEmpty { throw badArguments("--restored is missing") }
-        let change = DataSwitch(
-            disk: POSIXFileSystem(), data: call.arguments[0], restored: call.string("restored"), record: call.string("record"),
-            requiresAuthentication: call.bool("require-auth"))
-        for line in try change.run(token: call.string("token")) { Terminal.out(line + "\n") }
+        let files = MemberDirectory(DataDirectory(call.arguments[0]), POSIXFileSystem())
+        let restored = call.string("token").isEmpty ? nil : DataDirectory(call.string("restored") + "/" + call.string("token"))
+        let record = call.string("record").isEmpty ? nil : call.string("record")
+        for move in try files.take(restored, record: record, needsAuthentication: call.bool("require-auth")) {
+            Terminal.out("Moved \(move.from) to \(move.to).\n")
+        }
+        try files.disk.removeTree(call.string("restored"))
     }
 
     /// As long as a member lets its `--backup-command` run.

@@ -1,7 +1,7 @@
 // Decides whether a hook of the Helm chart restores the cluster, from a backup or from a survivor's volume.
 //
 // The values of a release keep asking for a restore after it is done. A ConfigMap therefore records each one, outside Helm's history.
-// The volumes record it, too, because they can outlive the ConfigMap: see `DataSwitch`.
+// The volumes record it, too, because they can outlive the ConfigMap: see `MemberDirectory.take`.
 
 import EtcdBase
 

@@ -2,6 +2,7 @@
 
 import CEtcdSystem
 import EtcdCommandLineKit
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdGRPCProxy
 import EtcdServer
@@ -71,7 +72,7 @@ package enum EtcdProgram {
     }
 
     private static func runMember(_ configuration: ServerConfiguration, _ lines: [ConfigurationLogLine]) -> Never {
-        crash_mark_read_failures(configuration.layout.readFailureMark)
+        crash_mark_read_failures(MemberDirectory(configuration.layout, POSIXFileSystem()).path(of: .readFailed))
         // Blocks the signals in this thread and in all threads that it creates. A separate thread waits for the signals.
         var signals = sigset_t()
         sigemptyset(&signals)

@@ -4,9 +4,7 @@ import EtcdBBolt
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
-
-/// The disk that all commands work on.
-let disk = POSIXFileSystem()
+import EtcdRestore
 
 func failure(_ message: String) -> CommandExit { CommandExit(ExitCode.error, message) }
 
@@ -20,16 +18,6 @@ func exitOnError<R>(_ body: () throws -> R) throws(CommandExit) -> R {
         throw failure(bboltText(error))
     } catch {
         throw failure("\(error)")
-    }
-}
-
-/// bbolt's message for an error of a database file; nil if bbolt has none.
-func bboltText(_ error: BBoltError) -> String {
-    switch error {
-    case .locked: "timeout"
-    case .noValidMeta(_, let reason): reason
-    case .bucketNotFound: "bucket not found"
-    default: error.description
     }
 }
 
@@ -73,7 +61,7 @@ private func commandPath(to command: Command, below path: [Command], in words: [
 func requireFile(_ path: String) throws(CommandExit) {
     let status: FileStatus?
     do throws(FileError) {
-        status = try disk.status(path)
+        status = try POSIXFileSystem().status(path)
     } catch {
         throw failure("stat \(path): \(error.reason)")
     }

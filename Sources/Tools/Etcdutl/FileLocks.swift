@@ -4,6 +4,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdCommandLineKit
 import EtcdFileIO
+import EtcdRestore
 
 #if canImport(Glibc)
 import Glibc
@@ -36,63 +37,20 @@ struct LockWait {
     }
 }
 
-/// A database that is opened for reading. Its lock can be shared with other readers, but not with a member.
-final class SharedDatabase {
-    /// The smallest size in which bbolt looks for a meta page, in bytes.
-    private static let sizeMin: UInt64 = 4096
-
-    let database: Database
+/// A lock that other readers can share, but no member.
+final class SharedLock {
     private let descriptor: Int32
 
-    /// - Parameter call: has the timeout for the lock.
-    init(_ path: String, _ call: Invocation) throws(BBoltError) {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .file(Self.systemError("open", path)) }
-        self.descriptor = descriptor
-        do throws(BBoltError) {
-            try LockWait(call).run { () throws(BBoltError) in
-                if flock(descriptor, LOCK_SH | LOCK_NB) == 0 { return }
-                throw errno == EWOULDBLOCK ? .locked(path: path) : .file(Self.systemError("flock", path))
-            }
-            // bbolt reports a file with fewer than `sizeMin` bytes as an invalid database.
-            if try Self.onDisk({ () throws(FileError) in try disk.status(path)?.sizeBytes ?? 0 }) < Self.sizeMin {
-                throw .noValidMeta(path: path, reason: "invalid database")
-            }
-            var options = DatabaseOptions()
-            options.readOnly = true
-            database = try Database.open(path, fileSystem: disk, options: options)
-        } catch {
-            Self.close(descriptor)
-            throw error
+    init(_ path: String, _ wait: LockWait) throws(BBoltError) {
+        descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw .file(systemError("open", path)) }
+        try wait.run { () throws(BBoltError) in
+            if flock(descriptor, LOCK_SH | LOCK_NB) == 0 { return }
+            throw errno == EWOULDBLOCK ? .locked(path: path) : .file(systemError("flock", path))
         }
     }
 
-    deinit {
-        database.close()
-        Self.close(descriptor)
-    }
-
-    private static func onDisk<R>(_ body: () throws(FileError) -> R) throws(BBoltError) -> R {
-        do throws(FileError) { return try body() } catch { throw .file(error) }
-    }
-
-    private static func close(_ descriptor: Int32) {
-        #if canImport(Glibc)
-        _ = Glibc.close(descriptor)
-        #else
-        _ = Musl.close(descriptor)
-        #endif
-    }
-
-    private static func systemError(_ operation: String, _ path: String) -> FileError {
-        let number = errno
-        return FileError(
-            operation: operation,
-            path: path,
-            number: number,
-            reason: String(cString: strerror(number)).lowercased()
-        )
-    }
+    deinit { if descriptor >= 0 { close(descriptor) } }
 }
 
 /// Opens a database with the exclusive lock of a member. A failure ends the program like a panic, as in Go's etcdutl.
@@ -104,17 +62,11 @@ func openBackend<R: ~Copyable>(
     do throws(BBoltError) {
         return try LockWait(call).run(open)
     } catch {
-        ConsoleLog.panic("failed to open database", ["path": .text(path), "error": .text(bboltText(error))])
-        throw CommandExit(ExitCode.panic)
+        throw panic(opening: path, bboltText(error))
     }
 }
 
-/// Runs `body` while no other restore can use the directory. On a file system without such locks, `body` runs all the same.
-func withLockedDirectory(_ path: String, _ body: () throws -> Void) throws {
-    let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    defer { if descriptor >= 0 { close(descriptor) } }
-    if descriptor >= 0, flock(descriptor, LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK {
-        throw failure("another restore is writing to data-dir \"\(path)\"")
-    }
-    try body()
+func panic(opening path: String, _ reason: String) -> CommandExit {
+    ConsoleLog.panic("failed to open database", ["path": .text(path), "error": .text(reason)])
+    return CommandExit(ExitCode.panic)
 }

@@ -33,19 +33,13 @@ struct FileOwner: Sendable {
             "failed to keep the owner; make sure that the member can write to the file",
             ["path": .text(path), "owner": .text("\(user):\(group)"), "error": .text(reason)])
     }
-
-    /// Changes the owner of a directory and of its contents. The directory is last, so that its new owner cannot swap the contents.
-    func takeTree(_ path: String) throws(FileError) {
-        if isPlainDirectory(path) {
-            for name in try disk.list(path) { try takeTree(join(path, name)) }
-        }
-        take(path)
-    }
 }
 
 /// The disk, except that a file which replaces another one first gets its owner and permissions. An interruption therefore never
 /// leaves a file with the wrong owner under the final name.
 struct OwnerKeepingDisk: FileSystem {
+    private let disk: POSIXFileSystem = .init()
+
     func rename(_ source: String, to target: String) throws(FileError) {
         if let owner = FileOwner(of: target), let status = try disk.status(target) {
             _ = chmod(source, mode_t(status.mode))

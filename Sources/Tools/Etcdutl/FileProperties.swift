@@ -6,13 +6,6 @@ import Glibc
 import Musl
 #endif
 
-/// Whether both paths lead to the same file; false if one of them does not exist.
-func isSameFile(_ left: String, _ right: String) -> Bool {
-    var (first, second) = (stat(), stat())
-    guard stat(left, &first) == 0, stat(right, &second) == 0 else { return false }
-    return first.st_dev == second.st_dev && first.st_ino == second.st_ino
-}
-
 /// When the file was last written, in seconds since 1970; nil if it does not exist.
 func modificationTime(_ path: String) -> Int64? {
     var status = stat()
@@ -29,10 +22,4 @@ func writtenBytes(_ path: String) -> UInt64? {
 func freeDiskBytes(_ path: String) -> UInt64? {
     var status = statvfs()
     return statvfs(path, &status) == 0 ? UInt64(status.f_bavail) * UInt64(status.f_frsize) : nil
-}
-
-/// Whether the path is a directory, and not a link to one.
-func isPlainDirectory(_ path: String) -> Bool {
-    var status = stat()
-    return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
 }

@@ -15,13 +15,17 @@ final class Progress: Sendable {
         _ label: String, total: UInt64 = 0, measure: (@Sendable () -> UInt64)? = nil, _ step: (Progress) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         let progress = Progress()
-        let start = ContinuousClock.now
-        let shown = ProgressLine {
-            let done = progress.done.max(measure?() ?? 0, ordering: .relaxed).newValue
-            return line(label, done: done, total: total, elapsed: .now - start)
-        }
+        let shown = progress.show(label, total: total, measure: measure)
         defer { shown.end() }
         return try step(progress)
+    }
+
+    func show(_ label: String, total: UInt64, measure: (@Sendable () -> UInt64)? = nil) -> ProgressLine {
+        let start = ContinuousClock.now
+        return ProgressLine {
+            let done = self.done.max(measure?() ?? 0, ordering: .relaxed).newValue
+            return Self.line(label, done: done, total: total, elapsed: .now - start)
+        }
     }
 
     func advance(by amount: Int) { done.add(UInt64(amount), ordering: .relaxed) }

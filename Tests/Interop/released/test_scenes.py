@@ -295,7 +295,7 @@ def test_the_charts_switch_is_completed_and_opens_only_with_a_password(site, unp
     assert ("is done" in tool(*check).stderr) == is_done
     succeed(*switch_command(first, kind))
     assert "is done" in tool(*check).stderr
-    assert (first.directory / "member.aside.1/keep").exists()
+    assert (first.directory / "member.aside.1/keep").exists() and not (site.folder / "restored").exists()
     first.initial = f"{first.name}={first.peer_url}"
     first.extra.append(site.password_flag())
     start(first)

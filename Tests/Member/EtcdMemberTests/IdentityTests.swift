@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdMembership
 import EtcdRaft
 import EtcdReplica

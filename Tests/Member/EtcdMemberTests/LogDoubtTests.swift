@@ -1,4 +1,5 @@
 import EtcdBase
+import EtcdDataDirectory
 import EtcdMember
 import EtcdMembership
 import EtcdRaft

@@ -5,6 +5,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership
@@ -288,7 +289,8 @@ struct RestartConfigurationTests {
             if hasKeys { try bucket.put("a", "b") }
             try transaction.commit()
             database.close()
-            guard case .searching(let damage) = try MemberFiles(layout, disk).start(settings, didSetAside: { _ in }, bootstrap: { _ in })
+            guard
+                case .searching(let damage) = try MemberDirectory(layout, disk).start(settings, didSetAside: { _ in }, bootstrap: { _ in })
             else { return #expect(Bool(false), "the member does not search") }
             #expect((damage != nil) == hasKeys)
         }

@@ -10,6 +10,7 @@ import EtcdMVCC
 import EtcdMessages
 import EtcdRaftMessages
 import EtcdReplica
+import EtcdRestore
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
@@ -106,11 +107,7 @@ private struct RecordedHistory {
         plan.lastIndex += missing
         try disk.removeTree("restored")
         try disk.createDirectory("restored", mode: 0o700)
-        let output = try disk.open("restored/db", .createNew)
-        var reader = try directory.snapshot(plan.snapshot)
-        while let piece = try reader.next() { try output.write(piece, at: try output.size()) }
-        output.close()
-        let replay = try BackupReplay(plan, from: directory, onto: "restored/db", fileSystem: disk, options: Self.options)
+        let replay = try RestoreSource.backup(plan, in: directory).write(to: "restored/db", options: Self.options, SilentHost(disk))
 
         let database = try Database.open("restored/db", fileSystem: disk, options: Self.options)
         defer { database.close() }

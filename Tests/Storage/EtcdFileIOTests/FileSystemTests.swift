@@ -64,7 +64,8 @@ struct TestFileSystem: CustomTestStringConvertible {
             #expect(try disk.open(path, .createOrOpen).size() == 4)
             let reading = try disk.open(path, .read)
             #expect(throws: FileError.self) { try reading.write("x", at: 0) }
-            #expect(try disk.status(path) == FileStatus(isDirectory: false, sizeBytes: 4, mode: 0o640))
+            let identity = try disk.open(path, .read).identity()
+            #expect(try disk.status(path) == FileStatus(isDirectory: false, sizeBytes: 4, mode: 0o640, identity: identity))
             #expect(try disk.open(path, .createOrTruncate).size() == 0)
             let directory = #expect(throws: FileError.self) { try disk.open(root, .readWrite) }
             #expect(directory?.reason == "is a directory")

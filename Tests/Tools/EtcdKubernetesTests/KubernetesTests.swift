@@ -1,8 +1,9 @@
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMessages
-import EtcdReplica
+import EtcdRestore
 import EtcdSimulatedDisk
 import SwiftProtobuf
 import Testing
@@ -246,19 +247,23 @@ struct RestoreDecisionTests {
         #expect(VolumeWorker(nil) == .failed("its pod was deleted"))
     }
 
+    private func take(_ token: String, record: String? = nil, _ disk: SimulatedDisk) throws -> [String] {
+        let restored = token.isEmpty ? nil : DataDirectory("/v/r/\(token)")
+        return try MemberDirectory(DataDirectory("/v/d"), disk).take(restored, record: record, needsAuthentication: false).map(\.to)
+    }
+
     @Test("switching keeps every old copy, and can be repeated")
     func switching() throws {
         let disk = SimulatedDisk(seed: 1)
         let folders = ["/v", "/v/d", "/v/d/member", "/v/d/member/old", "/v/d/member.aside.9", "/v/r", "/v/r/t", "/v/r/t/member"]
         for path in folders + ["/v/r/t/member/new"] { try disk.createDirectory(path, mode: 0o700) }
-        let change = DataSwitch(disk: disk, data: "/v/d", restored: "/v/r")
-        #expect(try change.run(token: "t").count == 2)
-        #expect(try change.run(token: "t") == [])
-        #expect(try disk.list("/v") == ["d"] && disk.exists("/v/d/member/new") && disk.exists("/v/d/member.aside.10/old"))
-        #expect(try MemberFiles(DataDirectory("/v/d"), disk).gate(otherwise: .ofOpenCluster) == Gate(.restored, voters: 2))
-        #expect(try change.run(token: "") == ["Moved /v/d/member to /v/d/member.aside.11."])
-        #expect(throws: (any Error).self) { try change.run(token: "t") }
-        #expect(try DataDirectory("/v/d").removeOlderCopies(disk) == [])
+        #expect(try take("t", disk).count == 2)
+        #expect(try take("t", disk) == [])
+        #expect(try disk.list("/v/r/t") == [] && disk.exists("/v/d/member/new") && disk.exists("/v/d/member.aside.10/old"))
+        #expect(try MemberDirectory(DataDirectory("/v/d"), disk).read(.gate) == Gate(.restored, voters: 2))
+        #expect(try take("", disk) == ["/v/d/member.aside.11"])
+        #expect(throws: (any Error).self) { try take("t", disk) }
+        #expect(try MemberDirectory(DataDirectory("/v/d"), disk).removeOlderCopies() == [])
     }
 
     @Test("whenever the power fails, a volume shows a restore as done only with its new log", arguments: ["t", ""])
@@ -269,8 +274,8 @@ struct RestoreDecisionTests {
                 try disk.createDirectory(log, mode: 0o700)
                 for folder in sequence(first: log, next: { $0 == "/" ? nil : parentDirectory(of: $0) }) { try disk.syncDirectory(folder) }
             }
-            func run() throws { _ = try DataSwitch(disk: disk, data: "/v/d", restored: "/v/r", record: "/v/done").run(token: token) }
-            func isDone() throws -> Bool { try DataSwitch.isDone(record: "/v/done", data: "/v/d", disk) }
+            func run() throws { _ = try take(token, record: "/v/done", disk) }
+            func isDone() throws -> Bool { try MemberDirectory(DataDirectory("/v/d"), disk).hasTaken(record: "/v/done") }
             disk.plan(DiskFaults(powerFailsAtOperation: disk.operationCount + step))
             let isComplete = (try? run()) != nil
             disk = disk.crash(seed: UInt64(step))

@@ -9,6 +9,7 @@ import EtcdFileIO
 import EtcdMessages
 import EtcdRaftMessages
 import EtcdReplica
+import EtcdRestore
 import EtcdStateMachine
 import Foundation
 import Testing
@@ -61,13 +62,16 @@ struct BackupRestoreTests {
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         try writeBackup()
         let directory = BackupDirectory(folder + "/backup", fileSystem: POSIXFileSystem())
-        #expect(try BackupVerification(directory).findings.allSatisfy { $0.outcome == .passed })
+        #expect(try BackupVerification(directory, SilentHost(POSIXFileSystem())).findings.allSatisfy { $0.outcome == .passed })
         let begin = BackupMark(time: 60_000_000_000, index: 20, revision: 21)
         var log = try directory.beginLog(after: .newChain(BackupSource(clusterID: 9, memberID: 1), term: 1, mark: begin))
         try log.append([EncodedEntry(Entry(term: 1, index: 21))])
         try log.mark(BackupMark(time: 61_000_000_000, index: 21, revision: 21))
         try log.sync()
-        #expect(try BackupVerification(directory).findings.filter { $0.outcome != .passed }.map(\.check) == ["newest"])
+        #expect(
+            try BackupVerification(directory, SilentHost(POSIXFileSystem())).findings.filter { $0.outcome != .passed }.map(\.check) == [
+                "newest"
+            ])
     }
 
     @Test("a later snapshot that has lost its log is not passed over")
@@ -81,7 +85,10 @@ struct BackupRestoreTests {
         try FileManager.default.copyItem(atPath: file.path, toPath: "\(folder)/backup/\(name)")
         let error = #expect(throws: CommandExit.self) { try restore(to: "a") }
         #expect(String(describing: error).contains(name))
-        #expect(try BackupVerification(directory).findings.filter { $0.outcome != .passed }.map(\.check) == ["histories"])
+        #expect(
+            try BackupVerification(directory, SilentHost(POSIXFileSystem())).findings.filter { $0.outcome != .passed }.map(\.check) == [
+                "histories"
+            ])
         try restore("--history=\(try #require(directory.histories(in: catalog).first).name)", to: "a")
     }
 
@@ -92,7 +99,9 @@ struct BackupRestoreTests {
         try writeBackup()
         let directory = BackupDirectory(folder + "/backup", fileSystem: POSIXFileSystem())
         func failures(atSecond second: Int64) throws -> [String] {
-            try BackupVerification(directory, ageLimit: (.seconds(5), second * 1_000_000_000), scratch: folder).findings
+            try BackupVerification(
+                directory, SilentHost(POSIXFileSystem()), ageLimit: (.seconds(5), second * 1_000_000_000), scratch: folder
+            ).findings
                 .filter { $0.outcome != .passed }.map(\.check)
         }
         // The backup ends at the tenth second.

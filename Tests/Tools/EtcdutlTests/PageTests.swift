@@ -5,6 +5,8 @@ import Testing
 
 @testable import Etcdutl
 
+private let disk = POSIXFileSystem()
+
 /// A new directory in the system's temporary directory, deleted at the end.
 final class TemporaryDirectory {
     let path: String

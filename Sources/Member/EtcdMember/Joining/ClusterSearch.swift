@@ -151,7 +151,7 @@ package struct ClusterSearch: Sendable {
         if voters.isEmpty {
             return .wait(
                 "waiting for a voter of the cluster \(hexadecimal(first.view.id)) that runs with --initial-cluster-state=auto or join; "
-                    + "only such a voter admits members. If all voters are lost, recover from a learner, or empty the data directories")
+                    + "only such a voter admits members. If all voters are lost, recover from a learner, or move the data directories away")
         }
         let voter = voters[silences % voters.count]
         let former = voter.view.members.first { $0.id != number && settings.local.sharesURL(with: $0.peerURLs) }

@@ -6,6 +6,7 @@
 // 4. `decide`. It proposes each change that this returns, waits until it is applied, and calls `decide` again.
 
 package import EtcdBase
+import EtcdCondition
 package import EtcdMembership
 package import EtcdRaftMessages
 
@@ -136,10 +137,7 @@ package struct Doorkeeper: Sendable {
         case .assurance:
             // A member that was removed while it was down must not return by way of its damage.
             guard membership.members.contains(where: { request.asker.sharesURL(with: $0.peerURLs) }) else {
-                return .answer(
-                    .refused(
-                        "has no member with this peer URL, so this one was removed; delete its data directory to let it join",
-                        isRemoved: true))
+                return .answer(.refused(Remedy.advice(.memberUnknownToVoters), isRemoved: true))
             }
             return .answer(.granted(membership.members))
         }

@@ -6,6 +6,7 @@
 
 package import EtcdBase
 package import EtcdCondition
+import EtcdDataDirectory
 import EtcdMembership
 import EtcdRaft
 package import EtcdReplica

@@ -2,6 +2,7 @@
 // acknowledged. So a log in doubt stays as it is, until a `VoteFloor` is saved.
 
 import EtcdBase
+package import EtcdDataDirectory
 import EtcdFileIO
 package import EtcdMembership
 import EtcdRaft
@@ -44,10 +45,10 @@ extension Bootstrap {
         let sign: String? = try mapLogError(failure) { () throws(WALError) in
             try WriteAheadLog.signOfLoss(fileSystem, settings.walDirectory, scanned, options: settings.logOptions)
         }
-        let hasFloor: Bool = try onFloor { (path) throws(FileError) in try fileSystem.exists(path) }
+        let hasFloor: Bool = try attempt { try files.has(.voteFloor) }
         let found: String? = sign ?? ahead.map { "the database has applied entry \($0.index), which the log lacks" }
         if let voteFloor {
-            try save(voteFloor)
+            try attempt { try files.write(.voteFloor, voteFloor) }
         } else if found != nil || hasFloor {
             let contents: WALContents = try mapLogError(failure) { () throws(WALError) in
                 try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot, retention: retention)
@@ -55,7 +56,7 @@ extension Bootstrap {
             let last: Entry? = contents.entries.last
             let logEnd: EntryPosition = EntryPosition(term: last?.term ?? snapshot.term, index: last?.index ?? snapshot.index)
             let end: EntryPosition = ahead ?? logEnd
-            if let cause = found ?? (hasReachedFloor(contents.hardState, end) ? nil : "the log has not caught up since it was cut") {
+            if let cause = found ?? doubtOfFloor(contents.hardState, end) {
                 let (members, index): (Membership, LogIndex) = try applied(contents)
                 let standing: LogStanding = LogStanding(
                     VoteFloor(term: max(contents.hardState.term, end.term), logEnd: end), isInDoubt: true, members,
@@ -73,7 +74,7 @@ extension Bootstrap {
                 fileSystem, settings.walDirectory, at: snapshot, options: settings.logOptions, keepsCopy: sign != nil, retention: retention)
         }
         // Opening has made the log durable that replaces the floor.
-        if hasFloor, voteFloor == nil { try onFloor(fileSystem.remove) }
+        if hasFloor, voteFloor == nil { try attempt { try files.remove(.voteFloor) } }
         return log
     }
 
@@ -84,22 +85,16 @@ extension Bootstrap {
         }
     }
 
-    private func save(_ floor: VoteFloor) throws(BootstrapError) {
-        try onFloor { (path) throws(FileError) in try fileSystem.replaceContents(of: path, with: Bytes(floor.json.encoded)) }
-    }
-
     /// One flipped bit in the database's index would otherwise make the member skip entries, or win an election with invented ones.
     func setDistrustedDatabaseAside() throws(BootstrapError) {
         guard case .distrustsDatabase(let floor) = settings.doubtPolicy else { return }
-        // The floor comes first, because the database may be the only sign that the log has lost entries.
-        try save(floor)
-        do throws(FileError) {
+        try attempt {
+            // The floor comes first, because the database may be the only sign that the log has lost entries.
+            try files.write(.voteFloor, floor)
             guard try fileSystem.exists(settings.databasePath) else { return }
             let index: LogIndex = try storedIndex()
             try keyIndexFile.forget(through: 0)
             record(.distrustedDatabase(path: try repairFiles.keepDatabase(index: index)))
-        } catch {
-            throw BootstrapError("\(error)")
         }
     }
 
@@ -113,15 +108,10 @@ extension Bootstrap {
         return mayVote && voters.contains { $0 != local }
     }
 
-    /// False if the file is damaged.
-    private func hasReachedFloor(_ state: HardState, _ end: EntryPosition) -> Bool {
-        guard let floor = VoteFloor(json: try? JSONValue(parsing: fileSystem.contents(of: settings.directory.voteFloor))) else {
-            return false
-        }
-        return end >= floor.logEnd && (state.term > floor.term || state.term == floor.term && state.vote != 0)
-    }
-
-    private func onFloor<Value>(_ body: (_ path: String) throws(FileError) -> Value) throws(BootstrapError) -> Value {
-        do throws(FileError) { return try body(settings.directory.voteFloor) } catch { throw BootstrapError("\(error)") }
+    /// Nil if the log has reached the saved floor.
+    private func doubtOfFloor(_ state: HardState, _ end: EntryPosition) -> String? {
+        guard let floor = files[.voteFloor] else { return "the note of how far the log has to catch up is damaged" }
+        let hasReached = end >= floor.logEnd && (state.term > floor.term || state.term == floor.term && state.vote != 0)
+        return hasReached ? nil : "the log has not caught up since it was cut"
     }
 }

@@ -4,6 +4,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership
@@ -76,7 +77,11 @@ extension Bootstrap {
         record(.storeRestored(revision: state.store.currentRevision))
 
         let raft = try startRaft(try storage(plan, without: contents.lastFreed), localID: identity.memberID, applied: plan.applied)
-        if forcing, let origin = settings.forcedOrigin { try note(origin, identity) }
+        if forcing, let origin = settings.forcedOrigin {
+            // It precedes the new cluster's entries, which could otherwise pass for the old one's after a crash.
+            let note = Note.origin(cluster: identity.clusterID, member: identity.memberID)
+            try attempt(to: "note the cluster's origin") { try files.write(note, origin) }
+        }
         try write(plan, to: &log, state.membership)
         // The databases from leaders that are left will never be installed, because Raft has forgotten their snapshots. They may
         // fill the disk, so that the member could not receive another one.

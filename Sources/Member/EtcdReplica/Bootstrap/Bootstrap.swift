@@ -6,6 +6,7 @@ package import EtcdBBolt
 import EtcdBackend
 package import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 package import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership
@@ -88,16 +89,17 @@ package struct Bootstrap {
 
     package func run() throws(BootstrapError) -> BootstrappedMember {
         awaitOtherProcess()
-        var situation = settings.situation(hasLog: try prepareDirectories())
-        let decision = StartDecision(situation)
+        let state = try attempt(files.state)
+        let decision = StartDecision(state, settings.flags)
+        if case .blocked(let obstacle) = decision { throw BootstrapError(obstacle, in: settings.directory) }
+        try attempt(prepareDirectories)
         if decision == .foundCluster { return try startNew(try openNewBackend()) }
         if decision == .joinCluster { return try join(try openNewBackend()) }
         try setDistrustedDatabaseAside()
         do throws(BootstrapError) {
             return try restart(forcing: decision == .forceNewCluster)
         } catch {
-            situation.damage = error.damage
-            guard StartDecision(situation) == .repair else { throw error }
+            guard StartDecision(state, settings.flags, damage: error.damage) == .repair else { throw error }
             return try restartWithoutDatabase(error)
         }
     }
@@ -124,21 +126,23 @@ package struct Bootstrap {
         }
     }
 
-    private func prepareDirectories() throws(BootstrapError) -> Bool {
-        do throws(FileError) {
-            try fileSystem.createDirectory(settings.directory.member, mode: 0o700)
-            try fileSystem.createDirectory(settings.snapshotDirectory, mode: 0o700)
-            // Creating the log makes its own directory durable, but not the directories above it.
-            try fileSystem.syncDirectory(settings.directory.path)
-            try fileSystem.syncDirectory(settings.directory.member)
-            try repairFiles.recover()
-            for name in try snapshots.removeTemporaries() { record(.removedTemporary(name)) }
-            return try WALDirectory.holdsLog(fileSystem, settings.walDirectory)
-        } catch {
-            throw BootstrapError("\(error)")
-        }
+    private func prepareDirectories() throws {
+        try fileSystem.createDirectory(settings.directory.member, mode: 0o700)
+        try fileSystem.createDirectory(settings.snapshotDirectory, mode: 0o700)
+        // Creating the log makes its own directory durable, but not the directories above it.
+        try fileSystem.syncDirectory(settings.directory.path)
+        try fileSystem.syncDirectory(settings.directory.member)
+        try repairFiles.recover()
+        try? files.removeStaging()
+        for name in try snapshots.removeTemporaries() { record(.removedTemporary(name)) }
     }
 
+    /// For a step whose errors prove no damage.
+    func attempt<Value: ~Copyable>(to aim: String? = nil, _ step: () throws -> Value) throws(BootstrapError) -> Value {
+        do { return try step() } catch { throw BootstrapError(aim.map { "failed to \($0): \(error)" } ?? "\(error)") }
+    }
+
+    var files: MemberDirectory { MemberDirectory(settings.directory, fileSystem) }
     var snapshots: SnapshotFiles { SnapshotFiles(fileSystem, directory: settings.snapshotDirectory) }
 
     /// Completes the installation of a leader's snapshot that a crash interrupted: the WAL has the snapshot's record, but the
@@ -148,8 +152,7 @@ package struct Bootstrap {
             guard try snapshots.hasDatabase(index: newest.index) else { return }
             if try storedIndex() < newest.index {
                 try keyIndexFile.forget(through: newest.index)
-                let files = RepairFiles(fileSystem, snapshotDirectory: settings.snapshotDirectory)
-                if let kept = try files.keepIfOutvoted(before: newest.index) { record(.keptDatabase(path: kept)) }
+                if let kept = try repairFiles.keepIfOutvoted(before: newest.index) { record(.keptDatabase(path: kept)) }
                 try snapshots.adoptDatabase(index: newest.index, as: settings.databasePath)
             }
         } catch {
@@ -160,7 +163,7 @@ package struct Bootstrap {
     /// The index that the current database has applied. If the database is missing or unreadable, the index is 0, so that the
     /// received database replaces it.
     func storedIndex() throws(FileError) -> LogIndex {
-        guard try fileSystem.exists(settings.databasePath), (try? settings.directory.checkMarkedDatabase(fileSystem)) != nil else {
+        guard try fileSystem.exists(settings.databasePath), (try? files.checkMarkedDatabase()) != nil else {
             return 0
         }
         guard let committer = try? Committer(path: settings.databasePath, fileSystem: fileSystem, options: settings.databaseOptions)
@@ -172,7 +175,7 @@ package struct Bootstrap {
 
     /// - Parameter keyIndex: has the free pages, and the checksums of the small buckets.
     func openBackend(_ keyIndex: KeyIndexReader? = nil) throws(BootstrapError) -> Committer {
-        do throws(FileError) { try settings.directory.checkMarkedDatabase(fileSystem) } catch { throw backendError(.file(error)) }
+        do throws(FileError) { try files.checkMarkedDatabase() } catch { throw backendError(.file(error)) }
         do throws(BBoltError) {
             let committer = try Committer(
                 path: settings.databasePath, fileSystem: fileSystem, options: settings.databaseOptions, freePages: keyIndex?.freePages,
@@ -189,7 +192,7 @@ package struct Bootstrap {
             return BootstrapError("failed to open backend: \(error)", damage: error.isDamage ? .database : nil)
         }
         return BootstrapError(
-            "failed to open backend: \(error). The file is damaged. To start with the data as they are, remove \(settings.keyIndexPath)",
+            "failed to open backend: \(error). The file is damaged. " + Remedy.advice(.keyIndex(settings.keyIndexPath)),
             damage: .database)
     }
 
@@ -210,55 +213,20 @@ package struct Bootstrap {
                 + "another directory, set --wal-dir", damage: .log)
     }
 
-    /// To be called before the log has the new cluster, which could otherwise pass for the old one after a crash.
-    func note(_ origin: ClusterOrigin?, _ log: LogMetadata) throws(BootstrapError) {
-        do throws(FileError) {
-            try OriginNote(settings.directory, fileSystem, cluster: log.clusterID, member: log.memberID).write(origin)
-        } catch {
-            throw BootstrapError("failed to note the cluster's origin: \(error)")
-        }
-    }
-
-    private var joinNote: CheckedNote { CheckedNote(\.joinNote, in: settings.directory, fileSystem) }
-
     // MARK: A new cluster
 
     private func startNew(_ committer: consuming Committer) throws(BootstrapError) -> BootstrappedMember {
-        let members = settings.initialMembers.map { member in
-            ClusterMember(
-                id: ClusterMember.identifier(peerURLs: member.peerURLs, token: settings.token), name: member.name,
-                peerURLs: member.peerURLs.sorted())
-        }
-        guard let local = members.first(where: { $0.name == settings.name }) else {
-            throw BootstrapError("couldn't find local name \"\(settings.name)\" in the initial cluster configuration")
-        }
-        let clusterID = ClusterMember.clusterIdentifier(of: members.map(\.id))
+        let cluster = try attempt { try NewCluster(settings.initialMembers, token: settings.token, localName: settings.name) }
+        let identity = cluster.identity
         record(.restoredConsistentIndex(0))
-        try note(.nothing, LogMetadata(memberID: local.id, clusterID: clusterID))
-
-        // The log begins with changes that add the members, as if a leader of term 1 had proposed them.
-        let entries = members.sorted { $0.id < $1.id }.enumerated().map { position, member in
-            var context = member
-            context.clientURLs = []
-            let change = ConfChange(type: .addNode, nodeID: member.id, context: Bytes(context.json.encoded))
-            return Entry(term: 1, index: LogIndex(position) + 1, type: .confChange, data: change.encoded())
+        let hardState = HardState(term: NewCluster.term, vote: 0, commit: cluster.lastIndex)
+        let log = try attempt(to: "create WAL") {
+            try files.createLog(identity, origin: .nothing, entries: cluster.entries, hardState: hardState, options: settings.logOptions)
         }
-        let hardState = HardState(term: 1, vote: 0, commit: LogIndex(entries.count))
-        let log: WriteAheadLog
-        do throws(WALError) {
-            // The log gets these entries when it is created. Without them, a member that crashes right afterwards would have no
-            // cluster, and would not try to found one again.
-            log = try WriteAheadLog.create(
-                fileSystem, settings.walDirectory,
-                metadata: LogMetadata(memberID: local.id, clusterID: clusterID).encoded(), entries: entries, hardState: hardState,
-                options: settings.logOptions)
-        } catch {
-            throw BootstrapError("failed to create WAL: \(error)")
-        }
-        record(.startingLocalMember(local.id, clusterID))
+        record(.startingLocalMember(identity.memberID, identity.clusterID))
         var storage = MemoryStorage(hardState: hardState)
-        try? storage.append(entries)
-        return try assembleNew(committer, log, storage, localID: local.id, clusterID: clusterID)
+        try? storage.append(cluster.entries)
+        return try assembleNew(committer, log, storage, localID: identity.memberID, clusterID: identity.clusterID)
     }
 
     // MARK: Joining a running cluster
@@ -272,19 +240,10 @@ package struct Bootstrap {
             throw BootstrapError("the member \(hexadecimal(cluster.localID)) is not part of the cluster \(hexadecimal(cluster.id))")
         }
         record(.restoredConsistentIndex(0))
-        try note(cluster.origin, LogMetadata(memberID: cluster.localID, clusterID: cluster.id))
-        do throws(FileError) {
-            try joinNote.write(cluster.removed.map { .array($0.union(cluster.members.map(\.id)).sorted().map { .unsigned($0) }) })
-        } catch {
-            throw BootstrapError("failed to note the cluster's members: \(error)")
-        }
-        let log: WriteAheadLog
-        do throws(WALError) {
-            log = try WriteAheadLog.create(
-                fileSystem, settings.walDirectory,
-                metadata: LogMetadata(memberID: cluster.localID, clusterID: cluster.id).encoded(), options: settings.logOptions)
-        } catch {
-            throw BootstrapError("failed to create WAL: \(error)")
+        let log = try attempt(to: "create WAL") {
+            try files.createLog(
+                LogMetadata(memberID: cluster.localID, clusterID: cluster.id), origin: cluster.origin,
+                known: cluster.removed?.union(cluster.members.map(\.id)), options: settings.logOptions)
         }
         record(.startingLocalMember(cluster.localID, cluster.id))
         return try assembleNew(committer, log, MemoryStorage(), localID: cluster.localID, clusterID: cluster.id)
@@ -311,7 +270,7 @@ package struct Bootstrap {
             leaseCheckpointInterval: settings.leaseCheckpointInterval,
             persistsLeaseCheckpoints: settings.persistsLeaseCheckpoints)
         limits.hashPassword = settings.hashPassword
-        limits.knownMembers = Set(joinNote.contents?.array?.compactMap(\.unsigned) ?? [])
+        limits.knownMembers = files[.joined] ?? []
         return limits
     }
 
@@ -367,7 +326,7 @@ package struct Bootstrap {
     ) -> BootstrappedMember {
         let (localID, clusterID) = (state.membership.localID, state.membership.clusterID)
         // The only voter is the majority.
-        if state.membership.voters.map(\.id) == [localID] { repairFiles.corruptionNote.store(nil) }
+        if state.membership.voters.map(\.id) == [localID] { repairFiles.note(nil) }
         var replica = Replica(
             consensus: Consensus(
                 raft: raft, applied: applied, catchUpEntries: settings.catchUpEntries, catchUpBytes: settings.catchUpBytes,
@@ -375,8 +334,8 @@ package struct Bootstrap {
             apply: Applier(state: state, localPrefix: localID & 0xffff),
             confState: snapshot.confState, snapshotIndex: snapshot.index,
             configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks))
-        replica.origin = OriginNote(settings.directory, fileSystem, cluster: clusterID, member: localID).origin
-        if let corruption = repairFiles.corruptionNote.corruption { replica.condition.record(.outvoted(corruption)) }
+        replica.origin = files[.origin(cluster: clusterID, member: localID)]
+        if let corruption = files[.corrupt] { replica.condition.record(.outvoted(corruption)) }
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
         let commit = BackendWriter(
             committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: settings.databaseOptions,

@@ -4,9 +4,10 @@ import EtcdAdmission
 package import EtcdBBolt
 package import EtcdBase
 package import EtcdCondition
+package import EtcdDataDirectory
 package import EtcdFileIO
 package import EtcdMembership
-import EtcdWAL
+package import EtcdWAL
 
 /// The flags and other settings with which a member starts. It has more than 15 properties because each setting has its own.
 package struct BootstrapSettings: Sendable {
@@ -80,9 +81,8 @@ package struct BootstrapSettings: Sendable {
     var walDirectory: String { directory.wal }
     var snapshotDirectory: String { directory.snapshots }
 
-    func situation(hasLog: Bool) -> StartSituation {
-        StartSituation(
-            mode: isNewCluster ? .new : .existing, forcesNewCluster: forcesNewCluster, repairsDatabase: repairsDatabase, hasLog: hasLog)
+    var flags: StartFlags {
+        StartFlags(mode: isNewCluster ? .new : .existing, forcesNewCluster: forcesNewCluster, repairsDatabase: repairsDatabase)
     }
 }
 
@@ -114,6 +114,7 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package let damage: StartDamage?
     /// Set if the start has to be repeated when the voters have answered.
     let doubt: DoubtfulLog?
+    package private(set) var obstacle: StartObstacle?
 
     static let forcedRemovedMember: BootstrapError = BootstrapError(
         "--force-new-cluster cannot use the data of a member that was removed. Use those of a member that was not, or restore "
@@ -124,16 +125,21 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
         self.damage = damage
         self.doubt = doubt
     }
+
+    init(_ obstacle: StartObstacle, in directory: DataDirectory) {
+        self.init(obstacle.text(directory))
+        self.obstacle = obstacle
+    }
 }
 
 extension BootstrapSettings {
-    var logOptions: WriteAheadLog.Options {
+    package var logOptions: WriteAheadLog.Options {
         var options = WriteAheadLog.Options(unsafeNoSynchronization: unsafeNoSync)
         if let size = logSegmentSizeBytes { options.segmentSizeBytes = size }
         return options
     }
 
-    var databaseOptions: DatabaseOptions {
+    package var databaseOptions: DatabaseOptions {
         var options = DatabaseOptions()
         // The database can exceed its quota a little, and the mapping doubles if that is not enough. The address space may be limited.
         if quotaBytes > 0 {

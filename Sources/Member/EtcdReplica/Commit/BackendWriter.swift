@@ -137,7 +137,7 @@ package struct BackendWriter: ~Copyable {
                 try commit(&batches, &replies, reached)
                 replies.append(try repair(with: copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: doubtsKeyIndex))
             case .noteCorruption(let corruption, let keepsChecksums):
-                repairFiles.corruptionNote.store(corruption)
+                repairFiles.note(corruption)
                 if !keepsChecksums { keyIndexFile.discard() }
             case .discard(let copy): repairFiles.discard(copy)
             case .shrink:

@@ -1,6 +1,7 @@
 // What a member tells one whose log is in doubt.
 
 package import EtcdBase
+package import EtcdDataDirectory
 package import EtcdMembership
 import EtcdRaft
 import EtcdRaftMessages

@@ -5,6 +5,7 @@ import EtcdBBolt
 import EtcdBackend
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership

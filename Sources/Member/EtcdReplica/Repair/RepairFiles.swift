@@ -1,6 +1,8 @@
 // Moves the files of a repair. A received copy is garbage after a crash, until it is checked and renamed.
 
 import EtcdBase
+import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 
 struct RepairFiles {
@@ -15,13 +17,18 @@ struct RepairFiles {
     private var directory: DataDirectory { DataDirectory(parentDirectory(of: parentDirectory(of: snapshotDirectory))) }
     private var database: String { directory.database }
     private var checkedCopy: String { sameVolume(directory.repairedDatabase) }
-    var corruptionNote: CorruptionNote { CorruptionNote(fileSystem: fileSystem, path: directory.corruptionNote) }
+    private var files: MemberDirectory { MemberDirectory(directory, fileSystem) }
     /// The empty database of a member whose own does not open.
     var placeholder: String { snapshotDirectory + "/tmp-empty" }
 
     /// A file can only be renamed within its volume.
     private func sameVolume(_ path: String) -> String {
         fileSystem.isLinkOrMountPoint(snapshotDirectory) ? snapshotDirectory + path.dropFirst(directory.member.count) : path
+    }
+
+    /// Ignores errors, because the next comparison finds the same.
+    func note(_ corruption: MemberCorruption?) {
+        if corruption?.revision != files[.corrupt]?.revision { try? files.write(.corrupt, corruption) }
     }
 
     func received(_ copy: RepairCopy) -> String { "\(snapshotDirectory)/tmp-repair-\(copy.number)" }
@@ -46,7 +53,7 @@ struct RepairFiles {
     /// recorded that snapshot, so a start after a crash goes on with it.
     /// - Returns: the new path; nil if nothing was moved.
     func keepIfOutvoted(before index: LogIndex) throws(FileError) -> String? {
-        guard try fileSystem.exists(directory.corruptionNote), try fileSystem.exists(database) else { return nil }
+        guard try files.has(.corrupt), try fileSystem.exists(database) else { return nil }
         return try keepDatabase(index: index)
     }
 
@@ -55,13 +62,13 @@ struct RepairFiles {
         while try fileSystem.exists(kept) { kept += "-again" }
         try move(database, to: kept)
         // The note is about that file, and must not outlast a crash beside the next one.
-        corruptionNote.store(nil)
+        note(nil)
         return kept
     }
 
     /// Completes an interrupted `adopt` if the old database is already aside, and takes it back otherwise.
     func recover() throws(FileError) {
-        if try !fileSystem.exists(database) { corruptionNote.store(nil) }
+        if try !fileSystem.exists(database) { note(nil) }
         guard try fileSystem.exists(checkedCopy) else { return }
         if try fileSystem.exists(database) { try fileSystem.remove(checkedCopy) } else { try move(checkedCopy, to: database) }
     }

@@ -3,6 +3,7 @@
 import EtcdBackup
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdHTTPClient
 import EtcdMember
@@ -24,7 +25,7 @@ extension EtcdServer {
         bootstrap: @escaping (BootstrapSettings) throws -> Running
     ) throws -> Running {
         let start: AutomaticStart = AutomaticStart(
-            settings, flags, MemberFiles(configuration.layout, POSIXFileSystem()), waiting.answers)
+            settings, flags, MemberDirectory(configuration.layout, POSIXFileSystem()), waiting.answers)
         let host: ServerStartHost<Running> = ServerStartHost(
             configuration: configuration, logger: logger, backup: EarlierBackup(configuration.backup), run: bootstrap)
         let client: NIOLoopBound<PeerHTTPClient> = try peerClient(tls)

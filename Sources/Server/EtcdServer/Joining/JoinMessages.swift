@@ -6,6 +6,7 @@
 import EtcdBackup
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdHTTPClient
 import EtcdMember
 import EtcdMemberTasks
@@ -234,9 +235,9 @@ struct JoinClient {
     }
 
     /// - Parameter done: gets nil if there is no answer.
-    func send(_ request: JoinRequest, to voter: ListedMember, of cluster: ClusterID, _ done: @escaping (JoinAnswer?) -> Void) {
+    func send(_ request: JoinRequest, to voter: ListedMember, of cluster: ClusterIdentity, _ done: @escaping (JoinAnswer?) -> Void) {
         client.request(
-            "POST", oneOf: voter.peerURLs, path: JoinRequest.path, headers: ["X-Etcd-Cluster-ID": hexadecimal(cluster)],
+            "POST", oneOf: voter.peerURLs, path: JoinRequest.path, headers: cluster.headers,
             body: request.encoded, timeout: joinTimeout
         ) { response in done(response.flatMap { $0.status == 200 ? JoinAnswer(decoding: $0.body) : nil }) }
     }

@@ -3,6 +3,7 @@
 import EtcdBackupThread
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdHTTPClient
 import EtcdMember
@@ -22,7 +23,7 @@ extension MemberHost: TaskHost {
     var isStopping: Bool { lifecycle.isStopping }
     var isBackedUp: Bool { backup?.meter.all.isRestorable == true }
 
-    private var files: MemberFiles { MemberFiles(configuration.layout, POSIXFileSystem()) }
+    var files: MemberDirectory { MemberDirectory(configuration.layout, POSIXFileSystem()) }
     private var joinClient: JoinClient? { transport.map { JoinClient($0.client, configuration.raft) } }
 
     /// - Parameter waiting: nil with `new` and `existing`.
@@ -50,7 +51,7 @@ extension MemberHost: TaskHost {
     func standings(of members: [ListedMember], _ done: @escaping (StandingRound) -> Void) { joinClient?.standings(of: members, done) }
 
     func send(_ request: JoinRequest, to voter: ListedMember, _ done: @escaping (JoinAnswer?) -> Void) {
-        joinClient?.send(request, to: voter, of: clusterID, done)
+        joinClient?.send(request, to: voter, of: state.identity, done)
     }
 
     func standingResponse(_ request: PeerRequest) -> PeerResponse {
@@ -60,9 +61,7 @@ extension MemberHost: TaskHost {
 
     func respond(toJoin posted: PeerRequest, _ reply: PeerReply) {
         guard posted.method == "POST" else { return reply(.methodNotAllowed("POST")) }
-        guard posted.headers.first(name: "X-Etcd-Cluster-ID") == hexadecimal(clusterID) else {
-            return reply(.text(412, "cluster ID mismatch"))
-        }
+        guard state.identity.isNamed(in: posted.headers) else { return reply(.text(412, "cluster ID mismatch")) }
         guard let request = JoinRequest(decoding: posted.body) else { return reply(.text(400, "error unmarshalling request")) }
         peerComponents?.keeper?.joins.respond(to: request) { reply(.json(200, $0.encoded)) }
     }

@@ -4,6 +4,7 @@
 import EtcdBackup
 import EtcdBackupWriter
 import EtcdBase
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdHTTPClient
 import EtcdMember
@@ -36,7 +37,7 @@ final class HistoryKeeper {
         self.member = member
         self.pool = pool
         do {
-            note = try HistoryNote.read(in: member.configuration.layout, POSIXFileSystem())
+            note = try member.files.history()
         } catch {
             member.logger.warn("the note of the cluster's history cannot be read, and is made anew", [.error(error)])
         }
@@ -89,10 +90,10 @@ final class HistoryKeeper {
 
     private func keep(_ settled: HistoryNote) {
         if settled != note, let member {
-            pool.submit { [directory = member.configuration.layout, logger = member.logger] state in
+            pool.submit { [files = member.files, logger = member.logger] state in
                 guard case .active = state else { return }
                 do throws(FileError) {
-                    try settled.write(in: directory, POSIXFileSystem())
+                    try files.write(.history, settled)
                 } catch {
                     logger.warn("failed to note the cluster's history; the next start tries again", [.error(error)])
                 }

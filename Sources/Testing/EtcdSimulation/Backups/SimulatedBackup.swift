@@ -4,6 +4,7 @@ import EtcdBBolt
 import EtcdBackup
 import EtcdBackupWriter
 import EtcdBase
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
@@ -127,12 +128,12 @@ final class SimulatedBackup {
     private func settledNote(_ state: MemberState) -> HistoryNote? {
         guard state.membership.local?.isStarted == true else { return nil }
         let directory: DataDirectory = SimulatedMember.directory
-        var note: HistoryNote = (try? HistoryNote.read(in: directory, member.disk)) ?? HistoryNote()
+        var note: HistoryNote = member.files[.history] ?? HistoryNote()
         note.merge(AppliedEntries(member.disk, walDirectory: directory.wal).history(upTo: state.replica.durableIndex).note)
         for other in simulation.members where other.state?.membership.clusterID == state.membership.clusterID {
             if let known = other.process?.backup?.note { note.merge(known) }
         }
-        return note.id != nil && (try? note.write(in: directory, member.disk)) != nil ? note : nil
+        return note.id != nil && (try? member.files.write(.history, note)) != nil ? note : nil
     }
 
     private func upload() {

@@ -4,6 +4,7 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMemberTasks
@@ -102,7 +103,8 @@ extension Simulation {
         let range: Range<Int> = randomRange(for: blow, in: file)
         let isCopy: Bool = path.hasSuffix(".snap.db") || path.hasPrefix(directory.snapshots + "/tmp") || path == directory.repairedDatabase
         let isLog: Bool =
-            path.hasPrefix(directory.wal) || path.hasSuffix(".snap") || [directory.standingNote, directory.voteFloor].contains(path)
+            path.hasPrefix(directory.wal) || path.hasSuffix(".snap")
+            || [member.files.path(of: .standing), member.files.path(of: .voteFloor)].contains(path)
         if isCopy || path == directory.database {
             // A real process ends at once if a mapped file becomes shorter.
             guard blow != .empty || !member.isUp, hasSoundVoter(besides: member) else { return }
@@ -148,7 +150,7 @@ extension Simulation {
         guard settings.harmsFiles, member.state?.condition.allows(.showState) == true,
             member.disk.hasUnreadableSector(SimulatedMember.directory.database)
         else { return }
-        try? member.disk.open(SimulatedMember.directory.readFailureMark, .createOrTruncate).close()
+        try? member.disk.open(member.files.path(of: .readFailed), .createOrTruncate).close()
         record("\(member.name) cannot read its database")
         stop(member)
         member.disk = member.disk.powerIsOff ? member.disk.crash(seed: rng.next()) : member.disk.copy()
@@ -173,7 +175,7 @@ extension Simulation {
     }
 
     private func isCovered(_ blow: Blow, _ range: Range<Int>, _ path: String, _ file: [UInt8], _ member: SimulatedMember) -> Bool {
-        if path == SimulatedMember.directory.voteFloor { return blow != .remove }
+        if path == member.files.path(of: .voteFloor) { return blow != .remove }
         guard path.hasSuffix(".wal") else { return true }
         // Without `auto`, a log that ends early only causes a warning.
         guard joinSettings(member).isAutomatic else { return [.flipBit, .unreadableSector].contains(blow) }

@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMember
@@ -106,7 +107,7 @@ final class SimulatedProcess: TaskHost {
     }
 
     func send(_ request: JoinRequest, to voter: ListedMember, _ done: @escaping (JoinAnswer?) -> Void) {
-        simulation.send(request, to: voter, of: state.membership.clusterID, from: member, end: done)
+        simulation.send(request, to: voter, of: state.identity, from: member, end: done)
     }
 
     func hashes(at revision: Int64, of members: [ClusterMember], _ done: @escaping ([HashOutcome]) -> Void) {
@@ -130,7 +131,7 @@ final class SimulatedProcess: TaskHost {
     }
 
     private func end() {
-        if (try? member.files.note()) == .superseded {
+        if (try? member.files.read(.standing)) == .superseded {
             simulation.checking { () throws(Violation) in try simulation.checkers.histories.deletesLog(of: member.id) }
         }
         simulation.shutDown(member)

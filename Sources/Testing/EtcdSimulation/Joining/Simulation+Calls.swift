@@ -119,11 +119,11 @@ extension Simulation {
     }
 
     func send(
-        _ request: JoinRequest, to voter: ListedMember, of cluster: ClusterID, from member: SimulatedMember,
+        _ request: JoinRequest, to voter: ListedMember, of cluster: ClusterIdentity, from member: SimulatedMember,
         end: @escaping (JoinAnswer?) throws -> Void
     ) {
         call(voter, from: member, timeout: Self.requestTimeout) { voter, respond in
-            guard voter.state?.membership.clusterID == cluster, let keeper = voter.process?.keeper else { return respond(nil) }
+            guard voter.state?.identity.fits(cluster) == true, let keeper = voter.process?.keeper else { return respond(nil) }
             keeper.joins.respond(to: request, respond)
         } end: {
             try end($0)

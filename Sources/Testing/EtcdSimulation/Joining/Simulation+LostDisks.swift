@@ -3,6 +3,7 @@
 import EtcdBackend
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership

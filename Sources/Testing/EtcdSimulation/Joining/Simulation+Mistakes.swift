@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMemberTasks
@@ -116,7 +117,7 @@ extension Simulation {
     func forgetOrigins() throws(Violation) {
         for member in members {
             shutDown(member)
-            member.disk.lose(SimulatedMember.directory.originNote, keepsName: false)
+            member.disk.lose(member.files.path(of: .origin(cluster: 0, member: 0)), keepsName: false)
         }
         try wait("all know the origin again") { members.allSatisfy { $0.state?.identity.origin == .nothing } }
     }

@@ -4,11 +4,13 @@
 import EtcdBBolt
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
 import EtcdRaft
 import EtcdReplica
+import EtcdRestore
 import EtcdSimulatedDisk
 import EtcdWAL
 
@@ -17,7 +19,7 @@ extension Simulation {
 
     /// How the operator describes the new cluster to the tool.
     private enum RestoreKind: CaseIterable {
-        case wholeList, alone, ownSettings
+        case wholeList, alone, ownSettings, chart
     }
 
     func runMistakes() throws(Violation) {
@@ -57,7 +59,9 @@ extension Simulation {
         let some: [SimulatedMember] = Array(victims.prefix(.random(in: 1...members.count, using: &rng)))
         let wasWhole: Bool = isWhole && members.allSatisfy { $0.state?.findings.contains { $0.code.isCritical } == false }
         switch Int.random(in: 0..<12, using: &rng) {
-        case 0..<4: try restore(some, as: RestoreKind.allCases[Int.random(in: 0..<3, using: &rng)], recovers: network.roll(0.4))
+        case 0..<4:
+            try restore(
+                some, as: RestoreKind.allCases[Int.random(in: RestoreKind.allCases.indices, using: &rng)], recovers: network.roll(0.4))
         case 4: for member in some { exchangeDirectory(of: member, for: nil) }
         case 5:
             for member in some {
@@ -127,15 +131,11 @@ extension Simulation {
 
     // MARK: Restores
 
-    /// Stops the member. Nil unless it is a voter.
-    private func database(of member: SimulatedMember) -> Bytes? {
-        guard member.isVoter, !member.isGateClosed else { return nil }
-        shutDown(member)
-        return try? member.disk.contents(of: SimulatedMember.directory.database)
-    }
-
     private func saveSnapshot() {
-        if let saved = database(of: members[Int.random(in: members.indices, using: &rng)]) { joining.clusters.snapshots.append(saved) }
+        let member = members[Int.random(in: members.indices, using: &rng)]
+        guard member.isVoter, !member.isGateClosed else { return }
+        shutDown(member)
+        if let saved = try? member.disk.contents(of: SimulatedMember.directory.database) { joining.clusters.snapshots.append(saved) }
     }
 
     /// - Parameter recovers: whether each takes its own data, if it has any, and not a snapshot.
@@ -143,47 +143,47 @@ extension Simulation {
         // The tool says that a second restore of the same data needs a new token.
         let token: String = "restore \(newNumber())"
         for member in chosen {
-            let position: (cluster: ClusterID, index: LogIndex, term: Term)? = member.state.map {
-                ($0.identity.id, $0.appliedIndex, $0.raftStatus.term)
+            let isSurvivor = recovers && member.isVoter && !member.isGateClosed
+            let snapshot = isSurvivor ? nil : joining.clusters.snapshots.randomElement(using: &rng)
+            try require("a snapshot", isSurvivor || snapshot != nil)
+            if isSurvivor || kind == .chart {
+                shutDown(member)
+                // Without a copy on the shelf, the data that the restore sets aside may be the last ones with a write.
+                if network.roll(0.5) { joining.clusters.shelf.append((member.slot, member.disk.copy())) }
+                forgetID(of: member)
+                member.disk = member.disk.copy()
+            } else {
+                exchangeDirectory(of: member, for: nil)
             }
-            let own: Bytes? = recovers ? database(of: member) : nil
-            guard let source = own ?? joining.clusters.snapshots.randomElement(using: &rng) else { return try require("a snapshot", false) }
-            let state: String? = own == nil ? nil : position.map { RestoredCluster.state(ofLogOf: $0, endingAt: $1, term: $2) }
-            exchangeDirectory(of: member, for: nil)
-            record("\(member.name) is \(own == nil ? "restored" : "recovered"): \(kind)")
-            let listed: [SimulatedMember] = kind == .wholeList ? members : [member]
+            record("\(member.name) is \(isSurvivor ? "recovered" : "restored"): \(kind)")
             do {
-                try write(RestoredCluster(listed.map { ($0.name, [$0.peerURL]) }, token: token + (state ?? "")), from: source, on: member)
-                guard kind == .ownSettings else { continue }
-                member.marks.isRestoredAlone = true
-                try member.files.markForced(member.hasForceFlag)
-                if settings.bug != .restoreWithoutGate { try member.files.write(gate: Gate(restoredWith: members.count)) }
+                try restore(member, as: kind, from: snapshot, token: token)
             } catch {
-                throw Violation(checker: "simulation", text: "\(member.name) cannot be restored: \(error)")
+                throw Violation(checker: "restore", text: "\(member.name) cannot be restored: \(error)")
             }
+            member.marks.isRestoredAlone = kind == .ownSettings || kind == .chart
+            counts.restores += 1
         }
     }
 
-    private func write(_ cluster: RestoredCluster, from source: Bytes, on member: SimulatedMember) throws {
-        let (disk, directory): (SimulatedDisk, DataDirectory) = (member.disk, SimulatedMember.directory)
-        for path in [directory.path, directory.member, directory.snapshots] {
-            try disk.createDirectory(path, mode: 0o700)
-            try disk.syncDirectory(parentDirectory(of: path))
-        }
-        try disk.replaceContents(of: directory.database, with: source)
-        var options: DatabaseOptions = DatabaseOptions()
-        options.growStepBytes = 64 << 10
-        let database: Database = try Database.open(directory.database, fileSystem: disk, options: options)
-        defer { database.close() }
-        let transaction: WriteTransaction = try database.beginWrite()
-        try cluster.replaceMembers(in: transaction)
-        try transaction.commit()
-        let origin: ClusterOrigin = try cluster.origin(of: database.beginRead(), random: .random(in: 1...UInt64.max, using: &rng))
-        var log: WriteAheadLog.Options = WriteAheadLog.Options()
-        log.segmentSizeBytes = 64 << 10
-        try cluster.writeLog(of: cluster.members.first { $0.name == member.name }?.id ?? 0, origin: origin, in: directory, disk) {
-            try WriteAheadLog.create(disk, directory.wal, metadata: $0, options: log)
-        }
-        counts.restores += 1
+    /// - Parameter snapshot: nil to recover the member's own data.
+    private func restore(_ member: SimulatedMember, as kind: RestoreKind, from snapshot: Bytes?, token: String) throws {
+        let host = SilentHost(member.disk)
+        let file = "snapshot.db"
+        if let snapshot { try member.disk.replaceContents(of: file, with: snapshot) }
+        let recovery = snapshot == nil ? try Recovery([SimulatedMember.directory], host) : nil
+        let listed = (kind == .wholeList ? members : [member]).map { ($0.name, [$0.peerURL]) }
+        let cluster = try NewCluster(listed, token: token + (recovery?.tokenSuffix ?? ""), localName: member.name)
+        var restore = Restore(cluster, random: .random(in: 1...UInt64.max, using: &rng))
+        restore.databaseOptions = bootstrapSettings(member).databaseOptions
+        restore.logOptions = bootstrapSettings(member).logOptions
+        let target = kind == .chart ? DataDirectory("restored") : SimulatedMember.directory
+        let source: RestoreSource = recovery.map { .survivors($0.state) } ?? .file(file, requiresHash: false)
+        let staged = try restore.stage(source, recovery == nil || kind == .chart ? .intoVacancy : .replacing, in: target, host)
+        let gate = kind == .ownSettings && settings.bug != .restoreWithoutGate ? Gate(restoredWith: members.count) : nil
+        // The chart has no value for that flag.
+        if kind == .chart { member.hasForceFlag = false }
+        try staged.commit(gate: gate, hasForceFlag: kind == .ownSettings && member.hasForceFlag)
+        if kind == .chart { _ = try member.files.take(target, record: nil, needsAuthentication: false) }
     }
 }

@@ -3,6 +3,7 @@
 import EtcdBackup
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMemberTasks
@@ -53,7 +54,7 @@ extension Simulation {
             case .send(let request, let voter, let cluster):
                 if settings.bug == .takeFormerID, case .admission(let former?) = request.wish {
                     member.existingCluster = ExistingCluster(
-                        id: cluster, members: [ClusterMember(id: former, peerURLs: [])], localID: former)
+                        id: cluster.id, members: [ClusterMember(id: former, peerURLs: [])], localID: former)
                     return try bootstrap(member)
                 }
                 send(request, to: voter, of: cluster, from: member) { [self] in try continueStart(of: member, after: .answer($0)) }
@@ -160,7 +161,7 @@ private struct SimulatedStart: StartHost {
 }
 
 extension SimulatedMember {
-    var files: MemberFiles { MemberFiles(Self.directory, disk) }
+    var files: MemberDirectory { MemberDirectory(Self.directory, disk) }
     var listed: ListedMember { ListedMember(name: name, peerURLs: [peerURL]) }
     /// Whether its process runs, be it only to wait.
     var isUp: Bool { isRunning || start != nil }

@@ -9,16 +9,14 @@ import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMessages
-import EtcdReplica
+import EtcdRestore
 import EtcdS3
-import FoundationEssentials
 import SwiftProtobuf
 
 struct BackupStates: Sendable {
     let histories: [BackupHistory]
     let directory: BackupDirectory
     private let catalog: BackupCatalog
-    private let folder: String
     private let disk = POSIXFileSystem()
 
     var path: String { directory.path }
@@ -58,7 +56,6 @@ struct BackupStates: Sendable {
         if histories.isEmpty, let error = catalog.keyError { throw CommandExit(ExitCode.error, error.description) }
         for (_, error) in catalog.damaged { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
         guard !histories.isEmpty else { throw CommandExit(ExitCode.error, "\(path) has no backups: --from takes a member's --backup-to") }
-        folder = FileManager.default.temporaryDirectory.appendingPathComponent("etcdctl-undo-\(UUID())").path
     }
 
     /// A store that has the state at `revision`.
@@ -102,18 +99,14 @@ struct BackupStates: Sendable {
 
     /// Runs `body` on another thread, with the path for a database.
     private func withDatabasePath<Value: Sendable>(_ body: @escaping @Sendable (String) throws -> Value) async throws -> Value {
-        // The files have all keys without encryption, so they must not outlast an interrupted command.
-        let interruption = Interruption(exitCode: ExitCode.interrupted) { [disk, folder] in try? disk.removeTree(folder) }
-        defer { interruption.end() }
-        do throws(FileError) {
-            try disk.createDirectory(folder, mode: 0o700)
-        } catch {
-            throw CommandExit(ExitCode.io, "\(error). Set TMPDIR to a directory with room for the database")
+        @Sendable func run() throws -> Value {
+            // A database stays readable without its name.
+            try withScratchFolder(in: temporaryDirectory, named: "etcdctl-undo", exitCodes: (ExitCode.io, ExitCode.interrupted)) { folder in
+                try directory.answering { try body(folder + "/db") }
+            }
         }
         do {
-            // A database stays readable without its name.
-            defer { try? disk.removeTree(folder) }
-            return try await onThread { Result { try directory.answering { try body(folder + "/db") } } }.get()
+            return try await onThread { Result(catching: run) }.get()
         } catch {
             throw failed(error, ExitCode.io)
         }
@@ -151,14 +144,10 @@ struct BackupStates: Sendable {
     private func replay(_ plan: RestorePlan, onto target: String, didChange: ((StoreRevision, Int64?) throws -> Void)? = nil) throws
         -> Int64
     {
-        let file: any File = try disk.open(target, .createOrTruncate)
-        do {
-            defer { file.close() }
-            try directory.snapshot(plan.snapshot).copy(to: file)
-        }
         var options = DatabaseOptions()
         options.noSync = true
-        return try BackupReplay(plan, from: directory, onto: target, fileSystem: disk, options: options, didChange: didChange).revision
+        return try RestoreSource.backup(plan, in: directory).write(to: target, options: options, SilentHost(disk), didChange: didChange)
+            .revision
     }
 
     private static func text(of obstacle: RestoreObstacle) -> String {

@@ -5,6 +5,7 @@ import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdRestore
 
 enum BBoltCommands {
     static let command: Command = {
@@ -27,7 +28,7 @@ enum BBoltCommands {
     }
 
     static func requireSource(_ path: String) throws(CommandExit) {
-        guard (try? disk.exists(path)) == true else {
+        guard (try? POSIXFileSystem().exists(path)) == true else {
             throw failure("source database file \(path.quoted) doesn't exist")
         }
     }
@@ -140,9 +141,9 @@ enum BBoltCommands {
         try atLeast(1, call)
         let output = call.string("output")
         if output.isEmpty { throw failure("output file required") }
-        if isSameFile(call.arguments[0], output) { throw failure("--output must not be the file itself") }
+        if call.disk.isSameFile(call.arguments[0], output) { throw failure("--output must not be the file itself") }
         try reading(call) { reader in
-            let before = try disk.status(call.arguments[0])?.sizeBytes ?? 0
+            let before = try call.disk.status(call.arguments[0])?.sizeBytes ?? 0
             if before == 0 { throw failure("zero db size") }
             var options = DatabaseOptions()
             options.noSync = true
@@ -150,11 +151,11 @@ enum BBoltCommands {
             options.pageSize = reader.pageSize
             // The copy is not written to later, so it needs no space to grow.
             options.growStepBytes = UInt64(reader.pageSize)
-            let copy = try Database.open(output, fileSystem: disk, options: options)
+            let copy = try Database.open(output, fileSystem: call.disk, options: options)
             defer { copy.close() }
             try compactCopy(from: reader, to: copy, transactionBytesMax: transactionLimit(call.int("tx-max-size")))
             if !call.bool("no-sync") { try copy.synchronize() }
-            let after = try disk.status(output)?.sizeBytes ?? 0
+            let after = try call.disk.status(output)?.sizeBytes ?? 0
             if after == 0 { throw failure("zero db size") }
             Terminal.out("\(before) -> \(after) bytes (gain=\(ratio(before, after))x)\n")
         }

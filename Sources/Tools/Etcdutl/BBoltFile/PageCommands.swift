@@ -3,7 +3,9 @@
 import EtcdBBolt
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdRestore
 
 enum PageCommands {
     private static let separator = "===============================================\n"
@@ -239,7 +241,7 @@ enum PageCommands {
     private static func inspecting(_ call: Invocation, _ body: (PageInspection) throws -> Void) throws(CommandExit) {
         try BBoltCommands.requireSource(call.arguments[0])
         try exitOnError {
-            let file = try PageInspection(call.arguments[0], fileSystem: disk)
+            let file = try PageInspection(call.arguments[0], fileSystem: call.disk)
             defer { file.close() }
             try body(file)
         }

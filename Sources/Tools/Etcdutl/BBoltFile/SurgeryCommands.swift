@@ -5,6 +5,7 @@ import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdRestore
 
 enum SurgeryCommands {
     static let command: Command = {
@@ -26,7 +27,7 @@ enum SurgeryCommands {
         flags: [output]
     ) { call in
         let copy = try copy(call, "revert-meta-page")
-        try repairing("revert-meta-page") { () throws(BBoltError) in _ = try Surgery.revertMeta(copy, fileSystem: disk)
+        try repairing("revert-meta-page") { () throws(BBoltError) in _ = try Surgery.revertMeta(copy, fileSystem: call.disk)
         }
         Terminal.out("The meta page is reverted.\n")
     }
@@ -38,7 +39,7 @@ enum SurgeryCommands {
         flags: [output]
     ) { call in
         let copy = try copy(call, "freelist abandon")
-        try repairing("abandon-freelist") { () throws(BBoltError) in try Surgery.abandonFreelist(copy, fileSystem: disk)
+        try repairing("abandon-freelist") { () throws(BBoltError) in try Surgery.abandonFreelist(copy, fileSystem: call.disk)
         }
         Terminal.out(
             "The freelist was abandoned in both meta pages.\nIt may cause some delay on next startup because bbolt needs to "
@@ -59,7 +60,7 @@ enum SurgeryCommands {
         }
         let copy = try copy(call, "freelist rebuild")
         try repairing("[freelist rebuild] open db file failed", isCommand: false) { () throws(BBoltError) in
-            try Surgery.rebuildFreelist(copy, fileSystem: disk)
+            try Surgery.rebuildFreelist(copy, fileSystem: call.disk)
         }
         Terminal.out("The freelist was successfully rebuilt.\n")
     }
@@ -82,7 +83,7 @@ enum SurgeryCommands {
         let copy = try copy(call, "copy-page")
         var hasFreelist = false
         try repairing("copy-page") { () throws(BBoltError) in
-            hasFreelist = try Surgery.copyPage(copy, from: source, to: target, fileSystem: disk)
+            hasFreelist = try Surgery.copyPage(copy, from: source, to: target, fileSystem: call.disk)
         }
         if hasFreelist { Terminal.out("WARNING: the free list might have changed.\n" + abandonAdvice) }
         Terminal.out("The page \(source) was successfully copied to page \(target)\n")
@@ -134,7 +135,7 @@ enum SurgeryCommands {
         let copy = try copy(call, name)
         var losesPages = false
         try repairing(name) { () throws(BBoltError) in
-            losesPages = try Surgery.clearElements(copy, page: page, from: start, to: end, fileSystem: disk)
+            losesPages = try Surgery.clearElements(copy, page: page, from: start, to: end, fileSystem: call.disk)
         }
         guard losesPages else { return }
         Terminal.out(
@@ -162,7 +163,7 @@ enum SurgeryCommands {
         let copy = try copy(call, "meta update")
         let result: (isChanged: Bool, pageSize: UInt32, firstPageSize: UInt32)
         do throws(BBoltError) {
-            result = try Surgery.updateMeta(copy, position: position, changes, fileSystem: disk)
+            result = try Surgery.updateMeta(copy, position: position, changes, fileSystem: call.disk)
         } catch {
             throw failure("[meta update] meta page \(position) failed: \(PageCommands.reason(error))")
         }
@@ -199,7 +200,7 @@ enum SurgeryCommands {
         try exactly(1, call)
         try BBoltCommands.requireSource(call.arguments[0])
         try exitOnError {
-            let file = try PageInspection(call.arguments[0], fileSystem: disk)
+            let file = try PageInspection(call.arguments[0], fileSystem: call.disk)
             defer { file.close() }
             for position: UInt64 in 0...1 {
                 if let problem = try file.problem(ofMeta: position) {
@@ -224,7 +225,7 @@ enum SurgeryCommands {
         let source = call.arguments[0]
         try BBoltCommands.requireSource(source)
         // Copying a file to itself would truncate the file before it is read.
-        if isSameFile(source, output) { throw failure("--output must not be the file itself") }
+        if call.disk.isSameFile(source, output) { throw failure("--output must not be the file itself") }
         do throws(FileError) {
             try copyFile(source, to: output)
         } catch {
@@ -236,9 +237,9 @@ enum SurgeryCommands {
     private static let pieceBytes = 1 << 20
 
     private static func copyFile(_ source: String, to target: String) throws(FileError) {
-        let input = try disk.open(source, .read)
+        let input = try POSIXFileSystem().open(source, .read)
         defer { input.close() }
-        let output = try disk.open(target, OpenOptions(write: true, create: true, truncate: true, mode: 0o600))
+        let output = try POSIXFileSystem().open(target, OpenOptions(write: true, create: true, truncate: true, mode: 0o600))
         defer { output.close() }
         var offset: UInt64 = 0
         while true {

@@ -46,7 +46,7 @@ enum BackupCommands {
         guard ageMax >= .zero else { throw badArguments("--max-age must not be negative") }
         let findings = try withBackup(call.arguments[0], call) { directory in
             try BackupVerification(
-                directory, history: call.changed.contains("history") ? call.string("history") : nil,
+                directory, call, history: call.changed.contains("history") ? call.string("history") : nil,
                 ageLimit: ageMax > .zero ? (ageMax, LogClock.system.now()) : nil, scratch: temporaryDirectory
             ).findings
         }
@@ -104,7 +104,7 @@ enum BackupCommands {
         _ location: String, _ call: Invocation, variables: [String: String] = [:], _ body: (BackupDirectory) throws -> Value
     ) throws(CommandExit) -> Value {
         if !BucketURL.isURL(location) { try requireFile(location) }
-        let key: BackupKey? = try exitOnError { try Self.key(call) }
+        let key: BackupKey? = try exitOnError { try call.backupKey() }
         let directory: BackupDirectory
         do throws(BucketURL.Problem) {
             directory = try BackupDirectory(location: location, key: key, usesInstanceRole: call.bool(roleFlag.name), variables: variables)
@@ -112,12 +112,6 @@ enum BackupCommands {
             throw badArguments("the backup \(error.text)")
         }
         return try exitOnError { try directory.answering { try body(directory) } }
-    }
-
-    static func key(_ call: Invocation) throws -> BackupKey? {
-        let path: String = call.string(keyFlag.name)
-        // Reading needs no salt.
-        return path.isEmpty ? nil : try BackupKey(contents: try disk.contents(of: path).array, path: path) { [] }
     }
 }
 

@@ -5,7 +5,7 @@ import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdGoCompatibility
-import EtcdReplica
+import EtcdRestore
 import EtcdServerLog
 
 enum BackupRestore {
@@ -35,7 +35,9 @@ enum BackupRestore {
         let call: Invocation = site.call
         try exactly(0, call)
         let location: String = call.string("from")
-        if SnapshotRestore.object(location) != nil || (try? disk.status(location))?.isDirectory == false { return try restoreFile(site) }
+        if SnapshotRestore.object(location) != nil || (try? call.disk.status(location))?.isDirectory == false {
+            return try restoreFile(site)
+        }
         let target = try target(call)
         try BackupCommands.withBackup(location, call, variables: site.bucketVariables) { directory in
             var catalog = try directory.catalogOfBackups()
@@ -78,20 +80,14 @@ enum BackupRestore {
             var state = plan.state
             if let history, histories.count > 1 { state += " history \(history.name)" }
             if bump != RevisionBump.usual { state += " raised by \(bump)" }
-            let restore = try SnapshotRestore(site, source: plan.snapshot.path, skipsHashCheck: false, bump: bump, state: state)
+            let restore = try SnapshotRestore(site, source: plan.snapshot.path, bump: bump, state: state)
             if call.bool("dry-run") {
                 if let obstacle = restore.obstacle { ConsoleLog.warn("the restore would be refused: \(obstacle)") }
                 let reached = plan.revision.map { "revision \($0)" } ?? "this state"
                 return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
             }
-            try restore.run(from: try directory.snapshot(plan.snapshot), history: history.map(HistoryNote.init(continuing:))) { database in
-                let replay = try replay(plan, from: directory, onto: database)
-                if let revision = plan.revision, replay.revision != revision {
-                    throw failure("the backup leads to revision \(replay.revision) instead of \(revision)")
-                }
-                Terminal.out("restored: revision \(replay.revision), raised by \(bump)\n")
-            }
-            Terminal.out(restore.nextSteps)
+            let done = try restore.run(.backup(plan, in: directory), history: history.map(HistoryNote.init(continuing:)))
+            Terminal.out("restored: revision \(done.revision), raised by \(bump)\n" + done.nextSteps)
         }
     }
 
@@ -101,10 +97,8 @@ enum BackupRestore {
         try refuseFlags(call)
         let bump = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : RevisionBump.usual
         // Members that were restored from this file with another revision must refuse each other.
-        let restore = try SnapshotRestore(
-            site, source: call.string("from"), skipsHashCheck: call.bool("skip-hash-check"), bump: bump, state: " raised by \(bump)")
-        try exitOnError { try restore.run() }
-        Terminal.out("restored: the revision is raised by \(bump)\n" + restore.nextSteps)
+        let done = try exitOnError { try SnapshotRestore(site, source: call.string("from"), bump: bump, state: " raised by \(bump)").run() }
+        Terminal.out("restored: the revision is raised by \(bump)\n" + done.nextSteps)
     }
 
     /// - Parameter history: nil if the backup has no log.
@@ -117,12 +111,6 @@ enum BackupRestore {
             guard let history else { return (try directory.checkedPlan(for: target, &catalog), [], nil) }
             let found = try directory.checkedPlan(for: target, in: history, &catalog)
             return (found.plan, found.warnings, found.corruptPart)
-        }
-    }
-
-    static func replay(_ plan: RestorePlan, from directory: BackupDirectory, onto database: String) throws -> BackupReplay {
-        try Progress.show("applying the log", total: plan.logs.reduce(0) { $0 + $1.sizeBytes }) { progress in
-            try BackupReplay(plan, from: directory.reporting(to: progress.advance), onto: database, fileSystem: disk)
         }
     }
 

@@ -1,10 +1,11 @@
 // backup verify: reads all files of a backup, and restores its newest state into a temporary file.
 
+import EtcdBBolt
 import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
-import EtcdReplica
+import EtcdRestore
 
 /// What `backup verify` finds.
 struct BackupVerification {
@@ -16,7 +17,10 @@ struct BackupVerification {
     /// - Parameters:
     ///   - name: the history whose newest state is checked; nil for all that no other history continues.
     ///   - scratch: the directory for the trial restore.
-    init(_ directory: BackupDirectory, history name: String? = nil, ageLimit: AgeLimit? = nil, scratch: String = "/tmp") throws {
+    init(
+        _ directory: BackupDirectory, _ host: any RestoreHost, history name: String? = nil, ageLimit: AgeLimit? = nil,
+        scratch: String = "/tmp"
+    ) throws {
         let catalog = try directory.catalogOfBackups()
         let histories = directory.histories(in: catalog)
         let tips = try name.map { [try HistoryChoice.named($0, among: histories)] } ?? histories.candidates(for: .newest)
@@ -33,7 +37,7 @@ struct BackupVerification {
         var restored: [BackupFile] = []
         for history in tips.isEmpty ? [nil] : tips.map(Optional.some) {
             let label = tips.count > 1 ? "history \(history?.name ?? ""): " : ""
-            let newest = Self.newest(history, label: label, isChosen: name != nil, directory, catalog, scratch: scratch)
+            let newest = Self.newest(history, label: label, isChosen: name != nil, directory, catalog, scratch: scratch, host)
             findings += newest.findings
             guard let plan = newest.plan, let time = plan.mark?.time else { continue }
             times.append(time)
@@ -113,7 +117,8 @@ struct BackupVerification {
     /// A log can be complete and yet useless, because there is no full snapshot before it, or because it cannot be applied.
     /// - Returns: the findings, and the plan if the state can be restored.
     private static func newest(
-        _ history: BackupHistory?, label: String, isChosen: Bool, _ directory: BackupDirectory, _ catalog: BackupCatalog, scratch: String
+        _ history: BackupHistory?, label: String, isChosen: Bool, _ directory: BackupDirectory, _ catalog: BackupCatalog, scratch: String,
+        _ host: any RestoreHost
     ) -> (findings: [CheckFinding], plan: RestorePlan?) {
         var catalog = catalog
         let plan: RestorePlan
@@ -137,7 +142,9 @@ struct BackupVerification {
             return ([.failed("newest", label + error.text, repair: repair)], nil)
         }
         do {
-            let revision = try trialRestore(plan, directory, scratch: scratch)
+            let revision = try withScratchFolder(in: scratch, named: "etcdutl-verify") { folder in
+                try RestoreSource.backup(plan, in: directory).write(to: folder + "/db", host).revision
+            }
             if let mark = plan.mark, revision < mark.revision {
                 throw BackupError.damaged(path: plan.snapshot.path, reason: "it leads to revision \(revision) instead of \(mark.revision)")
             }
@@ -145,18 +152,6 @@ struct BackupVerification {
         } catch {
             let repair = "if \(scratch) lacks room for the database, set TMPDIR; otherwise restore an earlier moment"
             return ([.failed("newest", "\(label)a trial restore failed: \(error)", repair: repair)] + findings, nil)
-        }
-    }
-
-    /// - Returns: the revision that the plan leads to.
-    private static func trialRestore(_ plan: RestorePlan, _ directory: BackupDirectory, scratch: String) throws -> Int64 {
-        try withScratchFolder(in: scratch, named: "verify") { folder in
-            try Progress.show("copying the database", total: plan.snapshot.sizeBytes) { progress in
-                let output = try disk.open(folder + "/db", .createOrTruncate)
-                defer { output.close() }
-                try directory.snapshot(plan.snapshot).copy(to: output, didCopy: progress.advance)
-            }
-            return try BackupRestore.replay(plan, from: directory, onto: folder + "/db").revision
         }
     }
 

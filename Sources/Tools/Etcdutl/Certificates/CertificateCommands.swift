@@ -87,7 +87,7 @@ enum CertificateCommands {
         try exactly(1, call)
         let (folder, days) = try settings(call)
         let target = try target(call, folder, authorities: ["ca"])
-        if !call.changed.contains("out"), (try? disk.exists(target + "/peer.key")) == true {
+        if !call.changed.contains("out"), (try? call.disk.exists(target + "/peer.key")) == true {
             throw failure("\(target) is a member's folder, whose key opens the peer port: choose another user, or a folder with --out")
         }
         try issue(days: days) { try folder.issue(user: call.arguments[0], into: target, days: days, overwrites: call.bool("overwrite")) }
@@ -115,7 +115,7 @@ enum CertificateCommands {
 
     /// The folder for the new files. Missing authorities are not made here, because a mistyped `--dir` would then go unnoticed.
     private static func target(_ call: Invocation, _ folder: CertificateFolder, authorities: [String]) throws(CommandExit) -> String {
-        for path in authorities.map({ "\(folder.authorityFolder)/\($0).crt" }) where (try? disk.exists(path)) == false {
+        for path in authorities.map({ "\(folder.authorityFolder)/\($0).crt" }) where (try? call.disk.exists(path)) == false {
             throw failure("\(path) does not exist: correct --dir, or run etcdutl cert ca --dir=\(call.string("dir").shellWord)")
         }
         let name = call.arguments[0]
@@ -123,7 +123,7 @@ enum CertificateCommands {
             throw badArguments("\(name.quoted) cannot be the name of a folder: choose one with --out")
         }
         let target = call.changed.contains("out") ? call.string("out").trimmingFinalSlashes : folder.folder(of: name)
-        if isSameFile(target, folder.authorityFolder) {
+        if call.disk.isSameFile(target, folder.authorityFolder) {
             throw badArguments("\(target) has the keys of the authorities, which must not be handed out: choose another folder with --out")
         }
         return target

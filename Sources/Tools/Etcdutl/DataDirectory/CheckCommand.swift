@@ -6,11 +6,13 @@ import EtcdBase
 import EtcdCertificates
 import EtcdCommandLineKit
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
 import EtcdRaftMessages
 import EtcdReplica
+import EtcdRestore
 import EtcdServerLog
 import EtcdStateMachine
 import EtcdWAL
@@ -34,12 +36,9 @@ enum CheckCommand {
         try exactly(1, call)
         _ = try OutputFormat(call)
         let directory = DataDirectory(call.arguments[0], wal: call.string("wal-dir"))
-        if let names = try? disk.list(directory.path), names.contains(DataDirectory.stagingName), !names.contains(DataDirectory.memberName)
-        {
-            throw failure("a restore into \(directory.path) has not finished. Repeat it")
-        }
+        if let obstacle = try? MemberDirectory(directory, call.disk).obstacle() { throw failure(obstacle.text(directory)) }
         // Without a log either, the path is probably wrong.
-        if (try? WALDirectory.holdsLog(disk, directory.wal)) != true { try requireFile(directory.database) }
+        if (try? WALDirectory.holdsLog(call.disk, directory.wal)) != true { try requireFile(directory.database) }
         let findings = try contents(directory, call) + surroundings(directory, call)
         Terminal.out(try findings.text(format: call.string("write-out")))
         try findings.requireSuccess()
@@ -57,14 +56,14 @@ enum CheckCommand {
                 throw failure("a member uses \(directory.path). Stop it, or use etcdctl check upgrade")
             }
             checks.circumstances = Circumstances(directory, nil)
-            return [checks.database([bboltText(error)], sizeBytes: 0)] + unreadableLog(directory, checks)
+            return [checks.database([bboltText(error)], sizeBytes: 0)] + unreadableLog(directory, checks, call)
         }
         let reader = file.database.beginRead()
-        let damage = directory.damage(reader)
-        var problems = [directory.notedCorruption].compactMap(\.self) + damage
+        let damage = directory.damage(reader, call)
+        var problems = [directory.notedCorruption(call)].compactMap(\.self) + damage
         if problems.isEmpty {
             do {
-                let findings = try Progress.show("checking the log and the history") { _ in try contents(directory, reader) }
+                let findings = try Progress.show("checking the log and the history") { _ in try contents(directory, reader, call) }
                 return [checks.database([], sizeBytes: reader.sizeBytes)] + findings
             } catch {
                 problems = [(error as? CommandExit)?.message ?? "\(error)"]
@@ -72,33 +71,33 @@ enum CheckCommand {
         }
         checks.circumstances = Circumstances(directory, reader)
         // The note does not say whether the member's checksums speak for it.
-        let isOnlyNoted = damage.isEmpty && directory.notedCorruption != nil
+        let isOnlyNoted = damage.isEmpty && directory.notedCorruption(call) != nil
         return [checks.database(problems, sizeBytes: reader.sizeBytes, isOnlyNoted ? .dataDisputed : .databaseDamaged)]
-            + unreadableLog(directory, checks)
+            + unreadableLog(directory, checks, call)
     }
 
     /// The other checks of the log need the database.
-    private static func unreadableLog(_ directory: DataDirectory, _ checks: DataDirectoryChecks) -> [CheckFinding] {
+    private static func unreadableLog(_ directory: DataDirectory, _ checks: DataDirectoryChecks, _ call: Invocation) -> [CheckFinding] {
         do {
-            _ = try WriteAheadLog.scan(disk, directory.wal)
+            _ = try WriteAheadLog.scan(call.disk, directory.wal)
             return []
         } catch {
             return [checks.log(failingWith: error)]
         }
     }
 
-    private static func contents(_ directory: DataDirectory, _ reader: ReadTransaction) throws -> [CheckFinding] {
+    private static func contents(_ directory: DataDirectory, _ reader: ReadTransaction, _ call: Invocation) throws -> [CheckFinding] {
         let meta = try StoredMeta(reader)
         let rows = try MembershipRows(reader)
         var checks = DataDirectoryChecks(path: directory.path)
         var findings: [CheckFinding] = []
         do {
-            let scanned = try WriteAheadLog.scan(disk, directory.wal)
+            let scanned = try WriteAheadLog.scan(call.disk, directory.wal)
             let identity = try LogMetadata(decoding: scanned.metadata)
             let stored = try Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: rows)
-            let log = try StoppedLog(directory, scanned, applied: meta.consistentIndex)
+            let log = try StoppedLog(directory, scanned, applied: meta.consistentIndex, call.disk)
             checks.circumstances = Circumstances(directory, reader, log)
-            let sign = try WriteAheadLog.signOfLoss(disk, directory.wal, scanned, options: WriteAheadLog.Options())
+            let sign = try WriteAheadLog.signOfLoss(call.disk, directory.wal, scanned, options: WriteAheadLog.Options())
             findings.append(sign.map(checks.log(inDoubt:)) ?? checks.log(nil))
             let position = DatabasePosition(scanned, meta)
             findings.append(checks.order(position, applied: meta.consistentIndex, hasStart: log.start != nil))
@@ -132,9 +131,9 @@ enum CheckCommand {
     private static func surroundings(_ directory: DataDirectory, _ call: Invocation) -> [CheckFinding] {
         let checks = DataDirectoryChecks(path: directory.path)
         let now = LogClock.system.now() / 1_000_000_000
-        let sizeBytes = (try? disk.status(directory.database))?.sizeBytes ?? 0
+        let sizeBytes = (try? call.disk.status(directory.database))?.sizeBytes ?? 0
         let freeBytes = [directory.database, directory.wal].compactMap(freeDiskBytes).min()
-        let files = [directory.database] + ((try? disk.list(directory.wal)) ?? []).map { join(directory.wal, $0) }
+        let files = [directory.database] + ((try? call.disk.list(directory.wal)) ?? []).map { join(directory.wal, $0) }
         let certificates = ["client", "peer"].compactMap { port -> CertificateEnd? in
             let path = join(directory.path, "fixtures/\(port)/cert.pem")
             guard let certificate = try? ParsedCertificate(TLSIdentity.certificates(path: path)[0]) else { return nil }
@@ -145,7 +144,7 @@ enum CheckCommand {
             checks.clock(newest: files.compactMap(modificationTime).max(), now: now),
             CertificateEnd.finding(
                 certificates, now: now, margin: call.duration("certificate-validity").components.seconds,
-                repair: "remove \(join(directory.path, "fixtures")): the next start makes new ones"),
+                repair: Remedy.advice(.selfSignedCertificates(join(directory.path, "fixtures")))),
         ]
     }
 }

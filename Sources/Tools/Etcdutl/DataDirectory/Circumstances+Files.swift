@@ -8,6 +8,7 @@ import EtcdMembership
 import EtcdMessages
 import EtcdRaftMessages
 import EtcdReplica
+import EtcdRestore
 import EtcdStateMachine
 import EtcdWAL
 
@@ -18,7 +19,7 @@ extension Circumstances {
     init(_ directory: DataDirectory, _ reader: ReadTransaction?, _ log: StoppedLog? = nil) {
         let stored: [ClusterMember] = reader.flatMap { try? Membership(clusterID: 0, localID: 0, rows: MembershipRows($0)) }?.members ?? []
         let isAlone: Bool = stored.count == 1 && !stored[0].name.isEmpty
-        let log: StoppedLog? = isAlone ? nil : log ?? (try? StoppedLog(directory, applied: .max))
+        let log: StoppedLog? = isAlone ? nil : log ?? (try? StoppedLog(directory, applied: .max, POSIXFileSystem()))
         let local: ClusterMember? = isAlone ? stored[0] : log?.localMember(among: stored)
         let count: Int? = stored.isEmpty ? log?.memberIDs?.count : stored.count
         self.init(name: local?.name ?? "NAME", id: local?.id ?? 0, peerURLs: local?.peerURLs ?? [], others: count == 1 ? .absent : .unknown)

@@ -6,6 +6,7 @@ import EtcdCommandLineKit
 import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
+import EtcdRestore
 import EtcdServerLog
 
 enum DefragCommand {
@@ -32,7 +33,7 @@ enum DefragCommand {
             try Committer(path: directory.database, fileSystem: OwnerKeepingDisk())
         }
         // A copy has sound pages whatever it was made from, and would hide the damage from later checks.
-        if let damage = directory.damage(committer.beginRead()).first {
+        if let damage = directory.damage(committer.beginRead(), call).first {
             let remedy = Remedy(.databaseDamaged, Circumstances(directory, committer.beginRead()))
             throw failure("\(directory.database) is damaged, and was not copied: \(damage). What to do: \(remedy.line)")
         }

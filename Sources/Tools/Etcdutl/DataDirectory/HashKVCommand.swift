@@ -5,6 +5,7 @@ import EtcdBackend
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdMVCC
+import EtcdRestore
 
 enum HashKVCommand {
     static let command = Command(

@@ -13,6 +13,7 @@ import EtcdGoCompatibility
 import EtcdMembership
 import EtcdMessages
 import EtcdRaftMessages
+import EtcdRestore
 import EtcdStateMachine
 import SwiftProtobuf
 
@@ -76,7 +77,7 @@ enum MigrateCommand {
     ) throws(CommandExit) {
         try requireFile(directory.database)
         let database = try openBackend(directory.database, call) { () throws(BBoltError) in
-            try Database.open(directory.database, fileSystem: disk)
+            try Database.open(directory.database, fileSystem: call.disk)
         }
         defer { database.close() }
         try exitOnError {
@@ -88,8 +89,8 @@ enum MigrateCommand {
                 return
             }
             let log: StoppedLog
-            do throws(UnreadableLog) {
-                log = try StoppedLog(directory, applied: meta.consistentIndex)
+            do throws(RestoreError) {
+                log = try StoppedLog(directory, applied: meta.consistentIndex, POSIXFileSystem())
             } catch {
                 ConsoleLog.error("Failed to finalize config", ["error": .text(error.description)])
                 throw failure(error.description)
@@ -176,7 +177,7 @@ enum MigrateCommand {
             rows = try membershipChanges(
                 database.beginRead(),
                 meta,
-                StoppedLog(directory, applied: meta.consistentIndex)
+                StoppedLog(directory, applied: meta.consistentIndex, POSIXFileSystem())
             )
         } catch {
             ConsoleLog.warn("the members in the database were not checked", ["error": .text("\(error)")])

@@ -53,12 +53,12 @@ enum WALCommands {
             let first = call.unsigned("start-index")
             Terminal.out("Start dumping log entries from index \(first).\n")
             contents = try reading { () throws(WALError) in
-                try WriteAheadLog.inspect(disk, walDirectory, after: first > 0 ? first - 1 : 0)
+                try WriteAheadLog.inspect(call.disk, walDirectory, after: first > 0 ? first - 1 : 0)
             }
         } else {
             let start = try snapshot(directory, call.string("start-snap"))
             Terminal.out("Start dumping log entries from snapshot.\n")
-            contents = try reading { () throws(WALError) in try WriteAheadLog.read(disk, walDirectory, at: start) }
+            contents = try reading { () throws(WALError) in try WriteAheadLog.read(call.disk, walDirectory, at: start) }
         }
         let end = call.unsigned("end-index")
         try show(contents, entries: contents.entries.filter { $0.index < end }, call.string("entry-type"))
@@ -68,7 +68,7 @@ enum WALCommands {
     private static func showRecords(_ directory: String, from first: LogIndex) throws(CommandExit) {
         let torn: WALDamage?
         do throws(WALError) {
-            torn = try WriteAheadLog.forEachRecord(disk, directory) { record in
+            torn = try WriteAheadLog.forEachRecord(POSIXFileSystem(), directory) { record in
                 if let line = EntryText.line(record, from: first) { Terminal.out(line + "\n") }
             }
         } catch {
@@ -91,7 +91,7 @@ enum WALCommands {
 
     /// Prints and returns the snapshot after which the log is read: the newest, unless `name` names one.
     private static func snapshot(_ directory: DataDirectory, _ name: String) throws(CommandExit) -> WALSnapshot {
-        let files = SnapshotFiles(disk, directory: directory.snapshots)
+        let files = SnapshotFiles(POSIXFileSystem(), directory: directory.snapshots)
         let found: Snapshot?
         if name.isEmpty {
             do throws(FileError) {
@@ -126,8 +126,8 @@ enum WALCommands {
     /// The newest readable snapshot. The names of snapshot files sort by term and index. Damaged files are only skipped: a member
     /// would also rename them, but this command must not change the directory.
     private static func newest(_ files: SnapshotFiles) throws(FileError) -> Snapshot? {
-        guard try disk.exists(files.directory) else { return nil }
-        for name in try disk.list(files.directory).reversed() where name.hasSuffix(".snap") {
+        guard try POSIXFileSystem().exists(files.directory) else { return nil }
+        for name in try POSIXFileSystem().list(files.directory).reversed() where name.hasSuffix(".snap") {
             if let snapshot = try? files.read(name) { return snapshot }
         }
         return nil

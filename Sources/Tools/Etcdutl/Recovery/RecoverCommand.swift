@@ -1,16 +1,11 @@
 // recover: creates a new cluster from the surviving members of a cluster that has lost its majority for good.
-//
-// The new cluster keeps all entries of the newest log, as if the survivors had elected that log's member as leader. The command
-// copies a sound database that this log continues, applies the entries that the database lacks to the copy, and then creates the new
-// data directory as `snapshot restore` does. It does not change the survivors' files, but may set the member's own aside.
 
-import EtcdBBolt
 import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdDataDirectory
 import EtcdFileIO
-import EtcdMembership
-import EtcdReplica
+import EtcdRestore
 import EtcdServerConfiguration
 
 enum RecoverCommand {
@@ -49,11 +44,11 @@ enum RecoverCommand {
         let (format, bump): (OutputFormat, UInt64) = (try OutputFormat(call), try SnapshotCommands.bump(call))
         let own: DataDirectory? = site.settings?.layout
         let directories: [DataDirectory] = (call.changed.contains("survivors") ? call.list("survivors") : [own?.path ?? ""]).map { path in
-            own.flatMap { $0.path == path || isSameFile($0.path, path) ? $0 : nil } ?? DataDirectory(path)
+            own.flatMap { $0.path == path || call.disk.isSameFile($0.path, path) ? $0 : nil } ?? DataDirectory(path)
         }
-        let replaced: DataDirectory? = directories.first { $0 == own && isSameFile($0.path, call.string("data-dir")) }
-        let survivors: [Survivor] = try exitOnError { try directories.map { try Survivor($0, call) } }
-        let (plan, state): (RecoveryPlan, RecoveredState) = try choose(survivors)
+        let replaced: DataDirectory? = directories.first { $0 == own && call.disk.isSameFile($0.path, call.string("data-dir")) }
+        let recovery = try exitOnError { try Recovery(directories.map { try data(in: $0, isReplaced: $0 == replaced, call) }, call) }
+        let plan = recovery.plan
         Terminal.out(try text(plan, format))
         if plan.mayLoseWrites, bump == 0 {
             ConsoleLog.warn(
@@ -61,67 +56,31 @@ enum RecoverCommand {
                     + "--bump-revision=\(RevisionBump.usual) --mark-compacted prevents that", ["revision": .number(plan.revision)])
         }
         if call.bool("dry-run") { return }
-        if let replaced { try checkReplacing(replaced, site) }
-        let newest: SurvivorSummary = survivors[plan.newest].summary
-        var restore: SnapshotRestore = try SnapshotRestore(
-            site, source: state.databasePath, skipsHashCheck: true, bump: bump,
-            state: RestoredCluster.state(ofLogOf: newest.clusterID, endingAt: newest.end.index, term: newest.end.term))
-        (restore.replacesMember, restore.learners) = (replaced != nil, plan.members.filter(\.isLearner))
-        // The survivors' locks keep their members from starting meanwhile.
-        try withExtendedLifetime(survivors) {
-            try restore.run(history: history(after: newest)) { database in try state.replay(onto: database) }
-        }
-        if case .simple = format { Terminal.out(restore.nextSteps) } else { Terminal.error(restore.nextSteps) }
-    }
-
-    private static func checkReplacing(_ own: DataDirectory, _ site: RestoreSite) throws(CommandExit) {
-        if site.restoresOthers {
+        if let replaced, site.restoresOthers {
             throw failure(
                 "without --initial-cluster-state=auto, all members are recovered from the same survivors. Nothing was written. Move "
-                    + "\(own.path) away, copy it to every machine, and name it with --survivors there")
+                    + "\(replaced.path) away, copy it to every machine, and name it with --survivors there")
         }
-        if let fixed = [own.member, own.snapshots, own.defaultWAL].first(where: disk.isLinkOrMountPoint) {
-            throw failure("\(fixed) is a link or a mount point, which cannot be replaced. Nothing was written. Give another --data-dir")
-        }
+        defer { withExtendedLifetime(recovery) {} }
+        let restore = try SnapshotRestore(site, source: recovery.state.databasePath, bump: bump, state: recovery.tokenSuffix)
+        let done = try restore.run(.survivors(recovery.state), history: history(of: recovery), replaced == nil ? .intoVacancy : .replacing)
+        if case .simple = format { Terminal.out(done.nextSteps) } else { Terminal.error(done.nextSteps) }
     }
 
-    /// Lets the backups of the new cluster continue those of the old one.
-    private static func history(after survivor: SurvivorSummary) -> HistoryNote? {
+    private static func data(in directory: DataDirectory, isReplaced: Bool, _ call: Invocation) throws -> DataDirectory {
+        if let found = try MemberDirectory(directory, call.disk).dataToRecover(mayWrite: isReplaced && !call.bool("dry-run")) {
+            return found
+        }
+        throw failure("a recovery of \(directory.path) has set only a part of its data aside. Repeat that command, without --dry-run")
+    }
+
+    private static func history(of recovery: Recovery) -> HistoryNote? {
         do {
-            return HistoryNote(continuing: try HistoryNote.read(in: DataDirectory(survivor.path), disk), at: survivor.end.index)
+            return try recovery.history()
         } catch {
             ConsoleLog.warn("the backups of the new cluster will not continue those of the old one", ["error": .text("\(error)")])
             return nil
         }
-    }
-
-    private static func choose(_ survivors: [Survivor]) throws(CommandExit) -> (RecoveryPlan, RecoveredState) {
-        var plan = try RecoveryPlan(survivors.map(\.summary))
-        plan.compare(try differences(survivors))
-        if !plan.hasUnreadableLog {
-            for (log, database) in plan.candidates {
-                guard let state = survivors[log].continuing(survivors[database]) else { continue }
-                (plan.newest, plan.database) = (log, database)
-                (plan.revision, plan.members) = try state.replay()
-                return (plan, state)
-            }
-        }
-        throw failure(plan.refusal { try? survivors[$0].continuing(survivors[$0])?.replay().revision })
-    }
-
-    /// Compares each pair of the databases that seem sound.
-    private static func differences(_ survivors: [Survivor]) throws(CommandExit) -> [DatabaseDifference] {
-        let readers = survivors.map { $0.summary.isUsable ? $0.database?.file.database.beginRead() : nil }
-        var found: [DatabaseDifference] = []
-        for second in readers.indices {
-            for first in 0..<second {
-                guard let left = readers[first], let right = readers[second],
-                    let row = try exitOnError({ try left.firstDifference(from: right) })
-                else { continue }
-                found.append(DatabaseDifference(survivors: [first, second], row: row))
-            }
-        }
-        return found
     }
 
     private static func text(_ plan: RecoveryPlan, _ format: OutputFormat) throws(CommandExit) -> String {

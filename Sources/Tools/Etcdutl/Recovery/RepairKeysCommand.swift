@@ -6,11 +6,13 @@ import EtcdBackend
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
 import EtcdReplica
+import EtcdRestore
 import EtcdStateMachine
 
 enum RepairKeysCommand {
@@ -34,7 +36,7 @@ enum RepairKeysCommand {
         guard try OutputFormat(call) == .simple else { throw CommandExit(ExitCode.badFeature, "repair-keys has only the simple format") }
         let directory = DataDirectory(call.string("data-dir"), wal: call.string("wal-dir"))
         try requireFile(directory.database)
-        try exitOnError { try withLockedDirectory(directory.path) { try run(directory, call) } }
+        try exitOnError { try MemberDirectory(directory, call.disk).withLock { try run(directory, call) } }
     }
 
     /// The size of the rows in one commit of the new file.
@@ -48,7 +50,7 @@ enum RepairKeysCommand {
         let (file, store) = try open(directory, call)
         defer { withExtendedLifetime(file) {} }
         let reader = file.database.beginRead()
-        guard reader.damage().first ?? store.problem() != nil else { return Terminal.out("no damage found; nothing was changed\n") }
+        guard reader.damage(call).first ?? store.problem(call) != nil else { return Terminal.out("no damage found; nothing was changed\n") }
         let damaged = Progress.show("finding damaged keys") { _ in store.view.damagedRows() }
         // A start removes files with such names, if this command is interrupted.
         var search = RowSearch(damaged, scratch: directory.database + ".tmp.backup")
@@ -72,7 +74,7 @@ enum RepairKeysCommand {
         do {
             let (file, path) = try directory.openStartingDatabase(call)
             guard path == directory.database else { throw failure("the member has received a new database. Start it") }
-            guard let store = try directory.store(file.database.beginRead()) else {
+            guard let store = try directory.store(file.database.beginRead(), call) else {
                 throw failure(
                     "\(directory.keyIndex) has no checksums for this database, so the damaged keys are unknown. \(otherWays(directory))")
             }
@@ -105,6 +107,7 @@ enum RepairKeysCommand {
         _ directory: DataDirectory, _ reader: ReadTransaction, _ store: StoppedStore, restored: [RevisionKey: Bytes], _ drop: KeyDrop
     ) throws {
         let temporary = directory.database + ".tmp.repair"
+        let disk = OwnerKeepingDisk()
         try disk.removeTree(temporary)
         defer { try? disk.removeTree(temporary) }
         var options = DatabaseOptions()
@@ -113,10 +116,9 @@ enum RepairKeysCommand {
         try copy(reader, store, restored: restored, drop, to: &committer)
         try committer.synchronize()
         let keys = try StoredKeys(committer.beginRead(), unconfirmed: store.unconfirmedRevisions)
-        let owned = OwnerKeepingDisk()
-        try owned.rename(temporary, to: directory.database)
+        try disk.rename(temporary, to: directory.database)
         try disk.syncDirectory(directory.snapshots)
-        try KeyIndexFile(owned, path: directory.keyIndex).begin(keys, committer.result(), lastRequest: store.lastRequest)
+        try KeyIndexFile(disk, path: directory.keyIndex).begin(keys, committer.result(), lastRequest: store.lastRequest)
         committer.close()
     }
 

@@ -7,7 +7,7 @@ import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdMVCC
-import EtcdReplica
+import EtcdRestore
 
 struct RowSearch {
     private(set) var found: [RevisionKey: Bytes] = [:]
@@ -28,7 +28,7 @@ struct RowSearch {
 
     /// - Parameter path: a database file, or a directory or bucket of continuous backups.
     mutating func read(_ path: String, _ call: Invocation) throws {
-        guard BucketURL.isURL(path) || (try? disk.list(path)) != nil else {
+        guard BucketURL.isURL(path) || (try? call.disk.list(path)) != nil else {
             try requireFile(path)
             do { return try read(file: path, call) } catch BBoltError.locked { throw failure("a member uses \(path). Stop it first") }
         }
@@ -66,17 +66,10 @@ struct RowSearch {
 
     private mutating func read(_ plan: RestorePlan, from directory: BackupDirectory, _ call: Invocation) throws {
         let path = scratch
-        defer { try? disk.removeTree(path) }
-        let file = try disk.open(path, .createOrTruncate)
-        do {
-            defer { file.close() }
-            try directory.snapshot(plan.snapshot).copy(to: file)
-        }
+        defer { try? call.disk.removeTree(path) }
         var options = DatabaseOptions()
         options.noSync = true
-        _ = try Progress.show("restoring the backup") { _ in
-            try BackupReplay(plan, from: directory, onto: path, fileSystem: disk, options: options)
-        }
+        try RestoreSource.backup(plan, in: directory).write(to: path, options: options, call)
         try read(database: path, call)
     }
 
@@ -84,9 +77,9 @@ struct RowSearch {
         let file: SnapshotFile = try SnapshotFile(path, call)
         if file.isPlain { return try read(database: path, call) }
         let unpacked: String = scratch
-        defer { try? disk.removeTree(unpacked) }
+        defer { try? call.disk.removeTree(unpacked) }
         // Each row is checked by itself, so the file's hash does not matter.
-        _ = try file.unpack(to: unpacked)
+        _ = try file.unpack(to: unpacked, call)
         try read(database: unpacked, call)
     }
 

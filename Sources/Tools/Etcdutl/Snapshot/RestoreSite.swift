@@ -43,7 +43,7 @@ struct RestoreSite {
         complete("name", settings.name)
         complete("data-dir", settings.dataDirectory)
         // Another data directory must not get the member's own log.
-        if !given.changed.contains("data-dir") || isSameFile(given.string("data-dir"), settings.dataDirectory) {
+        if !given.changed.contains("data-dir") || POSIXFileSystem().isSameFile(given.string("data-dir"), settings.dataDirectory) {
             complete("wal-dir", settings.walDirectory)
         }
         complete("initial-advertise-peer-urls", settings.listen.advertisePeerURLs.map(\.description).joined(separator: ","))
@@ -78,19 +78,19 @@ struct RestoreSite {
     }
 
     private static func read(_ path: String, hasDirectory: Bool) throws(CommandExit) -> (ServerConfiguration, [String: String]) {
-        let content: [UInt8] = try exitOnError { try disk.read(path) }
+        let content: [UInt8] = try exitOnError { try POSIXFileSystem().read(path) }
         let file: EnvironmentFile?
         do throws(ConfigurationError) { file = try EnvironmentFile(content) } catch { throw failure("\(path): \(error)") }
         var variables: [String: String]? = file?.variables
         if let given = variables, ["ETCD_DATA_DIR", "ETCD_CONFIG_FILE"].allSatisfy({ given[$0, default: ""].isEmpty }), !hasDirectory {
-            guard isSameFile(path, packageFile) else {
+            guard POSIXFileSystem().isSameFile(path, packageFile) else {
                 throw failure("\(path) has no ETCD_DATA_DIR: give --data-dir, which is \(packageDirectory) with the package and the image")
             }
             variables?["ETCD_DATA_DIR"] = packageDirectory
         }
         let outcome: ConfigurationOutcome = ServerConfiguration.parse(
             arguments: ["etcd"], environment: variables ?? ["ETCD_CONFIG_FILE": path],
-            readFile: { $0 == path ? content : try disk.read($0) }, defaultHost: DefaultHost.detect)
+            readFile: { $0 == path ? content : try POSIXFileSystem().read($0) }, defaultHost: DefaultHost.detect)
         switch outcome {
         case .run(let settings, let lines):
             for line in lines where line.level == .warn { warn(line, path) }
@@ -126,8 +126,7 @@ struct RestoreSite {
             + "repeat this command"
     }
 
-    /// - Parameter learners: those of the old cluster, if they are known.
-    func nextSteps(in directory: DataDirectory, learners: [ClusterMember]) -> String {
+    func nextSteps(in directory: DataDirectory, formerMembers: [ClusterMember]) -> String {
         let start: String = "wrote \(directory.path) for \(name). "
         let joining: String =
             "  On every other machine, read replicas too: stop the member, move its data directory and any --wal-dir away, and start it.\n"
@@ -147,7 +146,7 @@ struct RestoreSite {
             return start + "If a majority of the old cluster still serves, stop here. Otherwise:\n"
                 + "  Start \(name) with its usual settings.\n" + joining + (opening ?? "")
         case .replica:
-            let others: [String] = learners.filter { $0.isStarted && $0.name != name }.sorted { $0.name < $1.name }
+            let others: [String] = formerMembers.filter { $0.isLearner && $0.isStarted && $0.name != name }.sorted { $0.name < $1.name }
                 .flatMap { learner in learner.peerURLs.map { "\(learner.name)=\($0)" } }
             return start + "It is the only voter now. Next:\n"
                 + "  On all machines of the new cluster, remove --read-replica, and use these settings, with a list of these machines:\n"

@@ -2,6 +2,7 @@
 
 import EtcdBBolt
 import EtcdCommandLineKit
+import EtcdRestore
 
 enum SnapshotCommands {
     static let command: Command = {
@@ -42,14 +43,16 @@ enum SnapshotCommands {
         }
         let file: SnapshotFile = try SnapshotFile(path, call)
         guard file.isPlain else {
-            return try withScratchFolder(in: temporaryDirectory, named: "status") { folder in
-                try check(try file.unpack(to: folder + "/db"))
+            return try withScratchFolder(in: temporaryDirectory, named: "etcdutl-status") { folder in
+                try check(try file.unpack(to: folder + "/db", call))
                 return try status(folder + "/db")
             }
         }
         // The database comes first, so that its errors are those of Go etcd.
         let found: SnapshotStatus = try status(path)
-        if !file.isBareDatabase { try check(try Progress.show("checking the hash", total: file.sizeBytes) { try file.copy(to: nil, $0) }) }
+        if !file.isBareDatabase {
+            try check(try call.showing("checking the hash", total: file.sizeBytes) { try file.copy(to: nil, didRead: $0) })
+        }
         return found
     }
 
@@ -141,10 +144,6 @@ enum SnapshotCommands {
         }
         try BackupRestore.refuseFlags(call)
         guard call.arguments.count == 1 else { throw badArguments("snapshot restore requires exactly one argument") }
-        let bump = try bump(call)
-        let skipsHashCheck = call.bool("skip-hash-check")
-        let restore: SnapshotRestore = try SnapshotRestore(site, source: call.arguments[0], skipsHashCheck: skipsHashCheck, bump: bump)
-        try restore.run()
-        Terminal.out(restore.nextSteps)
+        Terminal.out(try SnapshotRestore(site, source: call.arguments[0], bump: bump(call)).run().nextSteps)
     }
 }

@@ -1,11 +1,10 @@
 // Which log recover takes, and what it says about losses.
 
 import EtcdBase
-import EtcdCommandLineKit
 import EtcdMembership
 import Testing
 
-@testable import Etcdutl
+@testable import EtcdRestore
 
 @Suite("recover")
 struct RecoveryPlanTests {
@@ -75,9 +74,9 @@ struct RecoveryPlanTests {
 
     @Test("directories of other clusters and copies of one member are refused")
     func mismatches() {
-        #expect(throws: CommandExit.self) { try RecoveryPlan([]) }
-        #expect(throws: CommandExit.self) { try RecoveryPlan([survivor(1, term: 1, index: 1), survivor(1, term: 1, index: 2)]) }
-        #expect(throws: CommandExit.self) {
+        #expect(throws: RestoreError.self) { try RecoveryPlan([]) }
+        #expect(throws: RestoreError.self) { try RecoveryPlan([survivor(1, term: 1, index: 1), survivor(1, term: 1, index: 2)]) }
+        #expect(throws: RestoreError.self) {
             try RecoveryPlan([survivor(1, term: 1, index: 1), survivor(2, term: 1, index: 1, cluster: 8)])
         }
     }

@@ -3,12 +3,26 @@
 import EtcdCondition
 import Testing
 
+@testable import EtcdDataDirectory
+
+private struct StartSituation {
+    let mode: StartFlags.Mode
+    let forcesNewCluster: Bool, repairsDatabase: Bool, hasLog: Bool
+    var note: StandingNote?
+    var damage: StartDamage?
+
+    func decision(_ obstacles: [StartObstacle] = []) -> StartDecision {
+        let flags = StartFlags(mode: mode, forcesNewCluster: forcesNewCluster, repairsDatabase: repairsDatabase)
+        return StartDecision(DirectoryState(hasLog: hasLog, note: note, obstacles: obstacles), flags, damage: damage)
+    }
+}
+
 @Suite("Decision at the start")
 struct StartDecisionTests {
     private static var all: [StartSituation] {
         let notes: [StandingNote?] = [nil, .founder(votersAwaited: 3), .learner, .superseded, .damaged(reason: ""), .evicted, .removed]
         var all: [StartSituation] = []
-        for mode in StartSituation.Mode.allCases {
+        for mode in StartFlags.Mode.allCases {
             for bits in 0..<8 {
                 var one = StartSituation(mode: mode, forcesNewCluster: bits & 1 > 0, repairsDatabase: bits & 2 > 0, hasLog: bits & 4 > 0)
                 for note in notes {
@@ -25,7 +39,8 @@ struct StartDecisionTests {
     @Test("files are given up only with auto, and only on proof")
     func givingUp() {
         for one in Self.all {
-            switch StartDecision(one) {
+            switch one.decision() {
+            case .blocked: Issue.record("\(one)")
             case .discard: #expect(one.mode == .automatic && one.note == .superseded)
             case .setAside: #expect(one.mode == .automatic && one.note == .evicted)
             case .joinAnew:
@@ -41,10 +56,18 @@ struct StartDecisionTests {
         }
     }
 
+    @Test("no flag or note starts on an unfinished restore")
+    func obstacles() {
+        for one in Self.all {
+            #expect(one.decision([.dataBelow("d"), .unfinishedRecovery]) == .blocked(.unfinishedRecovery))
+            #expect((one.decision([.newerNote("n")]) == one.decision()) == (one.mode != .automatic))
+        }
+    }
+
     @Test("with auto, only the last member refuses to start")
     func comingBack() {
         for one in Self.all where one.mode == .automatic && one.repairsDatabase && !one.forcesNewCluster && one.note == nil {
-            #expect((StartDecision(one) == .refuse) == [.onlyDatabase, .onlyData].contains(one.damage), "\(one)")
+            #expect((one.decision() == .refuse) == [.onlyDatabase, .onlyData].contains(one.damage), "\(one)")
         }
     }
 

@@ -2,7 +2,6 @@
 
 import CEtcdZlib
 import EtcdBase
-import EtcdCommandLineKit
 import EtcdFileIO
 
 final class Inflater {
@@ -25,13 +24,13 @@ final class Inflater {
     /// The offset in the file up to which it has been read.
     var offset: UInt64 { unread.lowerBound }
 
-    init(_ file: any File, _ range: Range<UInt64>, _ format: Format) throws(CommandExit) {
+    init(_ file: any File, _ range: Range<UInt64>, _ format: Format) throws(RestoreError) {
         (self.file, unread, self.format) = (file, range, format)
         stream.initialize(to: z_stream())
         // The sign and the offset of the window's size tell zlib which header to expect.
         let windowBits: Int32 = format == .gzip ? MAX_WBITS + 16 : -MAX_WBITS
         guard inflateInit2_(stream, windowBits, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size)) == Z_OK else {
-            throw failure("read \(file.path): out of memory")
+            throw RestoreError("read \(file.path): out of memory")
         }
     }
 
@@ -54,10 +53,10 @@ final class Inflater {
             }
             let status: Int32 = inflate(into: &output, from: &count)
             isAtStreamEnd = status == Z_STREAM_END
-            if status == Z_BUF_ERROR { throw failure("\(file.path) is cut off: its compressed data end early") }
+            if status == Z_BUF_ERROR { throw RestoreError("\(file.path) is cut off: its compressed data end early") }
             guard isAtStreamEnd || status == Z_OK else {
                 // zlib's messages are constant, terminated strings.
-                throw failure("\(file.path) is damaged: \(stream.pointee.msg.map { String(cString: $0) } ?? "it cannot be unpacked")")
+                throw RestoreError("\(file.path) is damaged: \(stream.pointee.msg.map { String(cString: $0) } ?? "it cannot be unpacked")")
             }
         }
         return count == 0 ? nil : Bytes(output).prefix(count)
@@ -66,7 +65,7 @@ final class Inflater {
     private func read() throws -> [UInt8]? {
         if unread.isEmpty { return nil }
         let piece: [UInt8] = try file.read(count: min(Self.pieceBytes, unread.count), at: unread.lowerBound)
-        guard !piece.isEmpty else { throw failure("read \(file.path): unexpected EOF") }
+        guard !piece.isEmpty else { throw RestoreError("read \(file.path): unexpected EOF") }
         unread = unread.dropFirst(piece.count)
         return piece
     }

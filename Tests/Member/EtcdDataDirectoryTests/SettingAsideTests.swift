@@ -2,31 +2,10 @@
 
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
-import EtcdReplica
 import EtcdSimulatedDisk
 import Testing
-
-/// Refuses what would move a file to another volume, or a volume to another place.
-private struct MountedDisk: FileSystem {
-    let disk: SimulatedDisk
-    let mounts: [String]
-
-    func isLinkOrMountPoint(_ path: String) -> Bool { mounts.contains(path) }
-
-    func rename(_ source: String, to target: String) throws(FileError) {
-        #expect(mounts.allSatisfy { source.hasPrefix($0 + "/") == target.hasPrefix($0 + "/") && !($0 + "/").hasPrefix(source + "/") })
-        try disk.rename(source, to: target)
-    }
-
-    func open(_ path: String, _ options: OpenOptions) throws(FileError) -> any File { try disk.open(path, options) }
-    func createDirectory(_ path: String, mode: UInt16) throws(FileError) { try disk.createDirectory(path, mode: mode) }
-    func list(_ path: String) throws(FileError) -> [String] { try disk.list(path) }
-    func status(_ path: String) throws(FileError) -> FileStatus? { try disk.status(path) }
-    func remove(_ path: String) throws(FileError) { try disk.remove(path) }
-    func removeTree(_ path: String) throws(FileError) { try disk.removeTree(path) }
-    func syncDirectory(_ path: String) throws(FileError) { try disk.syncDirectory(path) }
-}
 
 @Suite("Setting files aside")
 struct SettingAsideTests {
@@ -55,18 +34,19 @@ struct SettingAsideTests {
         let foreign = mounts.map { $0 + "/notes.tmp" }
         for step in 1... {
             var disk = SimulatedDisk(seed: UInt64(step))
-            var files: MemberFiles { MemberFiles(layout, MountedDisk(disk: disk, mounts: mounts)) }
+            var files: MemberDirectory { MemberDirectory(layout, disk) }
+            for path in mounts { try disk.mount(path) }
             for path in foreign { try write("foreign", to: path, disk) }
             for path in own { try write("old", to: path, disk) }
-            _ = try files.setAside(as: .evicted)
+            try files.apply(.setAside(as: .evicted))
             for path in own { try write(path, to: path, disk) }
             disk.plan(DiskFaults(powerFailsAtOperation: disk.operationCount + step))
-            let isComplete = (try? files.setAside(as: .evicted)) != nil
+            let isComplete = (try? files.apply(.setAside(as: .evicted))) != nil
             disk = disk.crash(seed: UInt64(step))
             let left = try own.count(where: disk.exists)
-            let note = try files.note()
+            let note = try files.read(.standing)
             #expect(note == .evicted || left == 0 || left == own.count, "step \(step): a start would use a part of the files")
-            if note != nil || left > 0 { _ = try files.setAside(as: .evicted) }
+            if note != nil || left > 0 { try files.apply(.setAside(as: .evicted)) }
             _ = try files.removeOlderCopies()
             let found = try texts(below: "d", disk) + texts(below: "log", disk)
             #expect(Set(found).isSuperset(of: own) && !found.contains("old"), "step \(step)")
@@ -78,13 +58,16 @@ struct SettingAsideTests {
     @Test("the copies from before a restore stay, and later ones go as usual", arguments: [[], ["d/member"]])
     func restore(mounts: [String]) throws {
         let (layout, disk) = (DataDirectory("d"), SimulatedDisk(seed: 1))
-        let files = MountedDisk(disk: disk, mounts: mounts)
+        let files = MemberDirectory(layout, disk)
+        for path in mounts { try disk.mount(path) }
         for text in ["damaged", "before the restore", "damaged again", "newest"] {
             try write(text, to: layout.database, disk)
-            _ = try layout.setAside(files)
-            if text == "before the restore" { try layout.keepCopies(files) }
+            try files.apply(text == "before the restore" ? .vacate(record: nil) : .setAside(as: .evicted))
         }
-        #expect(try layout.removeOlderCopies(files).count == 1)
-        #expect(try Set(texts(below: "d", disk)) == ["", "damaged", "before the restore", "newest"])
+        #expect(try files.removeOlderCopies().count == 1)
+        #expect(
+            try Set(texts(below: "d", disk)).subtracting(["\(StandingNote.evicted.encoded)"]) == [
+                "", "damaged", "before the restore", "newest",
+            ])
     }
 }

@@ -2,7 +2,6 @@
 // because a writer that streams leaves them out of the entries' own headers. The format is that of PKWARE's APPNOTE.TXT.
 
 import EtcdBase
-import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdGoCompatibility
 
@@ -25,7 +24,7 @@ struct ZipArchive {
 
     init(_ file: any File) throws { (self.file, sizeBytes) = (file, try file.size()) }
 
-    private var damage: CommandExit { failure("\(file.path) is a zip archive, but it is cut off or damaged") }
+    private var damage: RestoreError { RestoreError("\(file.path) is a zip archive, but it is cut off or damaged") }
 
     /// - Parameter kind: the two bytes that follow `PK` at the beginning of the record; nil for other bytes.
     private func read(_ count: UInt64, at offset: UInt64, kind: [UInt8]? = nil) throws -> [UInt8] {
@@ -37,7 +36,9 @@ struct ZipArchive {
 
     func entries() throws -> [Entry] {
         var (count, offset): (UInt64, UInt64) = try directory()
-        guard count <= Self.entriesMax else { throw failure("\(file.path) has more than \(Self.entriesMax) files: unpack the snapshot") }
+        guard count <= Self.entriesMax else {
+            throw RestoreError("\(file.path) has more than \(Self.entriesMax) files: unpack the snapshot")
+        }
         var entries: [Entry] = []
         while entries.count < count {
             let header: [UInt8] = try read(46, at: offset, kind: [1, 2])
@@ -67,7 +68,7 @@ struct ZipArchive {
     private func entry(_ name: String, _ header: [UInt8], extra: [UInt8]) throws -> Entry {
         let method: UInt64 = header.number(10..<12)
         guard header[8] & 1 == 0, method == 0 || method == 8 else {
-            throw failure("\(name.quoted) in \(file.path) has a password, or another compression than deflate: unpack it first")
+            throw RestoreError("\(name.quoted) in \(file.path) has a password, or another compression than deflate: unpack it first")
         }
         // The unpacked size, the packed size and the offset, in the order in which the wide ones follow each other.
         var values: [UInt64] = [header.number(24..<28), header.number(20..<24), header.number(42..<46)]

@@ -3,7 +3,7 @@
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
-import EtcdCommandLineKit
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
@@ -13,7 +13,7 @@ import EtcdWAL
 
 struct Survivor {
     private(set) var summary: SurvivorSummary
-    private let directory: DataDirectory
+    let files: MemberDirectory
     /// The whole log without its entries; nil if it cannot be read.
     private let log: WALContents?
     /// Nil if the database does not open.
@@ -21,25 +21,29 @@ struct Survivor {
 
     /// Damage is recorded in `summary`.
     /// - Throws: if the path is not a data directory, or a member uses it.
-    init(_ directory: DataDirectory, _ call: Invocation) throws {
+    init(_ directory: DataDirectory, _ host: any RestoreHost) throws {
         let path: String = directory.path
-        self.directory = directory
-        if try !disk.exists(directory.member), let copy = try directory.newestCopy(disk) {
-            throw failure("\(directory.member) does not exist. If it has become \(copy), rename that back, and repeat this command")
+        files = MemberDirectory(directory, host.disk)
+        guard try host.disk.exists(directory.member) else {
+            guard let copy = try files.newestCopy() else { throw RestoreError("stat \(directory.member): no such file or directory") }
+            let number = copy.split(separator: ".").last ?? ""
+            let log = directory.wal == directory.defaultWAL ? "" : "move the files of \(directory.wal)/.aside.\(number) one level up, "
+            throw RestoreError(
+                "\(directory.member) does not exist. If it has become \(copy), rename that back, \(log)and repeat this command")
         }
-        try requireFile(directory.member)
         var summary = SurvivorSummary(path: path, clusterID: 0, memberID: 0, end: LogEnd(term: 0, index: 0), commit: 0)
         do throws(BBoltError) {
-            let (file, databasePath) = try directory.openStartingDatabase(call)
+            let (file, databasePath) = try directory.openStartingDatabase(host)
+            summary.databasePath = databasePath
             database = (file, databasePath, try StoredMeta(file.database.beginRead()))
         } catch {
-            if case .locked = error { throw failure("a member uses \(path). Stop it first") }
+            if case .locked = error { throw RestoreError("a member uses \(path). Stop it first") }
             summary.databaseDamage = bboltText(error)
         }
         var scanned: WALContents?
         do {
             let wal = directory.wal
-            let contents = try Progress.show("reading a log") { _ in try WriteAheadLog.scan(disk, wal) }
+            let contents = try host.showing("reading a log", total: 0) { _ in try WriteAheadLog.scan(host.disk, wal) }
             let identity = try LogMetadata(decoding: contents.metadata)
             (summary.clusterID, summary.memberID) = (identity.clusterID, identity.memberID)
             summary.end = LogEnd(term: contents.term(at: contents.coveredIndex) ?? 0, index: contents.coveredIndex)
@@ -58,7 +62,7 @@ struct Survivor {
             }
             let reader = file.database.beginRead()
             summary.databaseDamage =
-                directory.notedCorruption ?? directory.damage(reader).first ?? Self.alarm(reader, of: summary.memberID)
+                directory.notedCorruption(host) ?? directory.damage(reader, host).first ?? Self.alarm(reader, of: summary.memberID)
         }
         self.summary = summary
     }
@@ -74,7 +78,8 @@ struct Survivor {
         var state = RecoveredState(owner: base.summary, databasePath: path, file: file, entries: [])
         let applied = meta.consistentIndex
         if applied == summary.end.index, base.summary.end == summary.end { return state }
-        guard let log, DatabasePosition(log, meta) == .covered, let stopped = try? StoppedLog(directory, log, applied: applied)
+        guard let log, DatabasePosition(log, meta) == .covered,
+            let stopped = try? StoppedLog(files.layout, log, applied: applied, files.disk)
         else { return nil }
         state.entries = stopped.contents.entries.filter { $0.index > applied }
         let isComplete = (state.entries.first?.index ?? applied + 1) == applied + 1
@@ -83,41 +88,26 @@ struct Survivor {
 }
 
 /// A database, and the entries that it has not applied.
-struct RecoveredState {
+package struct RecoveredState {
     let owner: SurvivorSummary
-    let databasePath: String
+    package let databasePath: String
     fileprivate let file: SharedDatabase
-    fileprivate var entries: [Entry]
+    fileprivate(set) var entries: [Entry]
 
     /// Applies `entries` in memory, without changing any database.
     /// - Returns: the last revision, and the members.
-    func replay() throws(CommandExit) -> (revision: Int64, members: [ClusterMember]) {
+    func replay(_ host: any RestoreHost) throws(RestoreError) -> (revision: Int64, members: [ClusterMember]) {
         do {
-            return try Progress.show("trying the log", total: UInt64(entries.count)) { progress in
+            return try host.showing("trying the log", total: UInt64(entries.count)) { advance in
                 var replay = try LogReplay(file.database.beginRead(), clusterID: owner.clusterID, localID: owner.memberID)
                 for entry in entries {
                     try replay.apply(entry)
-                    progress.advance(by: 1)
+                    advance(1)
                 }
                 return (replay.revision, replay.membership.members)
             }
         } catch {
-            throw failure("\(databasePath): \(error)")
-        }
-    }
-
-    /// Applies `entries` to the copy of the database at `path`.
-    func replay(onto path: String) throws {
-        try Progress.show("applying the log", total: UInt64(entries.count)) { progress in
-            var committer = try Committer(path: path, fileSystem: disk)
-            var replay = try LogReplay(committer.beginRead(), clusterID: owner.clusterID, localID: owner.memberID)
-            for (position, entry) in entries.enumerated() {
-                try replay.apply(entry)
-                let batches = replay.takeBatches(isLast: position == entries.count - 1)
-                if !batches.isEmpty { replay.committed(try committer.commit(batches)) }
-                progress.advance(by: 1)
-            }
-            committer.close()
+            throw RestoreError("\(databasePath): \(error)")
         }
     }
 }

@@ -1,27 +1,28 @@
 // Finds damage in a stopped member's database. Its pages have no checksums, so a changed value shows only in a comparison with
 // the key index file, or with another member's database.
 
-import EtcdBBolt
+package import EtcdBBolt
 import EtcdBackend
 import EtcdBase
-import EtcdFileIO
+import EtcdDataDirectory
+package import EtcdFileIO
 import EtcdGoCompatibility
-import EtcdMVCC
+package import EtcdMVCC
 import EtcdMessages
-import EtcdReplica
+package import EtcdReplica
 import EtcdStateMachine
 
 extension ReadTransaction {
     /// The problems of the pages, or else the first problem of a row; empty if none was found.
-    func damage() -> [String] {
-        let problems = Progress.show("checking pages") { _ in check() }
+    package func damage(_ host: any RestoreHost) -> [String] {
+        let problems = host.showing("checking pages", total: 0) { _ in check() }
         guard problems.isEmpty else { return problems }
         let name = Bucket.key.name
         // The size includes free pages, so the estimate of the time errs on the long side.
-        return Progress.show("checking keys", total: sizeBytes) { progress in
+        return host.showing("checking keys", total: sizeBytes) { advance in
             do throws(BBoltError) {
                 _ = try checkKeys(from: nil, bytesMax: .max) { bucket, key, value in
-                    progress.advance(by: key.count + value.count)
+                    advance(key.count + value.count)
                     return bucket == name ? Self.problem(row: Bytes(copying: key), Bytes(copying: value)) : nil
                 }
                 return []
@@ -44,9 +45,9 @@ extension ReadTransaction {
 
     /// The first row that both databases have, with different contents; nil if there is none. A row never changes, so this holds
     /// however far each member has applied and compacted.
-    func firstDifference(from other: ReadTransaction) throws -> String? {
+    func firstDifference(from other: ReadTransaction, _ host: any RestoreHost) throws -> String? {
         guard var cursor = try bucket(Bucket.key.name)?.cursor(), let rows = try other.bucket(Bucket.key.name) else { return nil }
-        return try Progress.show("comparing databases", total: sizeBytes) { progress in
+        return try host.showing("comparing databases", total: sizeBytes) { advance in
             var found = try cursor.first()
             while found {
                 let (row, value) = (Bytes(copying: cursor.key), Bytes(copying: cursor.value))
@@ -54,7 +55,7 @@ extension ReadTransaction {
                     let key = (try? KeyValue(decoding: value))?.key ?? Bytes()
                     return "the key \(key.array.quoted) at revision \(RevisionKey(row)?.revision.main ?? 0)"
                 }
-                progress.advance(by: row.count + value.count)
+                advance(row.count + value.count)
                 found = try cursor.next()
             }
             return nil
@@ -67,12 +68,12 @@ extension DataDirectory {
     private static let namedRowsMax = 10
 
     /// The problems of the member's database; empty if none was found. The first one names the damaged keys, if they are known.
-    func damage(_ reader: ReadTransaction) -> [String] {
-        let problems = reader.damage()
+    package func damage(_ reader: ReadTransaction, _ host: any RestoreHost) -> [String] {
+        let problems = reader.damage(host)
         do {
             // A database from a leader has no checksums here.
-            guard reader.path == database, let store = try store(reader), let problem = store.problem() else { return problems }
-            let rows = Progress.show("finding damaged keys") { _ in store.view.damagedRows(limit: Self.namedRowsMax + 1) }
+            guard reader.path == database, let store = try store(reader, host), let problem = store.problem(host) else { return problems }
+            let rows = host.showing("finding damaged keys", total: 0) { _ in store.view.damagedRows(limit: Self.namedRowsMax + 1) }
             let names = rows.prefix(Self.namedRowsMax).map(\.text) + (rows.count > Self.namedRowsMax ? ["and more"] : [])
             return [(problems.first ?? problem) + (rows.isEmpty ? "" : "; damaged keys: " + names.joined(separator: ", "))]
                 + problems.dropFirst()
@@ -82,21 +83,23 @@ extension DataDirectory {
     }
 
     /// The store with the checksums of the key index file; nil if it has none for this database.
-    func store(_ reader: ReadTransaction) throws -> StoppedStore? {
-        try Progress.show("reading the key index") { _ in try StoppedStore(reader, KeyIndexFile(disk, path: keyIndex), walDirectory: wal) }
+    package func store(_ reader: ReadTransaction, _ host: any RestoreHost) throws -> StoppedStore? {
+        try host.showing("reading the key index", total: 0) { _ in
+            try StoppedStore(reader, KeyIndexFile(host.disk, path: keyIndex), walDirectory: wal)
+        }
     }
 
     /// Why the member has found itself corrupt while it ran; nil if it has not.
-    var notedCorruption: String? {
-        (try? disk.exists(corruptionNote)) == true
-            ? "the member has found that its data differ from the majority's (\(corruptionNote))" : nil
+    package func notedCorruption(_ host: any RestoreHost) -> String? {
+        let files = MemberDirectory(self, host.disk)
+        return files[.corrupt].map { _ in "the member has found that its data differ from the majority's (\(files.path(of: .corrupt)))" }
     }
 }
 
 extension StoppedStore {
     /// The first difference between the database and the checksums; nil if there is none.
-    func problem() -> String? {
-        Progress.show("checking checksums") { _ in
+    package func problem(_ host: any RestoreHost) -> String? {
+        host.showing("checking checksums", total: 0) { _ in
             var check = check
             do throws(MVCCError) {
                 while !check.isFinished { try check.checkPart(isLastOfState: false) {} }
@@ -109,5 +112,5 @@ extension StoppedStore {
 }
 
 extension DamagedRow {
-    var text: String { "\(key.array.quoted) at revision \(rowKey.revision.main)" }
+    package var text: String { "\(key.array.quoted) at revision \(rowKey.revision.main)" }
 }

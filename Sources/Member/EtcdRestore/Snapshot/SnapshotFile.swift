@@ -5,13 +5,12 @@ import CEtcdZlib
 import Crypto
 import EtcdBackup
 import EtcdBase
-import EtcdCommandLineKit
-import EtcdFileIO
+package import EtcdFileIO
 import EtcdGoCompatibility
 
-final class SnapshotFile {
+package final class SnapshotFile {
     /// What follows the database.
-    enum Ending {
+    package enum Ending {
         case hash(expected: [UInt8], computed: [UInt8])
         /// As in a database that was copied from a data directory.
         case nothing
@@ -19,15 +18,15 @@ final class SnapshotFile {
         case cut
 
         /// Throws unless a hash proves the database whole. The first lines are those of Go etcd.
-        func requireHash() throws(CommandExit) {
+        package func requireHash() throws(RestoreError) {
             func list(_ bytes: [UInt8]) -> String { "[" + bytes.map { "\($0)" }.joined(separator: " ") + "]" }
             let missing: String = "snapshot missing hash but --skip-hash-check=false"
             switch self {
             case .hash(let expected, let computed):
                 if expected == computed { return }
-                throw failure("expected sha256 \(list(expected)), got \(list(computed))\nThe snapshot is damaged")
-            case .nothing: throw failure(missing)
-            case .cut: throw failure(missing + "\nBy its size, the file is cut off, or bytes were added, or it is no snapshot")
+                throw RestoreError("expected sha256 \(list(expected)), got \(list(computed))\nThe snapshot is damaged")
+            case .nothing: throw RestoreError(missing)
+            case .cut: throw RestoreError(missing + "\nBy its size, the file is cut off, or bytes were added, or it is no snapshot")
             }
         }
     }
@@ -55,25 +54,24 @@ final class SnapshotFile {
         (0, BackupKey.fileMagic.array, "an encrypted snapshot", "gzip -d"),
     ]
 
-    let sizeBytes: UInt64
+    package let sizeBytes: UInt64
     private let file: any File
     private var packing: Packing = .plain
 
     /// Whether the file can be opened as a database as it is.
-    var isPlain: Bool { if case .plain = packing { true } else { false } }
+    package var isPlain: Bool { if case .plain = packing { true } else { false } }
     /// Whether the size says that this is a database without anything after it.
-    var isBareDatabase: Bool { isPlain && sizeBytes % Self.sectorBytes == 0 }
+    package var isBareDatabase: Bool { isPlain && sizeBytes % Self.sectorBytes == 0 }
 
-    /// - Parameter call: names the key, if the file is encrypted.
-    init(_ path: String, _ call: Invocation) throws {
-        if try disk.status(path)?.isDirectory == true {
-            throw failure("read \(path): is a directory\nThe directory of a member's --backup-to is restored with --from")
+    package init(_ path: String, _ host: any RestoreHost) throws {
+        if try host.disk.status(path)?.isDirectory == true {
+            throw RestoreError("read \(path): is a directory\nThe directory of a member's --backup-to is restored with --from")
         }
-        let file: any File = try disk.open(path, .read)
+        let file: any File = try host.disk.open(path, .read)
         (self.file, sizeBytes) = (file, try file.size())
         let head: [UInt8] = try file.read(count: Int(Self.sectorBytes), at: 0)
         if head.starts(with: BackupKey.fileMagic.array) {
-            packing = .sealed(try BackupCommands.key(call))
+            packing = .sealed(try host.backupKey())
         } else if head.starts(with: Self.gzipMagic) {
             packing = .gzip
             try refuseForeign(try Inflater(file, 0..<sizeBytes, .gzip).next()?.array ?? [])
@@ -86,9 +84,9 @@ final class SnapshotFile {
 
     deinit { file.close() }
 
-    private func refuseForeign(_ head: [UInt8]) throws(CommandExit) {
+    private func refuseForeign(_ head: [UInt8]) throws(RestoreError) {
         guard let format = Self.foreign.first(where: { head.dropFirst($0.offset).starts(with: $0.bytes) }) else { return }
-        throw failure("\(file.path) holds \(format.name). Unpack it with '\(format.program)', and name the snapshot that is in it")
+        throw RestoreError("\(file.path) holds \(format.name). Unpack it with '\(format.program)', and name the snapshot that is in it")
     }
 
     private func snapshot(among entries: [ZipArchive.Entry]) throws -> ZipArchive.Entry {
@@ -98,26 +96,27 @@ final class SnapshotFile {
         }
         if found.count == 1 { return found[0] }
         let names: String = (found.isEmpty ? entries : found).prefix(10).map(\.name.quoted).joined(separator: ", ")
-        throw failure("the zip archive \(file.path) has \(found.isEmpty ? "no plain snapshot" : "several snapshots"): \(names). Unpack it")
+        throw RestoreError(
+            "the zip archive \(file.path) has \(found.isEmpty ? "no plain snapshot" : "several snapshots"): \(names). Unpack it")
     }
 
     /// Reads the database, without what follows it.
     /// - Parameters:
     ///   - output: gets the database; nil to check it only.
-    ///   - progress: counts the bytes of the file.
-    func copy(to output: (any File)?, _ progress: Progress) throws -> Ending {
+    ///   - didRead: counts the bytes of the file.
+    package func copy(to output: (any File)?, didRead: (Int) -> Void) throws -> Ending {
         let source: Inflater
         switch packing {
         case .plain:
             // The first line is that of Go etcd.
             guard sizeBytes >= Self.digestBytes else {
-                throw failure("seek \(file.path): invalid argument\n\(sizeBytes) bytes are too few for a snapshot")
+                throw RestoreError("seek \(file.path): invalid argument\n\(sizeBytes) bytes are too few for a snapshot")
             }
             source = try Inflater(file, 0..<sizeBytes, .stored)
         case .gzip: source = try Inflater(file, 0..<sizeBytes, .gzip)
         case .zip(let entry): source = try Inflater(file, entry.range, entry.format)
         case .sealed(let key):
-            let digest: [UInt8] = try BackupSnapshotReader(sealed: file, key: key).copy(to: output, didCopy: progress.advance).bytes.array
+            let digest: [UInt8] = try BackupSnapshotReader(sealed: file, key: key).copy(to: output, didCopy: didRead).bytes.array
             return .hash(expected: digest, computed: digest)
         }
         var (hash, checksum, written, read): (SHA256, UInt, UInt64, UInt64) = (SHA256(), 0, 0, source.offset)
@@ -132,10 +131,10 @@ final class SnapshotFile {
             part.withUnsafeBytes { hash.update(bufferPointer: $0) }
             try output?.write(part, at: written)
             written += UInt64(part.count)
-            progress.advance(by: Int(source.offset - exchange(&read, with: source.offset)))
+            didRead(Int(source.offset - exchange(&read, with: source.offset)))
         }
         if case .zip(let entry) = packing, checksum != entry.checksum {
-            throw failure("\(file.path) is damaged: \(entry.name.quoted) does not have the checksum that the archive records")
+            throw RestoreError("\(file.path) is damaged: \(entry.name.quoted) does not have the checksum that the archive records")
         }
         if held.count == Self.digestBytes, written % Self.sectorBytes == 0 {
             return .hash(expected: held, computed: Array(hash.finalize()))
@@ -145,9 +144,9 @@ final class SnapshotFile {
     }
 
     /// Writes the database to `path`.
-    func unpack(to path: String) throws -> Ending {
-        let output: any File = try disk.open(path, .createOrTruncate)
+    package func unpack(to path: String, _ host: any RestoreHost) throws -> Ending {
+        let output: any File = try host.disk.open(path, .createOrTruncate)
         defer { output.close() }
-        return try Progress.show("unpacking the snapshot", total: sizeBytes) { try copy(to: output, $0) }
+        return try host.showing("unpacking the snapshot", total: sizeBytes) { try copy(to: output, didRead: $0) }
     }
 }

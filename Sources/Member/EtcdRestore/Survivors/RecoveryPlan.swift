@@ -1,8 +1,7 @@
 // Chooses the survivor with the newest log and the database for it, and describes what a new cluster keeps and what is lost. It
 // reads no files.
 
-import EtcdBase
-import EtcdCommandLineKit
+package import EtcdBase
 import EtcdCondition
 import EtcdFileIO
 import EtcdMembership
@@ -30,6 +29,8 @@ struct SurvivorSummary {
     var logDamage: String?
     /// Why the database must not be used; nil if no damage was found.
     var databaseDamage: String?
+    /// Nil if the database does not open.
+    var databasePath: String?
 
     var isUsable: Bool { logDamage == nil && databaseDamage == nil }
 }
@@ -42,7 +43,7 @@ struct DatabaseDifference {
     var row: String
 }
 
-struct RecoveryPlan {
+package struct RecoveryPlan {
     private(set) var survivors: [SurvivorSummary]
     /// The index, in `survivors`, of the member with the newest log.
     var newest: Int
@@ -51,21 +52,21 @@ struct RecoveryPlan {
     /// The differences for which no majority shows the damaged side.
     private var undecided: [DatabaseDifference] = []
     /// The revision and the members at the end of the newest log.
-    var revision: Int64 = 0
+    package var revision: Int64 = 0
     var members: [ClusterMember] = []
 
-    /// - Throws: an exit if there are no survivors, if they belong to different clusters, or if two belong to the same member.
-    init(_ survivors: [SurvivorSummary]) throws(CommandExit) {
+    /// - Throws: if there are no survivors, if they belong to different clusters, or if two belong to the same member.
+    init(_ survivors: [SurvivorSummary]) throws(RestoreError) {
         guard let newest = survivors.indices.max(by: { survivors[$0].end < survivors[$1].end }) else {
-            throw failure("--survivors names no data directory")
+            throw RestoreError("--survivors names no data directory")
         }
         let known = survivors.filter { $0.logDamage == nil }
         for (position, survivor) in known.enumerated() {
             if survivor.clusterID != known[0].clusterID {
-                throw failure("\(survivor.path) and \(known[0].path) belong to different clusters")
+                throw RestoreError("\(survivor.path) and \(known[0].path) belong to different clusters")
             }
             if let same = known[..<position].first(where: { $0.memberID == survivor.memberID }) {
-                throw failure("\(survivor.path) and \(same.path) belong to the same member")
+                throw RestoreError("\(survivor.path) and \(same.path) belong to the same member")
             }
         }
         self.survivors = survivors
@@ -148,7 +149,7 @@ struct RecoveryPlan {
     }
 
     private static func restoreChoice(_ survivor: SurvivorSummary) -> String {
-        "  etcdutl snapshot restore \(DataDirectory(survivor.path).database) --skip-hash-check: "
+        "  etcdutl snapshot restore \(survivor.databasePath ?? DataDirectory(survivor.path).database) --skip-hash-check: "
     }
 
     private var damageLines: [String] {
@@ -168,14 +169,14 @@ struct RecoveryPlan {
     /// Whether the survivors with sound files are a majority, and could continue without a recovery.
     var hasMajority: Bool { voters.count { voter in survivors.contains { $0.memberID == voter.id && $0.isUsable } } * 2 > voters.count }
     /// Whether the missing voters are a majority, and could have committed entries that no survivor has.
-    var mayLoseWrites: Bool { missing.count * 2 > voters.count }
+    package var mayLoseWrites: Bool { missing.count * 2 > voters.count }
 
     private func name(_ id: MemberID) -> String {
         let name = members.first { $0.id == id }?.name ?? ""
         return name.isEmpty ? hexadecimal(id) : "\(name) (\(hexadecimal(id)))"
     }
 
-    var text: String {
+    package var text: String {
         var lines = survivors.map { survivor in
             "\(survivor.path): member \(name(survivor.memberID)), last entry \(survivor.end.index) of term \(survivor.end.term), "
                 + "committed up to \(survivor.commit) at least"
@@ -199,7 +200,7 @@ struct RecoveryPlan {
         return lines.map { $0 + "\n" }.joined()
     }
 
-    var json: JSONValue {
+    package var json: JSONValue {
         .object([
             "survivors": .array(
                 survivors.map { survivor in

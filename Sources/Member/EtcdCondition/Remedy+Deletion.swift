@@ -1,0 +1,32 @@
+// All advice about giving up files. It says "delete" only with a proof that no client's write is lost, and "move away" otherwise.
+
+extension Remedy {
+    /// Files that stand in the way, with their paths.
+    package enum Hindrance: Sendable {
+        /// The member has applied its removal, so a quorum has all its writes.
+        case removedMember(String)
+        /// The voters may be of a cluster that was forced or recovered without this member's last writes.
+        case memberSaidToBeRemoved(String)
+        /// The same, for a member with a damaged log, which may not even know its cluster.
+        case memberUnknownToVoters
+        /// An unfinished restore has only copies.
+        case staging(String)
+        case unreadableNote(String)
+        case keyIndex(String)
+        case selfSignedCertificates(String)
+    }
+
+    package static func advice(_ hindrance: Hindrance) -> String {
+        switch hindrance {
+        case .removedMember(let path): "delete \(path) to let it join"
+        case .memberSaidToBeRemoved(let path): "move \(path) away to let it join as a new member"
+        case .memberUnknownToVoters:
+            "has no member with this peer URL, so this one was removed, or the cluster was restored without it; move its data directory "
+                + "and any --wal-dir away to let it join, and keep them, because they may have writes that the cluster lacks"
+        case .staging(let path): "repeat it, or remove \(path) to start without its data"
+        case .unreadableNote(let path): "\(path) is damaged or of a newer release; delete it to start with the data as they are"
+        case .keyIndex(let path): "To start with the data as they are, remove \(path)"
+        case .selfSignedCertificates(let path): "remove \(path): the next start makes new ones"
+        }
+    }
+}

@@ -1,0 +1,122 @@
+// What a data directory holds, as far as that shows without starting its member.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBase
+package import EtcdCondition
+package import EtcdFileIO
+package import EtcdMembership
+import EtcdMessages
+import EtcdRaftMessages
+import EtcdStateMachine
+import EtcdWAL
+import EtcdWireFormat
+
+package struct DirectoryState: Sendable, Equatable {
+    package var hasLog: Bool
+    package var note: StandingNote?
+    /// A file that shows that a missing log has existed.
+    package var remnant: String?
+    package var obstacles: [StartObstacle] = []
+}
+
+extension MemberDirectory {
+    package func state() throws(FileError) -> DirectoryState {
+        var state = DirectoryState(hasLog: try hasLog, note: try read(.standing))
+        if !state.hasLog { state.remnant = try hasUsedDatabase ? layout.database : remnantOfLog() }
+        let names = try names(in: layout.path)
+        let hasMember = names.contains(DataDirectory.memberName)
+        state.obstacles = [try unfinishedRestore(), unusedLog, hasMember ? nil : dataBelow(names)].compactMap(\.self)
+        if names.contains("proxy") { state.obstacles.append(.proxy(isBesideMember: hasMember)) }
+        if case .damaged = state.note, let json = try? JSONValue(parsing: disk.contents(of: path(of: .standing))) {
+            if json["version"]?.unsigned ?? 0 > StandingNote.version { state.obstacles.append(.newerNote(path(of: .standing))) }
+        }
+        return state
+    }
+
+    /// What blocks a start with any `--initial-cluster-state`.
+    package func obstacle(hasDefaultDirectory: Bool = false) throws(FileError) -> StartObstacle? {
+        var flags = StartFlags(mode: .existing, forcesNewCluster: false, repairsDatabase: false)
+        flags.hasDefaultDirectory = hasDefaultDirectory
+        return if case .blocked(let obstacle) = StartDecision(try state(), flags) { obstacle } else { nil }
+    }
+
+    var hasLog: Bool { get throws(FileError) { try WALDirectory.holdsLog(disk, layout.wal) } }
+
+    /// A file that only a member with a log writes; nil if there is none. An interrupted first start leaves no such file.
+    package func remnantOfLog() throws(FileError) -> String? {
+        if let name = try ownNames(in: layout.wal).first(where: { $0 != "0.tmp" }) { return "\(layout.wal)/\(name)" }
+        return try ownNames(in: layout.snapshots).first { $0.hasSuffix(".snap") }.map { "\(layout.snapshots)/\($0)" }
+    }
+
+    /// Whether a directory without data has got a restore's, and the restore has ended.
+    package var isRestored: Bool { get throws(FileError) { try hasLog ? !disk.exists(staging) : false } }
+
+    /// Whether the directory has no member's data.
+    var isVacant: Bool { get throws(FileError) { try remnantOfLog() == nil ? !hasUsedDatabase : false } }
+
+    /// Whether the operator has deleted the data. A mount point can only be emptied.
+    package func isDeleted() throws(FileError) -> Bool {
+        let rest = disk.isLinkOrMountPoint(layout.member) ? [path(of: .standing), layout.database] : [layout.member]
+        for path in rest where try disk.exists(path) { return false }
+        return try !hasLog
+    }
+
+    private var unusedLog: StartObstacle? {
+        // A database that is beyond the inner log has been used with the other one.
+        guard layout.wal != layout.defaultWAL, !disk.isSameFile(layout.wal, layout.defaultWAL),
+            let restored = try? WriteAheadLog.scan(disk, layout.defaultWAL),
+            let applied = readDatabase({ try StoredMeta($0).consistentIndex }), applied <= restored.coveredIndex
+        else { return nil }
+        guard (try? hasLog) == true else { return .unusedLog(isBesideOther: false) }
+        // The start reports a log that cannot be read.
+        guard let log = try? WriteAheadLog.scan(disk, layout.wal) else { return nil }
+        // The IDs alone do not show a copy, because a restore with the same URLs repeats them.
+        let isCopy = log.metadata == restored.metadata && log.hardState == restored.hardState && log.coveredIndex == restored.coveredIndex
+        return isCopy ? nil : .unusedLog(isBesideOther: true)
+    }
+
+    private func dataBelow(_ names: [String]) -> StartObstacle? {
+        let paths = names.map { layout.path + "/" + $0 }
+        // The folder of another user cannot be searched, so its name decides.
+        return paths.first { (try? disk.exists(DataDirectory($0).member)) ?? $0.hasSuffix(".etcd") }.map { .dataBelow($0) }
+    }
+
+    // MARK: The database
+
+    /// A database that cannot be read may have applied something, unless a crash has interrupted its creation.
+    private var hasUsedDatabase: Bool {
+        get throws(FileError) {
+            guard try disk.exists(layout.database) else { return false }
+            // Damage can hide the index, and a new member must not begin with what is left.
+            let isUsed = readDatabase { reader in
+                if try StoredMeta(reader).consistentIndex != 0 || !reader.check().isEmpty { return true }
+                var keys = try reader.bucket(Bucket.key.name)?.cursor()
+                return try keys?.first() == true
+            }
+            if let isUsed { return isUsed }
+            guard let file = try? disk.open(layout.database, .read) else { return true }
+            defer { file.close() }
+            return (try? Database.isUninitialized(file, file.size(), DatabaseOptions())) != true
+        }
+    }
+
+    /// How many members the database lists. Nil if it cannot be read, or has none.
+    package var storedMemberCount: Int? { readDatabase { try MembershipRows($0).members.count }.flatMap { $0 > 0 ? $0 : nil } }
+
+    /// The IDs in the log, with the members in the database if that can be read. Nil without a log that tells them.
+    package var storedMembership: Membership? {
+        guard let bytes = try? WriteAheadLog.metadata(disk, layout.wal), let log = try? LogMetadata(decoding: bytes) else { return nil }
+        return readDatabase { try Membership(clusterID: log.clusterID, localID: log.memberID, rows: MembershipRows($0)) }
+            ?? Membership(clusterID: log.clusterID, localID: log.memberID)
+    }
+
+    private func readDatabase<Value>(_ body: (ReadTransaction) throws -> Value) -> Value? {
+        var options = DatabaseOptions()
+        options.readOnly = true
+        guard (try? checkMarkedDatabase()) != nil, let database = try? Database.open(layout.database, fileSystem: disk, options: options)
+        else { return nil }
+        defer { database.close() }
+        return try? body(database.beginRead())
+    }
+}

@@ -1,0 +1,33 @@
+// A call of etcdutl as the host of a restore: the real disk, a line of progress, and the flags for locks and keys.
+
+package import EtcdBBolt
+package import EtcdBackup
+import EtcdBase
+package import EtcdCommandLineKit
+package import EtcdFileIO
+package import EtcdRestore
+
+extension Invocation: RestoreHost {
+    package var disk: any FileSystem { POSIXFileSystem() }
+
+    package func showing<Result>(_ label: String, total: UInt64, _ step: (@escaping Advance) throws -> Result) rethrows -> Result {
+        let progress = Progress()
+        let line = progress.show(label, total: total)
+        defer { line.end() }
+        return try step(progress.advance)
+    }
+
+    package func lockShared(_ path: String) throws(BBoltError) -> AnyObject? { try SharedLock(path, LockWait(self)) }
+
+    package func backupKey() throws -> BackupKey? {
+        let path = string(BackupCommands.keyFlag.name)
+        // Reading needs no salt.
+        return path.isEmpty ? nil : try BackupKey(contents: try disk.contents(of: path).array, path: path) { [] }
+    }
+
+    package func handOver(_ path: String, toOwnerOf directories: [String]) {
+        // A new volume may still belong to root.
+        let owners = directories.compactMap(FileOwner.init(of:))
+        if FileOwner.isRoot { (owners.first { !$0.isRootUser } ?? owners.last)?.take(path) }
+    }
+}
