@@ -1,13 +1,14 @@
 import EtcdAuth
 import EtcdBase
 import EtcdMVCC
-import EtcdMember
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdMember
+@testable import EtcdReplica
 
 /// Tests behaviour that depends on several parts of the member.
 @Suite("Services")
@@ -123,6 +124,8 @@ struct ServicesTests {
             isEnabled: true, revision: 2, users: [User(name: "root", roles: ["root"])], roles: [])
         let token = "t.\(state.appliedIndex)"
         host.services?.call(.status, Bytes(), CallMetadata(token: token), client)
+        // The read index stays unanswered, as on a follower.
+        #expect(host.services?.shared.reads.takeRequests().count == 1)
         try host.run([])
         #expect(client.isOpen && client.messages.isEmpty)
         // An entry of another member, to which this member has nothing to respond.
@@ -131,6 +134,22 @@ struct ServicesTests {
         state.replica.consensus.propose(Proposal(data: request.encoded()))
         try host.run([])
         #expect(client.messages.count == 1)
+    }
+
+    @Test("a token beyond the log is refused by a read index that follows the call, and not by an earlier one")
+    func tokenFromBeforeRestore() throws {
+        let host = try HostedMember()
+        let services = try #require(host.services)
+        host.state?.replica.apply.state.auth = AuthStore(isEnabled: true, revision: 2, users: [], roles: [])
+        let (first, second) = (RecordingClient(), RecordingClient())
+        services.call(.status, Bytes(), CallMetadata(token: "t.1000000"), first)
+        let earlier = services.shared.reads.takeRequests()
+        services.call(.status, Bytes(), CallMetadata(token: "t.1000000"), second)
+        services.readIndexesConfirmed(earlier.map { ($0, .confirmed(ReadIndex(index: 1, receivedAt: Instant(nanoseconds: host.time)))) })
+        services.resumeRequests()
+        #expect(first.error == .invalidAuthToken && second.isOpen)
+        try host.run([])
+        #expect(second.error == .invalidAuthToken)
     }
 
     /// The call used to wait for the token until the request timeout. A client with several endpoints can try another member at once.

@@ -1,6 +1,6 @@
 // Checks permissions even if this member has not applied the newest entries yet. A call with a new simple token waits
-// until the entry that assigns the token is applied. A write that seems forbidden is checked again when the last changes
-// of users and roles are applied.
+// until the entry that assigns the token is applied, or a read index shows that there is none. A write that seems forbidden is
+// checked again when the last changes of users and roles are applied.
 
 import EtcdAdmission
 import EtcdAuth
@@ -50,6 +50,8 @@ final class CallAuthorizer {
         /// The log index in the token. It is the index of the entry before the one that assigns the token.
         let after: UInt64
         let deadline: Instant
+        /// The number of the first read index that is requested after the call has arrived.
+        let read: UInt64
         let call: UnverifiedCall
     }
 
@@ -61,6 +63,8 @@ final class CallAuthorizer {
     private var parked: [ParkedCall] = []
     /// The lowest `after` of the parked calls.
     private var parkedIndexMin = UInt64.max
+    /// The parked calls share one read index at a time.
+    private var tokenReads: (requested: UInt64, isPending: Bool) = (0, false)
     /// Calls whose signed token is being verified, by token and in order of arrival.
     private var callsByToken: [String: [UnverifiedCall]] = [:]
 
@@ -150,9 +154,24 @@ final class CallAuthorizer {
             guard let index = SimpleTokens.index(of: token), index >= member.appliedIndex, !member.isTokenKnown(token) else { return true }
             guard let call = admit(continuation()) else { return false }
             parkedIndexMin = min(parkedIndexMin, index)
-            parked.append(ParkedCall(after: index, deadline: member.now + member.settings.services.requestTimeout, call: call))
+            let deadline = member.now + member.settings.services.requestTimeout
+            parked.append(ParkedCall(after: index, deadline: deadline, read: tokenReads.requested + 1, call: call))
+            requestReadIndex()
         }
         return false
+    }
+
+    private func requestReadIndex() {
+        guard !tokenReads.isPending, parked.last?.read ?? 0 > tokenReads.requested else { return }
+        tokenReads = (tokenReads.requested + 1, true)
+        reads.wait(then: .unknownTokens, now: member.now)
+    }
+
+    /// A client gets its token when that entry is committed. So one that is still beyond the log is from before a restore.
+    func readIndexEnded(isApplied: Bool) {
+        tokenReads.isPending = false
+        if isApplied { resumeParkedCalls(through: tokenReads.requested) }
+        requestReadIndex()
     }
 
     /// Counts a call that has to wait. Returns nil if it is refused.
@@ -187,16 +206,17 @@ final class CallAuthorizer {
 
     /// Continues the calls whose token is known now, and refuses those that have waited too long. Called when entries
     /// were applied and with every tick.
-    func resumeParkedCalls() {
+    /// - Parameter read: the number of a read index that is applied.
+    func resumeParkedCalls(through read: UInt64 = 0) {
         let applied = member.appliedIndex
         // The first call has the earliest deadline. So most of the time, this comparison suffices, and the other calls need no
         // check.
-        guard let oldest = parked.first, applied > parkedIndexMin || oldest.deadline <= member.now else { return }
+        guard let oldest = parked.first, applied > parkedIndexMin || oldest.deadline <= member.now || oldest.read <= read else { return }
         let calls = parked
         parked = []
         parkedIndexMin = .max
         for waiting in calls {
-            if waiting.call.continuation.isOpen, waiting.after >= applied, waiting.deadline > member.now {
+            if waiting.call.continuation.isOpen, waiting.after >= applied, waiting.deadline > member.now, waiting.read > read {
                 parkedIndexMin = min(parkedIndexMin, waiting.after)
                 parked.append(waiting)
             } else {

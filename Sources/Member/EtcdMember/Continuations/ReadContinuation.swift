@@ -10,6 +10,7 @@ indirect enum ReadContinuation {
     case rangeStream(RangeRequest, CallMetadata, any ResponseWriter)
     case probe(Probe)
     case refusedWrite(RefusedWrite)
+    case unknownTokens
     case authQuery(AuthQuery)
     case login(Login)
     case memberList(any ResponseWriter)
@@ -33,6 +34,7 @@ extension MemberServices {
         case .rangeStream(let request, let metadata, let writer): kv.startStream(request, metadata, writer)
         case .probe(let probe): kv.respond(to: probe)
         case .refusedWrite(let write): authorizer.checkAgain(write)
+        case .unknownTokens: authorizer.readIndexEnded(isApplied: true)
         case .authQuery(let query): auth.respond(to: query)
         case .login(let login): auth.checkPassword(of: login)
         case .memberList(let writer): cluster.respondWithMembers(writer)
@@ -56,6 +58,7 @@ extension MemberServices {
             writer.finish(error)
         case .probe(let probe): probe.finish(error)
         case .refusedWrite(let write): authorizer.fail(write, error)
+        case .unknownTokens: authorizer.readIndexEnded(isApplied: false)
         case .authQuery(let query): query.writer.finish(error)
         case .login(let login): login.writer.finish(error)
         case .promotion(let promotion): shared.forwarder.retry(.promotion(promotion))
