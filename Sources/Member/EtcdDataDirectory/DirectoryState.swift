@@ -34,13 +34,6 @@ extension MemberDirectory {
         return state
     }
 
-    /// What blocks a start with any `--initial-cluster-state`.
-    package func obstacle(hasDefaultDirectory: Bool = false) throws(FileError) -> StartObstacle? {
-        var flags = StartFlags(mode: .existing, forcesNewCluster: false, repairsDatabase: false)
-        flags.hasDefaultDirectory = hasDefaultDirectory
-        return if case .blocked(let obstacle) = StartDecision(try state(), flags) { obstacle } else { nil }
-    }
-
     var hasLog: Bool { get throws(FileError) { try WALDirectory.holdsLog(disk, layout.wal) } }
 
     /// A file that only a member with a log writes; nil if there is none. An interrupted first start leaves no such file.

@@ -38,8 +38,10 @@ extension EtcdServer {
                 "found invalid file under data directory",
                 [.string("filename", name), .string("data-dir", configuration.dataDirectory)])
         }
-        // Later steps report an error of the system, with advice.
-        guard let obstacle = try? files.obstacle(hasDefaultDirectory: !configuration.explicitlySet.contains("data-dir")) else { return }
+        // The other flags count when `Bootstrap` asks again. Later steps also report an error of the system, with advice.
+        var flags = StartFlags(mode: .existing, forcesNewCluster: false, repairsDatabase: false)
+        flags.hasDefaultDirectory = !configuration.explicitlySet.contains("data-dir")
+        guard let state = try? files.state(), case .blocked(let obstacle) = StartDecision(state, flags) else { return }
         throw ServerStartError(description: obstacle.text(files.layout), message: obstacle.headline)
     }
 

@@ -36,7 +36,7 @@ enum CheckCommand {
         try exactly(1, call)
         _ = try OutputFormat(call)
         let directory = DataDirectory(call.arguments[0], wal: call.string("wal-dir"))
-        if let obstacle = try? MemberDirectory(directory, call.disk).obstacle() { throw failure(obstacle.text(directory)) }
+        if let obstacle = try? MemberDirectory(directory, call.disk).unfinishedRestore() { throw failure(obstacle.text(directory)) }
         // Without a log either, the path is probably wrong.
         if (try? WALDirectory.holdsLog(call.disk, directory.wal)) != true { try requireFile(directory.database) }
         let findings = try contents(directory, call) + surroundings(directory, call)
