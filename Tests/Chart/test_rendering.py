@@ -290,7 +290,7 @@ def test_a_wrong_value_is_named(values, named):
     assert ended.returncode != 0 and named in ended.stderr.partition("Error:")[2], ended.stderr
 
 
-@pytest.mark.parametrize("page", ["Helm.md", "Bitnami.md"])
+@pytest.mark.parametrize("page", ["Helm.md", "Bitnami.md", "Recovery.md"])
 def test_the_values_in_the_pages_exist(page):
     text = (ROOT / "Documentation/Operations" / page).read_text()
     lines = [line for line in text.replace("\\\n", "").splitlines() if re.match(r" *helm (install|upgrade) ", line)]

@@ -44,6 +44,8 @@ def test_marked_code_blocks_work_when_pasted(page, tmp_path):
             commands = re.sub(rf"(127\.0\.0\.1(?:\d|\$n)):{port}", rf"\1:{harness.free_port()}", commands)
         if "m1.etcd" in commands and "--data-dir=m1.etcd" not in commands:
             commands = STOPPED_MEMBER + commands
+        if "restore backup.db" in commands and "save backup.db" not in commands:
+            commands = "etcdctl snapshot save backup.db\n" + commands
         kept = {key: value for key, value in harness.clean_environment().items() if not key.startswith("ETCDCTL_")}
         settings = {**kept, "ETCDCTL_ENDPOINTS": member.endpoint, "PATH": f"{tmp_path / 'bin'}:{os.environ['PATH']}"}
         with open(tmp_path / "output", "w") as output:

@@ -165,7 +165,7 @@ extension String {
 extension Remedy.Action {
     private static let disputes: String = "Documentation/Operations/Runbook.md#decide-a-dispute"
     private static let twoClusters: String = "Documentation/Operations/Runbook.md#two-clusters"
-    private static let lostMajority: String = "Documentation/Operations/Runbook.md#a-lost-majority"
+    private static let lostMajority: String = "Documentation/Operations/Recovery.md#a-lost-majority"
     /// The only way without a backup that loses nothing.
     package static let rebuilding: String =
         "move member/snap/db away and start this member, which builds it again if its log is complete"

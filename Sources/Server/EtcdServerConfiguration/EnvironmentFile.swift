@@ -7,6 +7,8 @@ package struct EnvironmentFile: Sendable, Equatable {
     package private(set) var bucketVariables: [String: String] = [:]
     /// The names of further ones, whose values only a shell knows. They are no error, because most commands need no bucket.
     package private(set) var unknownBucketVariables: [String] = []
+    /// The values with flags, such as that of Debian's `DAEMON_ARGS`, by name.
+    package private(set) var commandLines: [String: String] = [:]
 
     /// Nil if the file is none of this kind: it neither begins with an assignment, nor has only comments that name variables.
     package init?(_ content: [UInt8]) throws(ConfigurationError) {
@@ -20,6 +22,10 @@ package struct EnvironmentFile: Sendable, Equatable {
             let line: Int = text[..<rest.startIndex].count { $0 == "\n" } + 1
             guard let name = Self.takeName(&rest) else { throw ConfigurationError("line \(line) is not of the form NAME=value") }
             guard let (value, isExpanded) = Self.takeValue(&rest) else { throw ConfigurationError("line \(line) lacks its closing quote") }
+            if ["Environment", "EnvironmentFile", "ExecStart"].contains(name) {
+                throw ConfigurationError("line \(line) is that of a unit of systemd; name a file that has only the variables")
+            }
+            commandLines[name] = value.split(whereSeparator: \.isWhitespace).contains { $0.hasPrefix("-") } ? value : nil
             if name.hasPrefix(Self.prefix) {
                 if isExpanded {
                     throw ConfigurationError("line \(line): only a shell knows the value of \(name); write it out in a copy of this file")
@@ -34,9 +40,10 @@ package struct EnvironmentFile: Sendable, Equatable {
 
     private static func isBlank(_ character: Character) -> Bool { character == " " || character == "\t" }
 
+    /// Also skips headings such as `[Member]`, as systemd does.
     private static func skipComments(_ rest: inout Substring) {
         rest = rest.drop(while: \.isWhitespace)
-        while rest.first == "#" || rest.first == ";" { rest = rest.drop { $0 != "\n" }.drop(while: \.isWhitespace) }
+        while rest.first == "#" || rest.first == ";" || rest.first == "[" { rest = rest.drop { $0 != "\n" }.drop(while: \.isWhitespace) }
     }
 
     /// Also takes the equals sign.

@@ -75,7 +75,7 @@ final class EarlierBackup: Sendable {
             (settings.commandText.isEmpty
                 ? "with --auto-restore and the same --backup-to on all members, the first one restores it; otherwise " : "")
             + "restore a backup on one machine" + (settings.bucket == nil ? "" : ", with the member's AWS_ variables")
-            + " (Documentation/Operations/Auto.md#restore), or to start empty, "
+            + " (Documentation/Operations/Recovery.md#restore-a-backup), or to start empty, "
             + (settings.bucket == nil ? "move the files of \(location) away" : "give --backup-to another prefix")
             + " and start the member again"
         do {

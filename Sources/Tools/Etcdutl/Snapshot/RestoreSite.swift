@@ -4,9 +4,9 @@ import EtcdBase
 import EtcdCommandLineKit
 import EtcdCondition
 import EtcdFileIO
+import EtcdGoCompatibility
 import EtcdMembership
 import EtcdServerConfiguration
-import EtcdServerLog
 
 struct RestoreSite {
     private enum Kind {
@@ -22,10 +22,8 @@ struct RestoreSite {
 
     static let flag: Flag = Flag(
         "config-file", nil, .string, "",
-        "The member's configuration file, or its environment file such as \(packageFile), in place of the flags that are not given")
-    private static let packageFile: String = "/etc/default/etcd"
-    /// As in the systemd unit that reads `packageFile`.
-    private static let packageDirectory: String = "/var/lib/etcd"
+        "The member's configuration file, static pod manifest, or environment file such as \(SettingsFile.packageFile), "
+            + "in place of the flags that are not given")
 
     /// With the values from the file.
     private(set) var call: Invocation
@@ -37,13 +35,15 @@ struct RestoreSite {
     init(_ given: Invocation) throws(CommandExit) {
         call = given
         guard given.changed.contains(Self.flag.name) else { return }
-        let settings: ServerConfiguration
-        (settings, bucketVariables) = try Self.read(given.string(Self.flag.name), hasDirectory: given.changed.contains("data-dir"))
+        let file = try exitOnError { try SettingsFile(given.string(Self.flag.name), given) }
+        let settings = file.settings
+        bucketVariables = file.bucketVariables
         self.settings = settings
         complete("name", settings.name)
         complete("data-dir", settings.dataDirectory)
         // Another data directory must not get the member's own log.
-        if !given.changed.contains("data-dir") || POSIXFileSystem().isSameFile(given.string("data-dir"), settings.dataDirectory) {
+        let directory = call.string("data-dir")
+        if DataDirectory(directory).member == settings.layout.member || call.disk.isSameFile(directory, settings.dataDirectory) {
             complete("wal-dir", settings.walDirectory)
         }
         complete("initial-advertise-peer-urls", settings.listen.advertisePeerURLs.map(\.description).joined(separator: ","))
@@ -51,7 +51,9 @@ struct RestoreSite {
         if settings.backup.usesInstanceRole { complete(BackupCommands.roleFlag.name, "true") }
         if given.arguments.isEmpty { complete("from", settings.backup.directory) }
         if !given.changed.contains("initial-cluster") { try chooseCluster(settings) }
-        complete("initial-cluster-token", settings.cluster.initialClusterToken)
+        // Clients and Go members tell clusters apart only by their IDs. But members that are restored one by one need the same token.
+        let fresh = "restored-" + hexadecimal(UInt64.random(in: 0...UInt64.max))
+        complete("initial-cluster-token", restoresOthers ? settings.cluster.initialClusterToken : fresh)
     }
 
     private mutating func chooseCluster(_ settings: ServerConfiguration) throws(CommandExit) {
@@ -65,8 +67,6 @@ struct RestoreSite {
         let others: [String] = try exitOnError { try settings.listedMembers() }.map(\.name).filter { $0 != name && $0 != settings.name }
         kind = settings.cluster.isReadReplica ? .replica : .automatic(others: others)
         complete("initial-cluster", ownEntries.joined(separator: ","))
-        // Go etcd and earlier releases tell clusters apart only by their IDs. Those who join never compare this token.
-        complete("initial-cluster-token", "restored-" + hexadecimal(UInt64.random(in: 0...UInt64.max)))
     }
 
     private var name: String { call.string("name") }
@@ -75,40 +75,6 @@ struct RestoreSite {
     private mutating func complete(_ name: String, _ value: String) {
         guard !value.isEmpty, !call.changed.contains(name), let flag = call.command.flags.first(where: { $0.name == name }) else { return }
         call = call.setting(flag, to: value) ?? call
-    }
-
-    private static func read(_ path: String, hasDirectory: Bool) throws(CommandExit) -> (ServerConfiguration, [String: String]) {
-        let content: [UInt8] = try exitOnError { try POSIXFileSystem().read(path) }
-        let file: EnvironmentFile?
-        do throws(ConfigurationError) { file = try EnvironmentFile(content) } catch { throw failure("\(path): \(error)") }
-        var variables: [String: String]? = file?.variables
-        if let given = variables, ["ETCD_DATA_DIR", "ETCD_CONFIG_FILE"].allSatisfy({ given[$0, default: ""].isEmpty }), !hasDirectory {
-            guard POSIXFileSystem().isSameFile(path, packageFile) else {
-                throw failure("\(path) has no ETCD_DATA_DIR: give --data-dir, which is \(packageDirectory) with the package and the image")
-            }
-            variables?["ETCD_DATA_DIR"] = packageDirectory
-        }
-        let outcome: ConfigurationOutcome = ServerConfiguration.parse(
-            arguments: ["etcd"], environment: variables ?? ["ETCD_CONFIG_FILE": path],
-            readFile: { $0 == path ? content : try POSIXFileSystem().read($0) }, defaultHost: DefaultHost.detect)
-        switch outcome {
-        case .run(let settings, let lines):
-            for line in lines where line.level == .warn { warn(line, path) }
-            for name in file?.unknownBucketVariables ?? [] where settings.backup.bucket != nil {
-                ConsoleLog.warn("only a shell knows this value, so it has to be exported", ["path": .text(path), "setting": .text(name)])
-            }
-            return (settings, file?.bucketVariables ?? [:])
-        case .failure(let problem): throw failure("a member cannot start with \(path): \(problem.message)")
-        case .printHelp, .printVersion: throw failure("a member does not start with \(path)")
-        }
-    }
-
-    /// A mistyped setting may be the one that says where the data belong. Its value may be a secret.
-    private static func warn(_ line: ConfigurationLogLine, _ path: String) {
-        for field in line.fields where ["key", "environment-variable", "data-dir"].contains(field.key) {
-            guard case .string(let text) = field.value else { continue }
-            ConsoleLog.warn(line.message, ["path": .text(path), "setting": .text(String(text.prefix { $0 != "=" }))])
-        }
     }
 
     // MARK: The new cluster
@@ -126,8 +92,22 @@ struct RestoreSite {
             + "repeat this command"
     }
 
+    /// In a cluster that has grown by `member add`, each member's list ends with that member.
+    private func warning(of formerMembers: [ClusterMember], in directory: DataDirectory) -> String {
+        guard let settings, settings.cluster.discovery.srvDomain.isEmpty, let listed = try? settings.listedMembers() else { return "" }
+        let urls = Set(listed.flatMap(\.peerURLs).map(\.description))
+        let missing = formerMembers.filter { former in
+            !former.isLearner && !listed.contains { $0.name == former.name } && urls.isDisjoint(with: former.peerURLs)
+        }
+        if missing.isEmpty { return "" }
+        let names = missing.map { ($0.isStarted ? $0.name : hexadecimal($0.id)).quoted }.sorted().joined(separator: ", ")
+        let steps = "move \(directory.path) away, and repeat this command on every machine with the same, complete --initial-cluster"
+        let remedy = if case .listed = kind { steps } else { "add them to --initial-cluster on all machines" }
+        return "WARNING: the data had voters that the list lacks: \(names). If the new cluster shall have them, \(remedy).\n"
+    }
+
     func nextSteps(in directory: DataDirectory, formerMembers: [ClusterMember]) -> String {
-        let start: String = "wrote \(directory.path) for \(name). "
+        let start: String = warning(of: formerMembers, in: directory) + "wrote \(directory.path) for \(name). "
         let joining: String =
             "  On every other machine, read replicas too: stop the member, move its data directory and any --wal-dir away, and start it.\n"
             + "  Do not run this command there.\n"
