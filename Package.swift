@@ -140,7 +140,7 @@ let modules: [Target] = [
     // A separate module, because etcdctl and the member share it. The client library must not need its C library.
     module("EtcdServiceLookup", in: "Network", ["CEtcdSystem"]),
     // A separate module, because the member and both proxies share it.
-    module("EtcdListener", in: "Network", ["CEtcdSystem", "EtcdThreads", nioCore, nioPosix]),
+    module("EtcdListener", in: "Network", ["CEtcdSystem", "EtcdThreads", nioCore, nioPosix, "EtcdBase"]),
     module("EtcdHTTP2", in: "Network", ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdBase", nioCore, "EtcdAdmission", deque]),
     module("EtcdHTTPClient", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdHostLookup", nioCore, nioPosix, nioHTTP1, nioTLS]),
     module(

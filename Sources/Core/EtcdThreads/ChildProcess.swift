@@ -2,6 +2,7 @@
 // output and, unless it gets a pipe for that, to its standard error. It gets no input.
 
 import CEtcdSystem
+import EtcdBase
 import EtcdGoCompatibility
 
 #if canImport(Glibc)
@@ -116,7 +117,7 @@ package struct ChildProcess: Sendable {
             throw ChildProcessError(
                 description: result == ENOENT && !name.contains("/")
                     ? "exec: \(name.quoted): executable file not found in $PATH"
-                    : "fork/exec \(name): \(String(cString: strerror(result)).lowercased())"
+                    : "fork/exec \(name): \(systemText(result))"
             )
         }
         id = child
@@ -141,7 +142,7 @@ package struct ChildProcess: Sendable {
             return signal == 0 ? .exited((status >> 8) & 0xFF) : .signalled(signal)
         default:
             if errno == EINTR { return nil }
-            throw ChildProcessError(description: "wait: \(String(cString: strerror(errno)).lowercased())")
+            throw ChildProcessError(description: "wait: \(systemText(errno))")
         }
     }
 

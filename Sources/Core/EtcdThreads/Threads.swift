@@ -1,6 +1,7 @@
 // Threads of the operating system, for work that blocks.
 
 import CEtcdSystem
+import EtcdBase
 
 #if canImport(Glibc)
 import Glibc
@@ -33,7 +34,7 @@ package func startThread(named name: String? = nil, stackBytes: Int? = nil, _ bo
         start.toOpaque()
     )
     // The program cannot continue, because the callers need the thread for their work.
-    precondition(number == 0, "a thread cannot be made: \(String(cString: strerror(number)))")
+    precondition(number == 0, "a thread cannot be made: \(systemText(number))")
 }
 
 /// Lets the calling thread sleep.

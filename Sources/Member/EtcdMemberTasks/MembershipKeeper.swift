@@ -147,8 +147,8 @@ package final class MembershipKeeper {
 
     package func tick() {
         guard let host, !host.isStopping, !startsOver else { return }
-        guard flags.isAutomatic else { return watchMembers(host) }
-        let (membership, now): (Membership, Instant) = (host.state.membership, host.now)
+        guard flags.isAutomatic else { return isRoundDue(after: Self.roundIntervals.otherwise, host) ? askStrangers(host) : () }
+        let membership = host.state.membership
         if membership.removed.contains(host.localID) { return host.localMemberWasRemoved() }
         let isVoter: Bool = membership.local?.isLearner == false
         if isVoter { progress.isJoining = false }
@@ -161,40 +161,44 @@ package final class MembershipKeeper {
         let interval: Duration =
             progress.isRefused || moves.holdsClients
             ? Self.roundIntervals.refused : isSettled ? Self.roundIntervals.settled : Self.roundIntervals.otherwise
-        let isDue: Bool = progress.lastRound.map { now - $0 >= interval } ?? true || host.state.equalVoters != nil
-        guard !progress.isAsking, isDue || (wantsPromotion && !progress.isUnheard && !moves.isMoving) else { return }
-        progress.isAsking = true
+        guard isRoundDue(after: wantsPromotion && !progress.isUnheard && !moves.isMoving ? .zero : interval, host) else { return }
         // A learner whose log is still empty knows no members, and a listed member may be in another cluster.
         let more: [ListedMember] = listed.filter { one in
             one.name != flags.local.name && (hasNeverAsked || !membership.members.contains { one.sharesURL(with: $0.peerURLs) })
         }
-        let (wasRefused, equalVoters): (Bool, Set<MemberID>?) = (exchange(&progress.isRefused, with: false), host.state.equalVoters.take())
+        let wasRefused = exchange(&progress.isRefused, with: false)
+        let review = beginRound(host)
         joins.askMembers(and: more + moves.targets) { [self] host, round in
-            IdentityWatch(files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
+            review(round, host)
             gates.review(round)
             moves.review(round)
             moves.save(joins.doorkeeper.traits)
-            act(on: round, wasRefused: wasRefused, host) { [self] in (progress.isAsking, progress.lastRound) = (false, self.host?.now) }
+            act(on: round, wasRefused: wasRefused, host, endRound)
         }
     }
 
-    /// The rounds with `new` and `existing`. Their list counts only at the first start, and a connected member is of this cluster.
-    private func watchMembers(_ host: any TaskHost) {
-        let member: MemberState = host.state
-        guard !progress.isAsking, let last = progress.lastRound,
-            host.now - last >= Self.roundIntervals.otherwise || member.equalVoters != nil
-        else { return }
-        let (equalVoters, connections): (Set<MemberID>?, [MemberID: Instant]) = (
-            member.equalVoters.take(), member.joinSituation.connections
-        )
-        let others: [ClusterMember] = member.membership.members.filter {
-            $0.id != host.localID && (equalVoters != nil || connections[$0.id] == nil)
-        }
+    private func isRoundDue(after interval: Duration, _ host: any TaskHost) -> Bool {
+        !progress.isAsking && (progress.lastRound.map { host.now - $0 >= interval } ?? true || host.state.equalVoters != nil)
+    }
+
+    /// - Returns: what every round does with its answers.
+    private func beginRound(_ host: any TaskHost) -> (StandingRound, any TaskHost) -> Void {
         progress.isAsking = true
+        let equalVoters = host.state.equalVoters.take()
+        return { [self] in IdentityWatch(files: files).review($0, equalVoters: equalVoters, $1, report: report(_:once:)) }
+    }
+
+    private func endRound() { (progress.isAsking, progress.lastRound) = (false, host?.now) }
+
+    /// The round with `new` and `existing`. Their list counts only at the first start, and a connected member is of this cluster.
+    private func askStrangers(_ host: any TaskHost) {
+        let known = host.state.equalVoters == nil ? host.state.joinSituation.connections : [:]
+        let others = host.state.membership.members.filter { $0.id != host.localID && known[$0.id] == nil }
+        let review = beginRound(host)
         host.standings(of: others.map(ListedMember.init)) { [self] round in
             guard let host = self.host, !host.isStopping else { return }
-            (progress.isAsking, progress.lastRound) = (false, host.now)
-            IdentityWatch(files: files).review(round, equalVoters: equalVoters, host, report: report(_:once:))
+            endRound()
+            review(round, host)
         }
     }
 

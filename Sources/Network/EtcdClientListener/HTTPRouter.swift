@@ -69,13 +69,15 @@ struct HTTPRequest {
     subscript(name: String) -> String? { fields.first { isSameFieldName($0.name, name) }?.value }
 
     /// The values of a parameter in the query.
-    func query(_ name: String) -> [String] {
-        guard let mark = uri.firstIndex(of: "?") else { return [] }
-        return uri[uri.index(after: mark)...].split(separator: "&").compactMap { pair in
-            let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard parts[0] == name else { return nil }
-            return parts.count > 1 ? String(parts[1]) : ""
-        }
+    func query(_ name: String) -> [String] { queryValues(name, in: uri) }
+}
+
+package func queryValues(_ name: String, in uri: String) -> [String] {
+    guard let mark = uri.firstIndex(of: "?") else { return [] }
+    return uri[uri.index(after: mark)...].split(separator: "&").compactMap { pair in
+        let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts[0] == name else { return nil }
+        return parts.count > 1 ? String(parts[1]) : ""
     }
 }
 

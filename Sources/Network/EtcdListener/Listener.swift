@@ -5,6 +5,7 @@
 
 import CEtcdSystem
 import Dispatch
+import EtcdBase
 import EtcdThreads
 import Glibc
 package import NIOCore
@@ -95,7 +96,7 @@ package final class Listener: Sendable {
                     pause = Self.pauses.lowerBound
                     Self.handOver(accepted, slot, to: group, prepare)
                 } else if ![EAGAIN, EINTR, ECONNABORTED].contains(number) {
-                    failed("accept: \(String(cString: strerror(number)).lowercased())")
+                    failed("accept: \(systemText(number))")
                     _ = wait(forConnection: false, milliseconds: pause)
                     pause = min(2 * pause, Self.pauses.upperBound)
                 }

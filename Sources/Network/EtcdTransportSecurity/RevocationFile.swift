@@ -11,8 +11,6 @@ package enum RevocationList {
 
 /// The file of a revocation list, which is read again when it changes. Confined to one event loop.
 final class RevocationFile {
-    /// The tag of a sequence, with which a list in DER begins.
-    private static let derStart: UInt8 = 0x30
 
     private let path: String
     private var stamp: FileStamp?
@@ -42,7 +40,7 @@ final class RevocationFile {
     /// The revoked serial numbers of a list in PEM or DER.
     static func parse(_ bytes: [UInt8]) throws -> Set<[UInt8]> {
         let file = PEMFile(bytes)
-        if file.blocks.isEmpty, file.damage.isEmpty, bytes.first == derStart { return try parse(der: bytes) }
+        if file.blocks.isEmpty, file.damage.isEmpty, file.seemsToBeDER { return try parse(der: bytes) }
         let lists = file.blocks.filter { $0.label.hasSuffix("CRL") }
         // A list that is left out would admit the clients that it revokes.
         guard !lists.isEmpty, file.damage.isEmpty else { throw TLSError(file.summary) }

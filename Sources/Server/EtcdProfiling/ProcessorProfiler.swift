@@ -1,6 +1,7 @@
 // The CPU profile: records the running stacks, a hundred times in each second of CPU time.
 
 import CEtcdProfiler
+import EtcdBase
 import Synchronization
 
 #if canImport(Glibc)
@@ -19,7 +20,7 @@ enum ProcessorProfiler {
         var description: String {
             switch self {
             case .inUse: "cpu profiling already in use"
-            case .system(let number): String(cString: strerror(number))
+            case .system(let number): systemText(number)
             }
         }
     }

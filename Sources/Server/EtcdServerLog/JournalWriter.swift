@@ -5,6 +5,7 @@
 // line feed.
 
 import CEtcdArguments
+import EtcdBase
 import Glibc
 
 struct JournalWriter: Sendable {
@@ -21,12 +22,12 @@ struct JournalWriter: Sendable {
         identifier: String = programName(cetcd_arguments_get(0).map { String(cString: $0) } ?? "etcd")
     ) throws(LogSetupError) -> JournalWriter {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { throw LogSetupError("can't find journal (socket: \(systemErrorText(errno)))") }
+        guard descriptor >= 0 else { throw LogSetupError("can't find journal (socket: \(systemText(errno)))") }
         let writer = JournalWriter(descriptor: descriptor, path: path, identifier: identifier)
         let failure = writer.withAddress { Glibc.connect(descriptor, $0, $1) == 0 ? 0 : errno }
         guard failure == 0 else {
             _ = Glibc.close(descriptor)
-            throw LogSetupError("can't find journal (dial unixgram \(path): connect: \(systemErrorText(failure)))")
+            throw LogSetupError("can't find journal (dial unixgram \(path): connect: \(systemText(failure)))")
         }
         return writer
     }

@@ -1,5 +1,6 @@
 // An open log file or standard stream. Each line is written with a single write(2), so that lines don't mix if several
 // processes append to the same file.
+import EtcdBase
 import Glibc
 
 struct LogFile: Sendable {
@@ -21,7 +22,7 @@ struct LogFile: Sendable {
 
     static func open(path: String, mode: mode_t) throws(LogSetupError) -> LogFile {
         let descriptor = Glibc.open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, mode)
-        if descriptor < 0 { throw LogSetupError("open \(path): \(systemErrorText(errno))") }
+        if descriptor < 0 { throw LogSetupError("open \(path): \(systemText(errno))") }
         return LogFile(descriptor: descriptor, ownsDescriptor: true)
     }
 
@@ -46,7 +47,7 @@ struct LogFile: Sendable {
                     var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                     _ = poll(&request, 1, -1)
                 } else {
-                    return LogWriteFailure(writtenBytes: offset, reason: systemErrorText(errno))
+                    return LogWriteFailure(writtenBytes: offset, reason: systemText(errno))
                 }
             }
             return nil
@@ -79,10 +80,4 @@ package struct LogWriteFailure: Sendable, Equatable {
         self.writtenBytes = writtenBytes
         self.reason = reason
     }
-}
-
-/// The system's text for an error number with a small first letter, as Go prints it.
-func systemErrorText(_ number: Int32) -> String {
-    let text = String(cString: strerror(number))
-    return text.prefix(1).lowercased() + text.dropFirst()
 }

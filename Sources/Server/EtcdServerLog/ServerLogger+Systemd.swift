@@ -1,6 +1,7 @@
 // Tells systemd that the program is ready, or what it waits for. A service with `Type=notify` counts as started only when it is ready,
 // and systemd ends it if it is silent for too long before that.
 
+import EtcdBase
 import Glibc
 
 extension ServerLogger {
@@ -37,7 +38,7 @@ extension ServerLogger {
     /// Returns the reason of a failure, or nil if the message was sent.
     private static func send(_ text: String, to path: String, flags: Int32) -> String? {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { return systemErrorText(errno) }
+        guard descriptor >= 0 else { return systemText(errno) }
         defer { _ = Glibc.close(descriptor) }
         // A `sockaddr_un`: the family, then the path.
         var family = sa_family_t(AF_UNIX)
@@ -51,6 +52,6 @@ extension ServerLogger {
             guard let pointer = bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self) else { return -1 }
             return sendto(descriptor, message, message.count, flags, pointer, socklen_t(bytes.count))
         }
-        return sent < 0 ? systemErrorText(errno) : nil
+        return sent < 0 ? systemText(errno) : nil
     }
 }

@@ -21,7 +21,7 @@ package struct BackupHistory: Sendable {
     package var lastTime: Int64 { chains.reduce(.min) { max($0, $1.lastTime) } }
     package var firstRevision: Int64 { chains.reduce(.max) { min($0, $1.files[0].start.mark.revision) } }
     package var lastRevision: Int64 { chains.flatMap(\.marks).reduce(0) { max($0, $1.revision) } }
-    var lastIndex: LogIndex { chains.reduce(0) { max($0, $1.end.index) } }
+    package var lastIndex: LogIndex { chains.reduce(0) { max($0, $1.end.index) } }
 
     /// The last entry that a client may have seen.
     var lastServedIndex: LogIndex { chains.reduce(0) { $1.hasServedNobody ? $0 : max($0, $1.end.index) } }

@@ -162,9 +162,5 @@ func retrying<Result: SignedInteger>(_ call: () -> Result) -> Result {
 /// The error of the call that just failed, with its text in lower case as Go prints it.
 package func systemError(_ operation: String, _ path: String, _ known: Int32? = nil) -> FileError {
     let number = known ?? errno
-    var reason = strerror(number).map { String(cString: $0) } ?? "errno \(number)"
-    if let first = reason.first, reason.dropFirst().first?.isUppercase != true {
-        reason = first.lowercased() + reason.dropFirst()
-    }
-    return FileError(operation: operation, path: path, number: number, reason: reason)
+    return FileError(operation: operation, path: path, number: number, reason: systemText(number))
 }

@@ -29,7 +29,7 @@ package enum Terminal {
     /// Why some output was lost; nil if none was. The command goes on, so that it leaves no work half done, and fails at its end.
     package static var outputFailure: String? {
         let number = outputError.load(ordering: .relaxed)
-        return number == 0 ? nil : String(cString: strerror(number)).lowercased()
+        return number == 0 ? nil : systemText(number)
     }
 
     /// Ends a command that has no end of its own, if its output was lost. `Program.run` prints the reason.
@@ -38,7 +38,6 @@ package enum Terminal {
     }
 
     package static var isErrorTerminal: Bool { isatty(2) == 1 }
-    package static var isInputTerminal: Bool { isatty(0) == 1 }
     package static var isOutputTerminal: Bool { isatty(1) == 1 }
 
     /// The number of rows and columns of the terminal at standard output; nil if it is no terminal.

@@ -4,8 +4,8 @@ import EtcdBase
 import EtcdGoCompatibility
 import EtcdServerLog
 
-/// A time in UTC, to the microsecond.
-package func timeText(_ nanoseconds: Int64) -> String { CivilTime.timestamp(nanoseconds: nanoseconds) }
+/// A time in UTC, rounded up to the microsecond. Rounded down and pasted into `--at`, that of a mark would choose the mark before.
+package func timeText(_ nanoseconds: Int64) -> String { CivilTime.timestamp(nanoseconds: nanoseconds &+ 999) }
 
 /// A time on the command line.
 package enum TypedTime {

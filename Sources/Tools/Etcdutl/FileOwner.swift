@@ -1,5 +1,6 @@
 // Gives new files to the owner of the old ones. Operators often run etcdutl as root, and a member cannot open root's files.
 
+import EtcdBase
 import EtcdFileIO
 
 #if canImport(Glibc)
@@ -26,7 +27,7 @@ struct FileOwner: Sendable {
     /// cannot give files away, and some volumes have no owners.
     func take(_ path: String) {
         if lchown(path, user, group) == 0 { return }
-        let reason = String(cString: strerror(errno)).lowercased()
+        let reason = systemText(errno)
         // The group alone may give the member access.
         _ = lchown(path, uid_t.max, group)
         ConsoleLog.warn(

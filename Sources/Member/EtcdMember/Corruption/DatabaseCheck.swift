@@ -5,7 +5,7 @@ import EtcdAuth
 import EtcdBBolt
 import EtcdBase
 import EtcdCondition
-package import EtcdMVCC
+import EtcdMVCC
 import EtcdMessages
 import EtcdRaftMessages
 import EtcdReplica
@@ -143,6 +143,4 @@ final class DatabaseCheck {
 extension MemberServices {
     /// The first problem that was found in the database file; nil if there is none, as far as is known.
     package var databaseProblem: String? { member.condition.damage }
-    /// The first damaged rows, a moment after the problem was found.
-    package var damagedKeys: [DamagedRow] { maintenance.databaseCheck.damagedRows }
 }

@@ -1,5 +1,6 @@
 // Reads the files of TLS. A path may also name a pipe, as in `--cacert <(kubectl get secret …)`.
 
+import EtcdBase
 import Synchronization
 
 #if canImport(Glibc)
@@ -46,7 +47,7 @@ package enum CertificateInput {
     }
 
     private static func failure(_ call: String, _ path: String) -> CertificateError {
-        let reason: String = String(cString: strerror(errno)).lowercased()
+        let reason: String = systemText(errno)
         return CertificateError("\(call) \(path): \(reason)")
     }
 }

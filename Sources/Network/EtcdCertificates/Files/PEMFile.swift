@@ -23,8 +23,8 @@ package struct PEMFile: Sendable {
 
     private static let dashes = Array("-----".utf8), begin = Array("-----BEGIN ".utf8), end = Array("-----END ".utf8)
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
-    /// The tag of a sequence, with which certificates and keys in DER begin.
-    private static let derStart: UInt8 = 0x30
+    /// Certificates and keys in DER begin with the tag of a sequence.
+    package var seemsToBeDER: Bool { firstByte == 0x30 }
 
     /// - Throws: Go's message for a file that cannot be read.
     package init(path: String) throws(CertificateError) { self.init(try CertificateInput.read(path)) }
@@ -97,8 +97,8 @@ package struct PEMFile: Sendable {
     package var summary: String {
         if let first = damage.first { return first }
         if !blocks.isEmpty { return "it contains only " + Set(blocks.map { printable($0.label) }).sorted().joined(separator: ", ") }
-        guard let firstByte else { return "it is empty" }
-        if firstByte == Self.derStart { return "it seems to be in DER or PKCS #12; convert it to PEM with openssl" }
+        guard firstByte != nil else { return "it is empty" }
+        if seemsToBeDER { return "it seems to be in DER or PKCS #12; convert it to PEM with openssl" }
         return "it has no line that begins with -----BEGIN"
     }
 

@@ -20,9 +20,7 @@ func connectionFailureText(_ error: any Error, isSecure: Bool) -> String {
         return connectionFailureText(first.error, isSecure: isSecure)
     }
     if case .connectTimeout? = error as? ChannelError { return "i/o timeout" }
-    if let error = error as? IOError, error.errnoCode != ECONNRESET, let text = strerror(error.errnoCode) {
-        return "connect: " + String(cString: text).lowercased()
-    }
+    if let error = error as? IOError, error.errnoCode != ECONNRESET { return "connect: " + systemText(error.errnoCode) }
     let description = String(describing: error)
     guard let text = tlsFailureText(description) else { return description }
     return (isSecure ? "authentication handshake failed: " : "error reading server preface: ") + text

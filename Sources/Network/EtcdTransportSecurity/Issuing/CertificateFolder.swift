@@ -177,7 +177,7 @@ package struct CertificateFolder {
         guard status.st_mode & S_IFMT == S_IFREG else { throw TLSError("\(old) is not a file") }
         let mode = status.st_mode & (!isKey ? 0o644 : status.st_mode & 0o004 == 0 ? 0o640 : 0o600)
         guard lchown(path, status.st_uid, status.st_gid) == 0, chmod(path, mode) == 0 else {
-            throw TLSError("cannot keep the owner of \(old): \(String(cString: strerror(errno)).lowercased())")
+            throw TLSError("cannot keep the owner of \(old): \(systemText(errno))")
         }
     }
 }

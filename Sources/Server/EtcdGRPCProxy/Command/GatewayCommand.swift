@@ -1,5 +1,6 @@
 // `etcd gateway start`.
 
+import EtcdBase
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdHostLookup
@@ -125,6 +126,6 @@ enum GatewayCommand {
 enum ListenFailure {
     static func reason(_ error: any Error) -> String {
         guard let error = error as? IOError else { return String(describing: error) }
-        return String(cString: strerror(error.errnoCode)).lowercased()
+        return systemText(error.errnoCode)
     }
 }

@@ -110,8 +110,7 @@ final class WaitingPorts: Sendable {
         case "readyz": return .text(503, "[-]membership failed: \(reason)\n", headers: headers)
         case "health":
             // With this parameter, it is the liveness probe of manifests from before `/livez`.
-            let query: [Substring] = head.uri.drop { $0 != "?" }.dropFirst().split(separator: "&")
-            let isAlive: Bool = query.first { $0.hasPrefix("serializable=") } == "serializable=true"
+            let isAlive: Bool = queryValues("serializable", in: head.uri).first == "true"
             return .json(
                 isAlive ? 200 : 503, Bytes(JSONValue.object(["health": .string("\(isAlive)"), "reason": .string(reason)]).encoded))
         default: return .text(503, "this member serves no clients: \(reason)", headers: headers)

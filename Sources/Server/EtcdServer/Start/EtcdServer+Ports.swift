@@ -1,6 +1,7 @@
 // Opens the member's ports. All of them are bound before the data directory is read, as in etcd, and their connections wait in the
 // backlog until the member can serve them.
 
+import EtcdBase
 import EtcdClientListener
 import EtcdHTTP2
 import EtcdListener
@@ -71,7 +72,7 @@ extension EtcdServer {
             return try Listener(ListeningAddress.resolve(host: url.hostname, port: Int(port)), sharesPort: configuration.listen.reusePort)
         } catch let error as IOError {
             let place = url.isSocket ? "unix \(url.socketPath)" : "tcp \(url.host)"
-            throw ServerStartError(description: "listen \(place): bind: \(String(cString: strerror(error.errnoCode)).lowercased())")
+            throw ServerStartError(description: "listen \(place): bind: \(systemText(error.errnoCode))")
         }
     }
 }

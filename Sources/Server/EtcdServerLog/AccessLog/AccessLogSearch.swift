@@ -33,7 +33,7 @@ package struct AccessLogSearch: Sendable {
     /// - Returns: the matching lines, in the order of the files. A line may occur twice if the file is renamed at the same time.
     package func lines(in path: String) throws(LogSetupError) -> [AccessLogLine] {
         // This file is opened first, because a running member may rename it while the old ones are read.
-        guard let newest = try Self.open(path) else { throw LogSetupError("open \(path): \(systemErrorText(ENOENT))") }
+        guard let newest = try Self.open(path) else { throw LogSetupError("open \(path): \(systemText(ENOENT))") }
         defer { gzclose(newest) }
         return try lines(inOld: RotatingLogFile(path: path, rotation: LogRotation()).oldPaths) + lines(in: newest, path)
     }
@@ -56,7 +56,7 @@ package struct AccessLogSearch: Sendable {
         let descriptor = Glibc.open(path, O_RDONLY | O_CLOEXEC)
         if descriptor < 0 {
             if errno == ENOENT { return nil }
-            throw LogSetupError("open \(path): \(systemErrorText(errno))")
+            throw LogSetupError("open \(path): \(systemText(errno))")
         }
         guard let file = gzdopen(descriptor, "rb") else {
             close(descriptor)

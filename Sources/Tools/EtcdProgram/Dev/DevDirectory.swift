@@ -46,7 +46,7 @@ struct DevDirectory {
         removeAbandoned(in: parent)
         let path = "\(parent)/\(temporaryPrefix)\(hexadecimal(UInt64(UInt32.random(in: 0...UInt32.max))))"
         guard mkdir(path, 0o700) == 0 else {
-            throw CommandExit(1, "cannot make a directory in \(parent): \(systemReason()). Set TMPDIR, or use --data-dir")
+            throw CommandExit(1, "cannot make a directory in \(parent): \(systemText(errno)). Set TMPDIR, or use --data-dir")
         }
         let directory = try DevDirectory(path, isTemporary: true)
         try disk.open("\(path)/\(temporaryMark)", .createNew).close()
@@ -111,6 +111,3 @@ struct DevDirectory {
         if try Self.disk.exists(doomed) { try FileManager.default.removeItem(atPath: doomed) }
     }
 }
-
-/// The cause of the last failed system call.
-func systemReason() -> String { String(cString: strerror(errno)).lowercased() }

@@ -55,7 +55,7 @@ final class DevMember {
     /// Must be called on the main thread, because the system kills the member when the calling thread ends.
     func start() throws {
         let log = open(logPath, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-        guard log >= 0 else { throw CommandExit(1, "open \(logPath): \(systemReason())") }
+        guard log >= 0 else { throw CommandExit(1, "open \(logPath): \(systemText(errno))") }
         defer { close(log) }
         // The former process may have sent its message just before its end.
         _ = reservation.takeReadiness()
@@ -63,7 +63,7 @@ final class DevMember {
         let lists = [arguments, environment].map { texts in texts.map { strdup($0.rawBytes.map { CChar(bitPattern: $0) } + [0]) } + [nil] }
         defer { for pointer in lists.joined() { free(pointer) } }
         let child = process_start_dependent(program, lists[0], lists[1], log)
-        guard child > 0 else { throw CommandExit(1, "cannot start \(place.name): \(systemReason())") }
+        guard child > 0 else { throw CommandExit(1, "cannot start \(place.name): \(systemText(errno))") }
         process = child
     }
 

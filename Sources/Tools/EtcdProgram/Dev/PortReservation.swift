@@ -1,5 +1,6 @@
 // Keeps two clusters of `etcd dev` from choosing the same ports, also while a member is down or has not opened its ports yet.
 
+import EtcdBase
 import EtcdCommandLineKit
 import EtcdListener
 import NIOCore
@@ -23,7 +24,7 @@ final class PortReservation {
     init(port: Int) throws {
         name = "@etcd-dev-\(port)"
         descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
-        guard descriptor >= 0 else { throw CommandExit(1, "socket: \(systemReason())") }
+        guard descriptor >= 0 else { throw CommandExit(1, "socket: \(systemText(errno))") }
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         let bytes = [0] + name.utf8.dropFirst()
@@ -38,7 +39,7 @@ final class PortReservation {
             try Listener(SocketAddress(ipAddress: "127.0.0.1", port: port)).close()
         } catch let error as IOError {
             if error.errnoCode == EADDRINUSE { throw InUse(port: port) }
-            throw CommandExit(1, "cannot listen on 127.0.0.1:\(port): \(String(cString: strerror(error.errnoCode)).lowercased())")
+            throw CommandExit(1, "cannot listen on 127.0.0.1:\(port): \(systemText(error.errnoCode))")
         }
     }
 

@@ -133,7 +133,7 @@ enum SnapshotCommand {
     }
 
     private static func systemFailure(_ what: String) -> CommandExit {
-        CommandExit(ExitCode.interrupted, "\(what): \(String(cString: strerror(errno)).lowercased())")
+        CommandExit(ExitCode.interrupted, "\(what): \(systemText(errno))")
     }
 
     /// - Returns: the member's version; empty if it does not send one.
@@ -144,7 +144,7 @@ enum SnapshotCommand {
         guard descriptor >= 0 else {
             throw CommandExit(
                 ExitCode.interrupted,
-                "could not open \(part) (open \(part): \(String(cString: strerror(errno)).lowercased()))"
+                "could not open \(part) (open \(part): \(systemText(errno)))"
             )
         }
         defer { close(descriptor) }
@@ -203,7 +203,7 @@ enum SnapshotCommand {
         guard rename(part, path) == 0 else {
             throw CommandExit(
                 ExitCode.interrupted,
-                "could not rename \(part) to \(path) (\(String(cString: strerror(errno)).lowercased()))"
+                "could not rename \(part) to \(path) (\(systemText(errno)))"
             )
         }
         log("saved", [("path", jsonText(path))])

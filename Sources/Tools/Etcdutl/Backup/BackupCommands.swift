@@ -183,7 +183,7 @@ struct BackupOverview {
             if chain.isCorrupt { lines.append("  the member has found its data corrupt during the next period") }
             for range in chain.ranges {
                 lines.append(
-                    "  can be restored: \(targetText(range.first.time)) to \(targetText(range.last.time)), "
+                    "  can be restored: \(timeText(range.first.time)) to \(timeText(range.last.time)), "
                         + "revisions \(range.first.revision) to \(range.last.revision)")
                 if let missing = range.missing {
                     lines.append("  missing: entries \(missing.lowerBound) to \(missing.upperBound) of the log")
@@ -193,7 +193,7 @@ struct BackupOverview {
             lines.append("  last entry of the log: \(chain.lastIndex)" + unmarked)
             for snapshot in chain.snapshots {
                 lines.append(
-                    "  full snapshot: \(targetText(snapshot.mark.time)), revision \(snapshot.mark.revision), \(snapshot.name)")
+                    "  full snapshot: \(timeText(snapshot.mark.time)), revision \(snapshot.mark.revision), \(snapshot.name)")
             }
         }
         lines += separate.map { "full snapshot without a log: \($0)" } + damaged
@@ -203,7 +203,7 @@ struct BackupOverview {
 
     var json: JSONValue {
         func mark(_ mark: BackupMark) -> JSONValue {
-            .object(["time": .string(targetText(mark.time)), "index": .unsigned(mark.index), "revision": .signed(mark.revision)])
+            .object(["time": .string(timeText(mark.time)), "index": .unsigned(mark.index), "revision": .signed(mark.revision)])
         }
         return .object([
             "histories": .array(

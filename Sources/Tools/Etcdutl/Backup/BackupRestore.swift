@@ -50,9 +50,7 @@ enum BackupRestore {
                 (plan, warnings, _) = try checkedPlan(for: target, in: history, directory, &catalog)
             } catch {
                 let choice: String = histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""
-                let hasLater: Bool = history?.chains.contains { $0.end.index > error.newest?.index ?? .max } ?? false
-                let later: String = ". Later entries have no time: a restore without --revision applies them"
-                throw failure(error.text + (error.reason == .revisionNotReached && hasLater ? later : "") + choice)
+                throw failure(error.text(in: history) + choice)
             }
             if target == .newest, !call.changed.contains("history"), let doubt = catalog.doubt(about: plan) {
                 throw failure("\(doubt). Restore this file in place of --from, or choose with --history:\n" + HistoryChoice.list(histories))
@@ -142,13 +140,13 @@ extension HistoryPlan {
         }
         if let before = plan.mark, let after = endOfPause {
             warnings.append(
-                "--at lies in a pause of the backup, from \(targetText(before.time)) (revision \(before.revision)) to "
-                    + "\(targetText(after.time)) (revision \(after.revision)): the state before the pause is restored, "
+                "--at lies in a pause of the backup, from \(timeText(before.time)) (revision \(before.revision)) to "
+                    + "\(timeText(after.time)) (revision \(after.revision)): the state before the pause is restored, "
                     + "and --revision chooses a later one")
         }
         if let last = plan.mark, unmarkedEntries > 0 {
             warnings.append(
-                "the backup's last known time is \(targetText(last.time)) (revision \(last.revision)), and \(unmarkedEntries) later "
+                "the backup's last known time is \(timeText(last.time)) (revision \(last.revision)), and \(unmarkedEntries) later "
                     + "entries have none: they are left out, although they may be from before --at. Without --at, they are restored")
         }
         return warnings
@@ -175,15 +173,17 @@ extension RestorePlan {
         var text = source.map { "files of member: \(hexadecimal($0.memberID))\n" } ?? ""
         text += "snapshot: \(snapshot.name)\n"
         if !logs.isEmpty { text += "log: up to entry \(lastIndex), number of files: \(logs.count)\n" }
-        if let mark { text += "time: \(targetText(mark.time)), revision \(mark.revision)\n" }
+        if let mark { text += "time: \(timeText(mark.time)), revision \(mark.revision)\n" }
         if let mark, lastIndex > mark.index { text += "later entries without a time, restored too: \(lastIndex - mark.index)\n" }
         return text
     }
 }
 
 extension RestoreObstacle {
-    var text: String { text { "\(targetText($0.time)), revision \($0.revision)" } }
-}
+    func text(in history: BackupHistory?) -> String {
+        guard reason == .revisionNotReached, let history, let newest, history.lastIndex > newest.index else { return text }
+        return text + ". Later entries have no time: a restore without --revision applies them"
+    }
 
-/// The time of a mark, rounded up to the microsecond. Rounded down and pasted into `--at`, it would choose the mark before.
-func targetText(_ nanoseconds: Int64) -> String { timeText(nanoseconds &+ 999) }
+    var text: String { text { "\(timeText($0.time)), revision \($0.revision)" } }
+}

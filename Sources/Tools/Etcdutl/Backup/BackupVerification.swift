@@ -108,7 +108,7 @@ struct BackupVerification {
 
     private static func gaps(_ directory: BackupDirectory, _ catalog: BackupCatalog) throws -> CheckFinding {
         let missing = try catalog.chains.flatMap { try restorableRanges(of: $0, directory) }.compactMap { range in
-            range.missing.map { "entries \($0.lowerBound) to \($0.upperBound) are missing after \(targetText(range.last.time))" }
+            range.missing.map { "entries \($0.lowerBound) to \($0.upperBound) are missing after \(timeText(range.last.time))" }
         }
         return finding(
             "order", missing, "no entries are missing", repair: "copy the missing files back; later snapshots can be restored")
@@ -159,7 +159,7 @@ struct BackupVerification {
         let repair = "look for the cause in the member's log, and check the clocks"
         guard let time else { return .failed("age", "no state with a known time can be restored", repair: repair) }
         let seconds = limit.now / 1_000_000_000 - time / 1_000_000_000
-        let text = "the newest state is of \(targetText(time)), \(abs(seconds)) seconds \(seconds < 0 ? "ahead of this clock" : "ago")"
+        let text = "the newest state is of \(timeText(time)), \(abs(seconds)) seconds \(seconds < 0 ? "ahead of this clock" : "ago")"
         return Duration.seconds(abs(seconds)) <= limit.max ? .passed("age", text) : .failed("age", text, repair: repair)
     }
 }

@@ -36,7 +36,7 @@ enum HistoryChoice {
 
     static func line(_ history: BackupHistory, among histories: [BackupHistory]) -> String {
         let continued = histories.filter(history.continues).map(\.name)
-        return "history \(history.name): \(targetText(history.firstTime)) to \(targetText(history.lastTime)), "
+        return "history \(history.name): \(timeText(history.firstTime)) to \(timeText(history.lastTime)), "
             + "revisions \(history.firstRevision) to \(history.lastRevision)" + (history.snapshots.isEmpty ? ", no full snapshot" : "")
             + (continued.isEmpty ? "" : ", continues " + continued.joined(separator: " and "))
     }
