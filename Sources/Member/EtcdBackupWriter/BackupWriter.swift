@@ -69,9 +69,9 @@ package final class BackupWriter {
 
     private let member: BackedUpMember
     /// With a bucket, the spool.
-    private let directory: BackupDirectory
-    private let bucket: BucketUploader?
-    private let rivals: RivalWatch?
+    let directory: BackupDirectory
+    let bucket: BucketUploader?
+    let rivals: RivalWatch?
     private let fileSystem: any FileSystem
     /// The number of full snapshots to keep; 0 keeps all.
     private let snapshotsKept: Int

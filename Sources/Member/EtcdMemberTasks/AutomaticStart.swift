@@ -73,6 +73,7 @@ package enum StartStepResult: Sendable {
 /// `DataOwnership` forbids the start.
 package struct ForeignData: Error, CustomStringConvertible {
     package let description: String
+    package let isOfForce: Bool
 }
 
 package final class AutomaticStart {
@@ -171,11 +172,15 @@ package final class AutomaticStart {
         let reason: String? = ownership.refusalOfForce(round.answers)
         // A supervisor would repeat the start until one of the others happens to be down.
         if reason != nil { try files.markForced(true) }
-        return try open(unless: ownership.refusal(round.answers) ?? reason, host)
+        let foreign = ownership.refusal(round.answers)
+        return try open(unless: foreign ?? reason, isOfForce: foreign == nil, host)
     }
 
-    private func open<Host: StartHost>(unless refusal: String?, _ host: Host) throws -> StartStep<Host.Running> {
-        if let refusal { throw ForeignData(description: "cannot use \(settings.directory.path): \(refusal). The data are unchanged") }
+    private func open<Host: StartHost>(unless refusal: String?, isOfForce: Bool = false, _ host: Host) throws -> StartStep<Host.Running> {
+        if let refusal {
+            throw ForeignData(
+                description: "cannot use \(settings.directory.path): \(refusal). The data are unchanged", isOfForce: isOfForce)
+        }
         return try open(policy: flags.isReadReplica ? .askAsVoter : .ask, host)
     }
 

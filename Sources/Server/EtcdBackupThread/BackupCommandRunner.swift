@@ -1,6 +1,7 @@
 // Runs `--backup-command` for each finished file, without waiting for it.
 
 import EtcdBackup
+import EtcdBackupWriter
 import EtcdBase
 import EtcdFileIO
 import EtcdServerConfiguration
@@ -9,7 +10,7 @@ import EtcdThreads
 import FoundationEssentials
 
 /// Confined to the thread for backups, which calls `poll` several times a second while the command runs.
-struct BackupCommandRunner {
+final class BackupCommandRunner: BackupCopier {
     /// The log gets so many bytes from the end of the command's standard error, where the cause of a failure usually is.
     private static let errorBytesMax = 4096
 
@@ -48,7 +49,7 @@ struct BackupCommandRunner {
     ///   - needed: the files of this member's newest state. Another member's copy of these does not count.
     ///   - foreign: see `CopyRecord.load`.
     /// - Returns: false if the command is new, so that its destination needs a full snapshot.
-    mutating func resume(_ files: [BackupFile], needed: [BackupFile], foreign: () throws -> [BackupFileName]) throws -> Bool {
+    func resume(_ files: [BackupFile], needed: [BackupFile], foreign: () throws -> [BackupFileName]) throws -> Bool {
         var copied: Set<BackupFileName> = try record.load(foreign: foreign)
         let isKnown: Bool = try record.confirmCommand()
         if isKnown { copied.subtract(needed.map(\.name).filter { !record.has($0) }) }
@@ -58,7 +59,7 @@ struct BackupCommandRunner {
 
     /// Adds files that were finished just now. The command runs for them even if it has copied the same file before, as with the
     /// snapshot of an idle member: the destination may have expired the earlier one.
-    mutating func addFinished(_ files: [BackupFile]) {
+    func addFinished(_ files: [BackupFile]) {
         for file in files { record.remove(file.name) }
         queue.add(files.map(\.name.description))
         // Without the record, a restart only costs a further snapshot.
@@ -66,7 +67,7 @@ struct BackupCommandRunner {
     }
 
     /// Forgets files that were removed.
-    mutating func remove(_ names: [String]) {
+    func remove(_ names: [String]) {
         queue.remove(names)
         for name in names.compactMap(BackupFileName.init) { record.remove(name) }
     }
@@ -75,7 +76,7 @@ struct BackupCommandRunner {
     func mayHaveMoved(_ name: BackupFileName) -> Bool { record.has(name) || running?.name == name.description }
 
     /// Looks whether the command has ended, and starts it for the next file.
-    mutating func poll(now: Instant) {
+    func poll(now: Instant) {
         defer { measure() }
         if let running {
             do {
@@ -104,7 +105,7 @@ struct BackupCommandRunner {
         }
     }
 
-    private mutating func start(_ name: String, _ now: Instant) {
+    private func start(_ name: String, _ now: Instant) {
         let words = command.arguments(path: "\(directory)/\(name)", name: name)
         do {
             try process.start(words, environment: ProcessEnvironment.entries, errors: errorPipe)
@@ -114,17 +115,17 @@ struct BackupCommandRunner {
         }
     }
 
-    private mutating func readErrors() { errorBytes = (errorBytes + (errorPipe?.take() ?? [])).suffix(Self.errorBytesMax) }
+    private func readErrors() { errorBytes = (errorBytes + (errorPipe?.take() ?? [])).suffix(Self.errorBytesMax) }
 
     /// The field for what the last command has written to standard error; none if it has written nothing.
-    private mutating func takeErrors() -> [LogField] {
+    private func takeErrors() -> [LogField] {
         readErrors()
         while errorBytes.last == UInt8(ascii: "\n") { errorBytes.removeLast() }
         defer { errorBytes = [] }
         return errorBytes.isEmpty ? [] : [.string("stderr", String(decoding: errorBytes, as: UTF8.self))]
     }
 
-    private mutating func succeeded(_ name: String) {
+    private func succeeded(_ name: String) {
         let errors = takeErrors()
         if !errors.isEmpty { logger.info("the backup command has copied a file", [.string("file", name)] + errors) }
         queue.succeeded(name)
@@ -136,7 +137,7 @@ struct BackupCommandRunner {
         }
     }
 
-    private mutating func failed(_ name: String, _ reason: String, _ now: Instant) {
+    private func failed(_ name: String, _ reason: String, _ now: Instant) {
         readErrors()
         let said: String = String(decoding: errorBytes, as: UTF8.self).split(whereSeparator: \.isNewline).last.map { "; \($0)" } ?? ""
         meter.record { measurements in
@@ -150,7 +151,7 @@ struct BackupCommandRunner {
 
     /// Runs the command for the waiting files until it fails or the time is up, and then ends it. After the next start of the member,
     /// it runs for the files that are left.
-    mutating func finish(by deadline: Instant) {
+    func finish(by deadline: Instant) {
         queue.retryNow()
         poll(now: HostClock.now())
         while isRunning, HostClock.now() < deadline {

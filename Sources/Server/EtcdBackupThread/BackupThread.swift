@@ -96,16 +96,13 @@ package final class BackupThread: Sendable {
     }
 }
 
-/// Carries out the steps that `BackupPlanner` chooses. Confined to the thread for backups.
-private final class BackupWork {
-    private var planner: BackupPlanner
-    private let directory: BackupDirectory
+/// The server as the host of `BackupDriver`. Confined to the thread for backups.
+private final class BackupWork: BackupHost {
+    private var driver: BackupDriver
     private let bucket: BucketUploader?
-    private let rivals: RivalWatch?
     /// The directory or the bucket, for the log.
     private let destination: LogField
-    private let writer: BackupWriter
-    private var commands: BackupCommandRunner?
+    private let commands: BackupCommandRunner?
     private let disk: BackupDisk
     private let logger: ServerLogger
     private let meter: BackupMeter
@@ -113,20 +110,18 @@ private final class BackupWork {
     private var failing: [BackupMeter.Work: String] = [:] {
         didSet { meter.record { ($0.failing[.log], $0.failing[.snapshot]) = (failing[.log], failing[.snapshot]) } }
     }
-    /// When the newest full snapshot was taken, in nanoseconds since 1970; 0 if there is none. A bucket may not have it yet.
-    private var snapshotTime: Int64 = 0
-    private var snapshotBegun = Instant(nanoseconds: 0)
 
     init(
         _ member: BackedUpMember, _ configuration: BackupConfiguration, _ key: BackupKey?, _ disk: BackupDisk,
         _ bucket: BucketUploader?, _ rivals: RivalWatch?, _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
     ) {
         let fileSystem = disk.fileSystem
-        planner = BackupPlanner(snapshotInterval: configuration.interval.duration)
-        directory = BackupDirectory(disk.directory, fileSystem: fileSystem, key: key)
-        (self.bucket, self.rivals, destination) = (bucket, rivals, .string("backup-dir", disk.bucket?.url ?? disk.directory))
-        writer = BackupWriter(
+        let directory = BackupDirectory(disk.directory, fileSystem: fileSystem, key: key)
+        self.bucket = bucket
+        destination = .string("backup-dir", disk.bucket?.url ?? disk.directory)
+        let writer = BackupWriter(
             member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept), bucket: bucket, rivals: rivals)
+        driver = BackupDriver(writer, snapshotInterval: configuration.interval.duration)
         commands = configuration.command.map {
             BackupCommandRunner(
                 $0, directory: configuration.directory, member: member.source.memberID, in: fileSystem, command, logger, meter)
@@ -139,117 +134,61 @@ private final class BackupWork {
     /// Does the next step.
     /// - Returns: the pause before the next call.
     func step() -> Duration {
-        let begun = HostClock.now()
-        let step = planner.next(now: begun)
+        let step = driver.next(now: now)
         defer { measureAge() }
         if case .wait(let pause) = step {
-            commands?.poll(now: begun)
+            commands?.poll(now: now)
             return pause
         }
-        do {
-            try carryOut(step, begun)
-        } catch {
-            failed(step, error)
-        }
+        driver.take(step, self)
         reportFiles()
         return .zero
     }
 
-    private func carryOut(_ step: BackupPlanner.Step, _ begun: Instant) throws {
-        switch step {
-        case .wait: break
-        case .open:
-            var snapshot: BackupMark? = try writer.open()
-            let unrelated = exchange(&writer.unrelatedHistories, with: [])
-            if !unrelated.isEmpty {
-                logger.warn(
-                    "this cluster continues none of the earlier backups, which are kept; if it has lost its data, restore one of them",
-                    [destination, .string("histories", unrelated.joined(separator: ","))])
-            }
-            // The directory can have files that were finished before a restart, and for which the command has not run yet.
-            let needed: [BackupFile] = writer.coverage.parts.map(\.file)
-            if try commands?.resume(directory.files(), needed: needed, foreign: writer.foreignFiles) == false, snapshot != nil {
-                logger.info("the backup command is new, so a full backup follows", [destination])
-                snapshot = nil
-            }
-            if snapshot == nil { writer.coverage.lost(keepsCopies: commands != nil) }
-            let age = snapshot.map { Duration.nanoseconds(Self.unixTime - $0.time) }
-            snapshotTime = snapshot?.time ?? 0
-            planner.opened(now: HostClock.now(), snapshotAge: age)
-        case .copyLog:
-            try disk.checkSpace(0)
-            let time = try writer.copyLog()
-            if let time, bucket == nil { meter.record { $0.completeAt = Double(time) / 1e9 } }
-            planner.logCopied(now: HostClock.now(), isComplete: time != nil)
-            if failing.removeValue(forKey: .log) != nil { logger.info("backups continue", [destination]) }
-            if planner.isCheckDue(now: begun) { try checkFiles() }
-        case .beginSnapshot:
-            if bucket?.hasSnapshot == true { return planner.snapshotPostponed(now: begun) }
-            snapshotBegun = begun
-            try writer.beginSnapshot(checkSpace: disk.checkSpace)
-            planner.snapshotBegun(now: HostClock.now())
-        case .copySnapshot:
-            guard let (mark, sizeBytes) = try writer.copySnapshot() else {
-                return planner.snapshotPartCopied(begun: begun, now: HostClock.now())
-            }
-            planner.snapshotFinished(now: HostClock.now())
-            failing[.snapshot] = nil
-            snapshotTime = mark.time
-            logger.info(
-                "saved full backup",
-                [
-                    destination, .uint("index", mark.index), .int("revision", mark.revision),
-                    .uint("size-bytes", sizeBytes), .duration("took", HostClock.now() - snapshotBegun),
-                ])
-        }
-    }
+    var now: Instant { HostClock.now() }
+    var unixTime: Int64 { Int64(Date().timeIntervalSince1970 * 1e9) }
+    var command: (any BackupCopier)? { commands }
+    func checkSpace(_ bytes: UInt64) throws { try disk.checkSpace(bytes) }
 
-    private func checkFiles() throws {
-        let lost: BackupFile? = try writer.lostFile { commands?.mayHaveMoved($0) == true }
-        planner.filesChecked(now: HostClock.now(), hasLoss: lost != nil)
-        // A bucket's own thread does this, because the log must not wait for it.
-        if bucket == nil { try rivals?.look(in: directory) }
-        guard let lost else { return }
-        writer.coverage.lost(keepsCopies: commands != nil)
-        snapshotTime = 0
-        logger.warn(
-            "a file of the backup was removed or changed; a full backup follows",
-            [destination, .string("file", lost.name.description)])
+    func report(_ notice: BackupNotice) {
+        switch notice {
+        case .continuesNone(let histories):
+            logger.warn(
+                "this cluster continues none of the earlier backups, which are kept; if it has lost its data, restore one of them",
+                [destination, .string("histories", histories.joined(separator: ","))])
+        case .commandIsNew: logger.info("the backup command is new, so a full backup follows", [destination])
+        case .copiedLog(let time):
+            if let time, bucket == nil { meter.record { $0.completeAt = Double(time) / 1e9 } }
+            if failing.removeValue(forKey: .log) != nil { logger.info("backups continue", [destination]) }
+        case .savedSnapshot(let mark, let sizeBytes, let took):
+            failing[.snapshot] = nil
+            let fields: [LogField] = [.uint("index", mark.index), .int("revision", mark.revision), .uint("size-bytes", sizeBytes)]
+            logger.info("saved full backup", [destination] + fields + [.duration("took", took)])
+        case .lostFile(let name):
+            logger.warn("a file of the backup was removed or changed; a full backup follows", [destination, .string("file", "\(name)")])
+        case .gap(let gap): logger.warn("the log cannot continue the backup; a full backup follows", [destination, .error(gap)])
+        case .failed(let error, let isOfLog, let isOfBucket):
+            let work: BackupMeter.Work = isOfLog ? .log : .snapshot
+            meter.record { $0.failures[isOfBucket ? .upload : work, default: 0] += 1 }
+            guard failing.updateValue("\(error)", forKey: work) == nil else { return }
+            logger.warn("the backup failed and will be tried again", [destination, .error(error)])
+        }
     }
 
     private func measureAge() {
-        let time: Int64? = writer.coverage.newest(isCopied: bucket?.isUploaded ?? commands?.record.has)
+        let time: Int64? = driver.writer.coverage.newest(isCopied: bucket?.isUploaded ?? commands?.record.has)
         // No figure counts what is only in the spool.
-        let isSnapshotWaiting: Bool = snapshotTime > 0 && bucket?.hasSnapshot == true
+        let isSnapshotWaiting: Bool = driver.snapshotTime > 0 && bucket?.hasSnapshot == true
         meter.record { measurements in
             measurements.restorableAt = time.map { Double($0) / 1e9 }
             if bucket != nil, let seconds = measurements.restorableAt { measurements.completeAt = seconds }
-            if !isSnapshotWaiting { measurements.snapshotAt = Double(snapshotTime) / 1e9 }
+            if !isSnapshotWaiting { measurements.snapshotAt = Double(driver.snapshotTime) / 1e9 }
         }
-    }
-
-    private static var unixTime: Int64 { Int64(Date().timeIntervalSince1970 * 1e9) }
-
-    private func failed(_ step: BackupPlanner.Step, _ error: any Error) {
-        if error is BackupPostponed { return planner.postponed(now: HostClock.now()) }
-        planner.failed(step, now: HostClock.now())
-        let isOfBucket: Bool = if case .bucket? = error as? BackupError { true } else { false }
-        if isOfBucket { planner.bucketFailed(now: HostClock.now()) }
-        writer.abandonSnapshot()
-        if let gap = error as? BackupGap {
-            if gap.followsRepair { planner.repaired() }
-            return logger.warn(
-                "the log cannot continue the backup; a full backup follows", [destination, .error(error)])
-        }
-        let work: BackupMeter.Work = step == .open || step == .copyLog ? .log : .snapshot
-        meter.record { $0.failures[isOfBucket ? .upload : work, default: 0] += 1 }
-        guard failing.updateValue("\(error)", forKey: work) == nil else { return }
-        logger.warn("the backup failed and will be tried again", [destination, .error(error)])
     }
 
     private func reportFiles() {
-        let (finished, removed, unreadable) = writer.takeChanges()
-        if let path = writer.earlierSpool.take() {
+        let (finished, removed, unreadable) = driver.writer.takeChanges()
+        if let path = driver.writer.earlierSpool.take() {
             logger.warn(
                 "the spool had files of an earlier cluster that never reached the bucket; delete them when you no longer need them",
                 [.string("path", path)])
@@ -269,15 +208,9 @@ private final class BackupWork {
         commands?.poll(now: HostClock.now())
     }
 
-    /// Copies the last changes, so that the backup of a member that was stopped is complete.
     /// - Parameter deadline: until when `--backup-command` may run.
     func finish(by deadline: Instant) {
-        do {
-            _ = try writer.copyLog(isLast: true)
-            try writer.close()
-        } catch {
-            failed(.copyLog, error)
-        }
+        driver.finish(self)
         reportFiles()
         commands?.finish(by: deadline)
     }

@@ -13,8 +13,12 @@ package struct BackupEnd: Sendable, Equatable {
 /// Why a person has to decide what to restore.
 package struct RestoreDoubt: Error, Sendable, CustomStringConvertible {
     package let description: String
+    package let obstacle: RestoreObstacle.Reason?
 
-    package init(_ description: String) { self.description = description }
+    package init(_ description: String, obstacle: RestoreObstacle.Reason? = nil) {
+        self.description = description
+        self.obstacle = obstacle
+    }
 }
 
 package struct BackupSurvey: Sendable {
@@ -81,7 +85,7 @@ extension BackupDirectory {
             do throws(RestoreObstacle) {
                 found = try checkedPlan(for: .newest, in: history, &catalog)
             } catch {
-                throw RestoreDoubt(error.text { "revision \($0.revision)" })
+                throw RestoreDoubt(error.text { "revision \($0.revision)" }, obstacle: error.reason)
             }
             if case .snapshot(let member) = found.corruptPart {
                 throw RestoreDoubt(

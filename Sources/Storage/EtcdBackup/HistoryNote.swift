@@ -43,6 +43,11 @@ package struct HistoryNote: Sendable, Hashable {
         origin = whole.origin
     }
 
+    /// - Parameter others: the notes of the other members, which count only if the log lacks its beginning.
+    package mutating func settle(by log: (note: HistoryNote, isWhole: Bool), others: [HistoryNote]) {
+        if log.isWhole { correct(by: log.note) } else { for other in [log.note] + others { merge(other) } }
+    }
+
     // MARK: The file
 
     private static let checksumBytes = 4

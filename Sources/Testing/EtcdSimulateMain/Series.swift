@@ -5,9 +5,12 @@ import EtcdSimulation
 /// One test of `simulate --suite`.
 struct Series {
     let name: String
+    /// In how many runs each exemption may be used. Others may be used in none.
+    let ceilings: [Exemption: Int]
     let body: (inout Findings) -> Void
 
-    init(_ name: String, _ body: @escaping (inout Findings) -> Void) {
+    init(_ name: String, ceilings: [Exemption: Int] = [:], _ body: @escaping (inout Findings) -> Void) {
+        self.ceilings = ceilings
         self.name = name
         self.body = body
     }
@@ -19,6 +22,10 @@ struct Series {
         for series in all {
             var findings = Findings()
             series.body(&findings)
+            for exemption in Exemption.allCases {
+                let (uses, ceiling) = (findings.exemptions[exemption] ?? 0, series.ceilings[exemption] ?? 0)
+                findings.expect(uses <= ceiling, "\(uses) runs use the exemption \(exemption), and not at most \(ceiling)")
+            }
             print("\(findings.problems.isEmpty ? "ok    " : "FAILED") \(series.name)")
             for problem in findings.problems { print("       \(problem)") }
             if !findings.problems.isEmpty { failed += 1 }
@@ -31,6 +38,7 @@ struct Series {
 /// What has gone wrong in a series.
 struct Findings {
     private(set) var problems: [String] = []
+    private(set) var exemptions: [Exemption: Int] = [:]
 
     mutating func expect(_ holds: Bool, _ problem: @autoclosure () -> String) {
         if !holds { problems.append(problem()) }
@@ -41,6 +49,7 @@ struct Findings {
     mutating func run(_ settings: SimulationSettings, _ name: String? = nil) -> SimulationCounts {
         let result = Simulation(settings).run()
         if let violation = result.violation { problems.append("\(name ?? "seed \(settings.seed)"): \(violation)") }
+        for exemption in result.counts.exemptions { exemptions[exemption, default: 0] += 1 }
         return result.counts
     }
 

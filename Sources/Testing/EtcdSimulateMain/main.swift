@@ -97,15 +97,16 @@ for seed in first..<first + seeds {
             "seed \(seed) founded \(counts.foundings) steps \(counts.joiningSteps) lost disks \(counts.lostDisks) set aside \(counts.logsSetAside) "
                 + "evicted \(counts.evictedLearners) superseded \(counts.supersededLearners) recovered \(counts.recoveries) "
                 + "refused \(counts.refusedRecoveries) restarted \(counts.founderRestarts) restored \(counts.restores) "
-                + "interrupted \(counts.interruptedRestores) pruned \(counts.prunedFiles) uncovered \(counts.uncoveredRuns) "
+                + "interrupted \(counts.interruptedRestores) pruned \(counts.prunedFiles) "
                 + "moved \(counts.moves) splits \(counts.splitsReported) healed \(counts.healedClusters)")
     }
     if joining == .harm {
         print(
             "seed \(seed) damaged logs \(counts.damagedLogs) unreadable \(counts.unreadableSectors) concurrent \(counts.concurrentDamages) replaced \(counts.replacements) "
-                + "hash checks \(counts.hashChecks) alarms \(counts.corruptAlarms) disarmed \(counts.disarmedAlarms) distrusted \(counts.distrustedDatabases) uncovered \(counts.uncoveredRuns)"
+                + "hash checks \(counts.hashChecks) alarms \(counts.corruptAlarms) disarmed \(counts.disarmedAlarms) distrusted \(counts.distrustedDatabases)"
         )
     }
+    if !counts.exemptions.isEmpty { print("seed \(seed) exempt \(counts.exemptions.map(\.rawValue).sorted().joined(separator: " "))") }
     if let violation = result.violation {
         failures.append(seed)
         print("seed \(seed) FAILED: \(violation)")

@@ -112,12 +112,15 @@ extension Simulation {
         } catch {
             if isDiskDown(member) { return crash(member, "while starting") }
             stop(member)
+            let refusal = (error as? BootstrapError)?.refusal
             if error is ForeignData, member.marks.hasForeignData {
                 counts.refusedStarts += 1
                 record("\(member.name) refuses its data: \(error)")
                 return scheduleRestart(member)
             }
-            if settings.joining == .mistakes, member.hasForceFlag, "\(error)".contains("--force-new-cluster") {
+            if settings.joining == .mistakes, member.hasForceFlag,
+                (error as? ForeignData)?.isOfForce == true || refusal == .forceOfRemovedMember
+            {
                 record("\(member.name) refuses the force: \(error)")
                 // Further starts ignore the flag, except on the data of a removed member.
                 member.hasForceFlag = error is ForeignData
@@ -136,10 +139,9 @@ extension Simulation {
                 if damage == .log, !member.marks.hasLostRecords { member.marks.hasDatabaseCostLog = true }
                 return scheduleRestart(member)
             }
-            // Nothing tells a changed storage version from a real one.
-            if member.hasDamage, "\(error)".hasPrefix("cannot open \(SimulatedMember.directory.database): it") { throw .endOfPromise }
+            if member.hasDamage, refusal == .otherVersion { throw .end(.harmedVersion) }
             // A changed digit can make the note look like that of a newer release. The error says to delete it.
-            if member.marks.hasLostRecords, case .newerNote(let path) = (error as? BootstrapError)?.obstacle {
+            if member.marks.hasLostRecords, case .obstacle(.newerNote(let path)) = refusal {
                 member.disk.lose(path, keepsName: false)
                 return scheduleRestart(member)
             }
@@ -168,7 +170,7 @@ extension Simulation {
         }
         if isAhead, member.hasDamage, !hasSoundMajority(answering: chosen?.doubtPolicy) {
             record("\(member.name) believes a harmed database that is ahead of its log")
-            throw Violation.endOfPromise
+            throw Violation.end(.believedDatabase)
         }
         member.id = bootstrapped.localID
         if self.settings.joining != nil { try began(member, in: bootstrapped.clusterID) }
@@ -403,14 +405,16 @@ extension Simulation {
             write([LogRequest.checkFiles], of: member)
             write([CommitRequest.checkFile], of: member)
         }
-        removeSegments(member)
+        purge(member)
         scheduleIteration(member)
     }
 
-    /// Removes all segments of the log that the member no longer needs. A server keeps five more.
-    private func removeSegments(_ member: SimulatedMember) {
-        let purge = FilePurge(directory: "d/member/wal", suffix: ".wal", keep: 1, respectsLocks: true)
-        counts.removedSegments += (try? purge.step(member.disk))?.removed.count ?? 0
+    /// Keeps as few files as the flags allow.
+    private func purge(_ member: SimulatedMember) {
+        for surplus in MemberDirectory.Surplus.allCases {
+            let names = try? member.files.purge(surplus, kept: (1, 1), applied: member.state?.appliedIndex ?? 0)
+            if surplus == .segments { counts.removedSegments += names?.count ?? 0 }
+        }
     }
 
     // MARK: Iterations
@@ -515,7 +519,7 @@ extension Simulation {
         case .repair(let event): try handle(event, of: member)
         case .corruptionChanged(let corruption?):
             if mayHaveWrongMajority { member.harm.hasMetWrongMajority = true }
-            guard member.hasDamage || member.harm.hasMetWrongMajority else {
+            guard member.hasDamage || exempts(.wrongMajority, if: member.harm.hasMetWrongMajority) else {
                 throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
             }
         case .compactionHashed where !member.hasDamage: try compareCompactionHashes(of: member)

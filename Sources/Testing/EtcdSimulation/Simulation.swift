@@ -100,12 +100,19 @@ package final class Simulation {
 
     func record(_ text: @autoclosure () -> String) { trace.record(now, text()) }
 
+    /// Records the use of an exemption, and returns `holds`.
+    @discardableResult
+    func exempts(_ exemption: Exemption, if holds: Bool = true) -> Bool {
+        if holds { counts.exemptions.insert(exemption) }
+        return holds
+    }
+
     package func run() -> SimulationResult {
         var violation: Violation?
         do throws(Violation) {
             try runAll()
         } catch {
-            if error.checker == Violation.endOfPromise.checker { counts.uncoveredRuns += 1 } else { violation = error }
+            if let exemption = error.exemption { exempts(exemption) } else { violation = error }
             record("VIOLATION \(error)")
         }
         counts.committed = checkers.committed.lastIndex

@@ -239,6 +239,7 @@ package struct SimulationSettings: Sendable {
 package struct Violation: Error, Sendable, CustomStringConvertible {
     package var checker: String
     package var text: String
+    var exemption: Exemption?
 
     package var description: String { "\(checker): \(text)" }
 }
@@ -323,8 +324,7 @@ package struct SimulationCounts: Sendable, Hashable {
     package var damagedLogs = 0
     package var unreadableSectors = 0
     package var distrustedDatabases = 0
-    /// 1 if the run has ended early, in a case that the promise leaves out.
-    package var uncoveredRuns = 0
+    package var exemptions: Set<Exemption> = []
     /// Periodic checks of etcd, the alarms that its checks have raised, and those that the operator has ended.
     package var hashChecks = 0
     package var corruptAlarms = 0

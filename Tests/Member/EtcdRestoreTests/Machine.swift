@@ -125,7 +125,7 @@ struct Machine {
             case let other: throw BootstrapError("\(other)")
             }
         } catch let error as BootstrapError {
-            guard let obstacle = error.obstacle else { throw error }
+            guard case .obstacle(let obstacle) = error.refusal else { throw error }
             return .refused(obstacle)
         }
     }

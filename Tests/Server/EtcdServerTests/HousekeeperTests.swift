@@ -1,5 +1,6 @@
 // Tests which files the member deletes from time to time.
 
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdServerConfiguration
 import EtcdServerLog
@@ -15,25 +16,24 @@ struct HousekeeperTests {
     @Test("databases from a leader are deleted once the member has applied more without them")
     func unusedDatabases() throws {
         let disk = SimulatedDisk(seed: 1)
-        try disk.createDirectory("snap", mode: 0o700)
-        for name in ["db", "0000000000000010.snap.db", "0000000000000020.snap.db"] { try disk.open("snap/" + name, .createNew).close() }
-        Housekeeper.removeUnusedDatabases(
-            SnapshotFiles(disk, directory: "snap"), applied: 0x20, try ServerLogger(destinations: []))
-        #expect(try disk.list("snap") == ["0000000000000020.snap.db", "db"])
+        try disk.createDirectory("d/member/snap", mode: 0o700)
+        for name in ["db", "0000000000000010.snap.db", "0000000000000020.snap.db"] {
+            try disk.open("d/member/snap/" + name, .createNew).close()
+        }
+        Housekeeper.purge(MemberDirectory(DataDirectory("d"), disk), kept: (0, 0), applied: 0x20, try ServerLogger(destinations: []))
+        #expect(try disk.list("d/member/snap") == ["0000000000000020.snap.db", "db"])
     }
 
     @Test("databases from a leader are kept until they are installed, however few files are to be kept")
     func databasesToBeInstalled() throws {
-        var configuration = ServerConfiguration()
-        configuration.raft.maxSnapshots = 1
-        configuration.raft.maxWALs = 1
+        let configuration = ServerConfiguration()
         let (disk, snapshots) = (SimulatedDisk(seed: 1), configuration.snapshotDirectory)
         try disk.createDirectory(snapshots, mode: 0o700)
         try disk.createDirectory(configuration.effectiveWALDirectory, mode: 0o700)
         let databases = ["0000000000000010.snap.db", "0000000000000020.snap.db"]
         let files = ["0000000000000001-0000000000000010.snap", "0000000000000001-0000000000000020.snap"]
         for name in databases + files { try disk.open("\(snapshots)/\(name)", .createNew).close() }
-        for purge in Housekeeper(configuration, try ServerLogger(destinations: [])).purges { _ = try purge.step(disk) }
+        Housekeeper.purge(MemberDirectory(configuration.layout, disk), kept: (1, 1), applied: 1, try ServerLogger(destinations: []))
         #expect(try disk.list(snapshots) == [files[1], databases[0], databases[1]].sorted())
     }
 

@@ -140,13 +140,14 @@ extension Bootstrap {
         do throws(BBoltError) { meta = try StoredMeta(reader) } catch { throw BootstrapError("\(error)", damage: .database) }
         if let version = meta.storageVersion, version.withoutPatch > SemanticVersion.server.withoutPatch {
             throw BootstrapError(
-                "cannot open \(settings.databasePath): its storage version \(version) is newer than \(SemanticVersion.server)")
+                "cannot open \(settings.databasePath): its storage version \(version) is newer than \(SemanticVersion.server)",
+                refusal: .otherVersion)
         }
         if meta.storageVersion == nil, meta.consistentIndex > 0, !meta.hasTerm {
             throw BootstrapError(
                 "cannot open \(settings.databasePath): it is older than 3.5. Start etcd 3.5 on this directory first. Or save a snapshot "
                     + "with the old release (etcdctl snapshot save), and restore it: etcdutl snapshot restore <snapshot> --data-dir "
-                    + "<new directory>")
+                    + "<new directory>", refusal: .otherVersion)
         }
         record(.restoredConsistentIndex(meta.consistentIndex))
         return meta

@@ -114,22 +114,22 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package let damage: StartDamage?
     /// Set if the start has to be repeated when the voters have answered.
     let doubt: DoubtfulLog?
-    package private(set) var obstacle: StartObstacle?
+    package let refusal: Refusal?
+
+    package enum Refusal: Sendable, Equatable { case obstacle(StartObstacle), otherVersion, forceOfRemovedMember }
 
     static let forcedRemovedMember: BootstrapError = BootstrapError(
         "--force-new-cluster cannot use the data of a member that was removed. Use those of a member that was not, or restore "
-            + "member/snap/db as a snapshot. Nothing was changed")
+            + "member/snap/db as a snapshot. Nothing was changed", refusal: .forceOfRemovedMember)
 
-    package init(_ description: String, damage: StartDamage? = nil, doubt: DoubtfulLog? = nil) {
+    package init(_ description: String, damage: StartDamage? = nil, doubt: DoubtfulLog? = nil, refusal: Refusal? = nil) {
+        self.refusal = refusal
         self.description = description
         self.damage = damage
         self.doubt = doubt
     }
 
-    init(_ obstacle: StartObstacle, in directory: DataDirectory) {
-        self.init(obstacle.text(directory))
-        self.obstacle = obstacle
-    }
+    init(_ obstacle: StartObstacle, in directory: DataDirectory) { self.init(obstacle.text(directory), refusal: .obstacle(obstacle)) }
 }
 
 extension BootstrapSettings {

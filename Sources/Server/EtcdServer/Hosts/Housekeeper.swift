@@ -3,33 +3,25 @@
 // high load deletes many.
 
 import EtcdBase
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdListener
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdThreads
-import EtcdWAL
 import NIOCore
 
 /// Confined to the member's event loop, except for the thread that it starts.
 final class Housekeeper {
-    /// Databases received from a leader are not among these files, because several may wait to be installed, for example during a
-    /// defragmentation. `removeUnusedDatabases` deletes those that can no longer be installed.
-    let purges: [FilePurge]
-    private let snapshots: SnapshotFiles
+    private let files: MemberDirectory
+    private let kept: (snapshots: Int, segments: Int)
     private let logger: ServerLogger
     private let isAtWork = Flag()
     private var steps: (count: Int, requests: UInt64) = (0, 0)
 
     init(_ configuration: ServerConfiguration, _ logger: ServerLogger) {
-        let raft = configuration.raft
-        let snapshots = configuration.snapshotDirectory
-        purges = [
-            (snapshots, ".snap", raft.maxSnapshots, false), (configuration.effectiveWALDirectory, ".wal", raft.maxWALs, true),
-        ].filter { $0.2 > 0 }.map { directory, suffix, keep, locks in
-            FilePurge(directory: directory, suffix: suffix, keep: Int(clamping: keep), respectsLocks: locks)
-        }
-        self.snapshots = SnapshotFiles(POSIXFileSystem(), directory: snapshots)
+        files = MemberDirectory(configuration.layout, POSIXFileSystem())
+        kept = (Int(clamping: configuration.raft.maxSnapshots), Int(clamping: configuration.raft.maxWALs))
         self.logger = logger
     }
 
@@ -53,11 +45,8 @@ final class Housekeeper {
         let purgesFiles = steps.count % Self.stepsBetweenPurges == 0
         let countsFiles = steps.count % Self.stepsBetweenCounts == 1
         guard isAtWork.take() else { return }
-        startThread(named: "etcd-keeper") { [purges, snapshots, logger, isAtWork] in
-            if purgesFiles {
-                for purge in purges { Self.run(purge, logger) }
-                Self.removeUnusedDatabases(snapshots, applied: applied, logger)
-            }
+        startThread(named: "etcd-keeper") { [files, kept, logger, isAtWork] in
+            if purgesFiles { Self.purge(files, kept: kept, applied: applied, logger) }
             if countsFiles, let used = OpenFiles.count, let limit = DescriptorBudget.processLimit {
                 OpenFiles.warnIfNearLimit(used: used, limit: limit, logger)
             }
@@ -66,24 +55,17 @@ final class Housekeeper {
         }
     }
 
-    /// Removes databases that were received from a leader and never installed, because the member had all their entries by then.
-    static func removeUnusedDatabases(_ snapshots: SnapshotFiles, applied: LogIndex, _ logger: ServerLogger) {
-        do throws(FileError) {
-            for name in try snapshots.removeDatabases(before: applied) {
-                logger.info("found orphaned .snap.db file; deleting", [.string("path", name)])
+    static func purge(_ files: MemberDirectory, kept: (snapshots: Int, segments: Int), applied: LogIndex, _ logger: ServerLogger) {
+        for surplus in MemberDirectory.Surplus.allCases {
+            let directory = surplus == .segments ? files.layout.wal : files.layout.snapshots
+            let (message, prefix) = surplus == .databases ? ("found orphaned .snap.db file; deleting", "") : ("purged", directory + "/")
+            do throws(FileError) {
+                for name in try files.purge(surplus, kept: kept, applied: applied) {
+                    logger.info(message, [.string("path", prefix + name)])
+                }
+            } catch {
+                logger.warn("failed to purge files", [.string("dir", directory), .error(error.description)])
             }
-        } catch {
-            logger.warn("failed to purge files", [.string("dir", snapshots.directory), .error(error.description)])
-        }
-    }
-
-    private static func run(_ purge: FilePurge, _ logger: ServerLogger) {
-        do throws(FileError) {
-            for name in try purge.step(POSIXFileSystem()).removed {
-                logger.info("purged", [.string("path", "\(purge.directory)/\(name)")])
-            }
-        } catch {
-            logger.warn("failed to purge files", [.string("dir", purge.directory), .error(error.description)])
         }
     }
 }

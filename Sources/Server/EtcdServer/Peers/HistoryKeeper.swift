@@ -67,7 +67,7 @@ final class HistoryKeeper {
         search.assumeIsolated().whenSuccess { [self] found in
             guard found.isWhole else { return askOthers(adding: found.note) }
             var corrected = note
-            corrected.correct(by: found.note)
+            corrected.settle(by: found, others: [])
             keep(corrected)
         }
     }
@@ -78,11 +78,9 @@ final class HistoryKeeper {
         let headers: HTTPHeaders = member.state.identity.headers
         PeerFanout(client: client, timeout: Self.timeout).send(others, "GET", Self.path, headers: headers) { [self] responses in
             var merged = note
-            merged.merge(own)
             // Members of Go etcd respond with 404.
-            for case (_, let response?) in responses where response.status == 200 {
-                if let other = HistoryNote(decoding: response.body) { merged.merge(other) }
-            }
+            let others = responses.compactMap(\.1).filter { $0.status == 200 }.compactMap { HistoryNote(decoding: $0.body) }
+            merged.settle(by: (own, false), others: others)
             guard merged.id == nil, searches < Self.searchesMax else { return keep(merged) }
             self.member?.eventLoop.assumeIsolated().scheduleTask(in: Self.searchPause) { self.settle() }
         }

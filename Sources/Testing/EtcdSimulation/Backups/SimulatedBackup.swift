@@ -14,7 +14,7 @@ import EtcdReplica
 import EtcdSimulatedDisk
 import Synchronization
 
-final class SimulatedBackup {
+final class SimulatedBackup: BackupHost {
     /// The time of the marks when a run begins.
     static let epoch: Int64 = 1 << 60
     static let spool: String = "d/.backup-spool"
@@ -29,9 +29,8 @@ final class SimulatedBackup {
     private unowned let simulation: Simulation
     private unowned let member: SimulatedMember
     private let answers: Answers = Answers()
-    private let writer: BackupWriter
     private let uploader: BucketUploader
-    private var planner: BackupPlanner = BackupPlanner(snapshotInterval: snapshots.interval)
+    private var driver: BackupDriver
     let rivals: RivalWatch = RivalWatch(countsSiblings: true)
     /// The time of the newest state that the member says can be restored.
     private(set) var claim: Int64?
@@ -45,9 +44,10 @@ final class SimulatedBackup {
             source: source, walDirectory: SimulatedMember.directory.wal, position: { [answers] in answers.last.withLock { $0.position } },
             readDatabase: { [answers] in answers.last.withLock { $0.database.take() } },
             history: { [answers] in answers.last.withLock { $0.note } })
-        writer = BackupWriter(
+        let writer = BackupWriter(
             backedUp, BackupDirectory(Self.spool, fileSystem: member.disk), in: member.disk, snapshotsKept: Self.snapshots.kept,
             bucket: uploader, rivals: rivals)
+        driver = BackupDriver(writer, snapshotInterval: Self.snapshots.interval)
         plan()
         upload()
     }
@@ -55,7 +55,7 @@ final class SimulatedBackup {
     private var note: HistoryNote? { answers.last.withLock { $0.note } }
 
     private func plan() {
-        let step: BackupPlanner.Step = planner.next(now: simulation.clock(member))
+        let step: BackupPlanner.Step = driver.next(now: now)
         if case .wait(let pause) = step {
             return simulation.later(on: member, after: max(VirtualTime(pause), .milliseconds(5))) { [self] in plan() }
         }
@@ -88,40 +88,19 @@ final class SimulatedBackup {
         }
         let note: HistoryNote? = note ?? settledNote(state)
         answers.last.withLock { ($0.position, $0.note) = (position, note) }
-        let now: Instant = simulation.clock(member)
         simulation.setBucketClock()
-        do {
-            try carryOut(step, now)
-        } catch is BackupPostponed {
-            planner.postponed(now: now)
-        } catch {
-            simulation.record("\(member.name) fails to back up: \(error)")
-            planner.failed(step, now: now)
-            if case .bucket? = error as? BackupError { planner.bucketFailed(now: now) }
-            writer.abandonSnapshot()
-        }
-        _ = writer.takeChanges()
+        driver.take(step, self)
+        _ = driver.writer.takeChanges()
         plan()
     }
 
-    private func carryOut(_ step: BackupPlanner.Step, _ now: Instant) throws {
-        switch step {
-        case .wait: break
-        case .open:
-            let snapshot: BackupMark? = try writer.open()
-            planner.opened(now: now, snapshotAge: snapshot.map { .nanoseconds(Self.epoch + Int64(simulation.now) - $0.time) })
-        case .copyLog: planner.logCopied(now: now, isComplete: try writer.copyLog() != nil)
-        case .beginSnapshot where uploader.hasSnapshot: planner.snapshotPostponed(now: now)
-        case .beginSnapshot:
-            try writer.beginSnapshot { _ in }
-            planner.snapshotBegun(now: now)
-        case .copySnapshot:
-            if try writer.copySnapshot() == nil {
-                planner.snapshotPartCopied(begun: now, now: now)
-            } else {
-                planner.snapshotFinished(now: now)
-            }
-        }
+    var now: Instant { simulation.clock(member) }
+    var unixTime: Int64 { Self.epoch + Int64(simulation.now) }
+    var command: (any BackupCopier)? { nil }
+    func checkSpace(_ bytes: UInt64) {}
+
+    func report(_ notice: BackupNotice) {
+        if case .failed(let error, _, _) = notice { simulation.record("\(member.name) fails to back up: \(error)") }
     }
 
     /// What the member's files and the other members know of the history; nil until the member has published itself.
@@ -129,10 +108,9 @@ final class SimulatedBackup {
         guard state.membership.local?.isStarted == true else { return nil }
         let directory: DataDirectory = SimulatedMember.directory
         var note: HistoryNote = member.files[.history] ?? HistoryNote()
-        note.merge(AppliedEntries(member.disk, walDirectory: directory.wal).history(upTo: state.replica.durableIndex).note)
-        for other in simulation.members where other.state?.membership.clusterID == state.membership.clusterID {
-            if let known = other.process?.backup?.note { note.merge(known) }
-        }
+        let log = AppliedEntries(member.disk, walDirectory: directory.wal).history(upTo: state.replica.durableIndex)
+        let others = simulation.members.filter { $0.state?.identity.fits(state.identity) == true }
+        note.settle(by: log, others: others.compactMap { $0.process?.backup?.note })
         return note.id != nil && (try? member.files.write(.history, note)) != nil ? note : nil
     }
 
@@ -145,7 +123,7 @@ final class SimulatedBackup {
             case 8: try? uploader.prune { _ in simulation.counts.prunedFiles += 1 }
             default: try? rivals.look(in: uploader.view())
             }
-            claim = writer.coverage.newest(isCopied: uploader.isUploaded)
+            claim = driver.writer.coverage.newest(isCopied: uploader.isUploaded)
             try simulation.reviewBackup(of: member)
             upload()
         }

@@ -165,8 +165,12 @@ extension Simulation {
         try run(until: now + .milliseconds(1_200_000)) { isWhole }
         (restores.blowsLeft, restores.recoveries) = (0, restores.recoveries + 1)
         if isWhole { return }
-        // The member is right to wait, and only an operator can give up the entries after the gap.
-        if restores.mayHaveGap, restores.blockage?.contains("snapshot before this moment is missing") == true { throw .endOfPromise }
+        let backup = BackupDirectory(bucket.soundCopy(), key: nil)
+        if restores.mayHaveGap, restores.blockage != nil,
+            case .failure(let error) = Result(catching: { try backup.newestRestore(after: backup.survey()) })
+        {
+            if (error as? RestoreDoubt)?.obstacle == .missingSnapshot { throw .end(.gapInBackup) }
+        }
         throw Violation(checker: "healing", text: "the cluster does not come back (\(restores.blockage ?? "no finding")): \(summary)")
     }
 

@@ -37,11 +37,6 @@ struct HarmMarks {
     var hasMetWrongMajority: Bool = false
 }
 
-extension Violation {
-    /// Ends a run that no promise covers any more. It does not count as a failure.
-    static let endOfPromise: Violation = Violation(checker: "none", text: "the promise leaves this out")
-}
-
 extension Simulation {
     static let pageBytes: Int = 4096
 

@@ -72,8 +72,8 @@ extension Simulation {
         case .wait, .startMembers, .startVoters, .awaitMembers, .readLog, .judgeAlarm, .prepareHealing, .makePlace, .startNewMember:
             return false
         case .mendDisk, .giveProcessor, .mendLink, .awaitCatchingUp: return false
-        // A flipped bit can change the member's own row, and the command only writes the right URL again.
-        case .updateMember where member.hasDamage, .moveOneAtATime where member.hasDamage: return false
+        // The command only writes the right URL again.
+        case .updateMember where member.hasDamage, .moveOneAtATime where member.hasDamage: return !exempts(.harmedPeerURL)
         case .freeSpace, .logIn, .renewCertificate, .alignSettings, .correctSetting, .chooseCluster, .updateMember, .moveOneAtATime,
             .chooseHistory, .inspectBackup, .mendClientPort, .unblockLog, .mendBackup, .mendCertificate:
             throw Violation(checker: "advice", text: "without a reason, \(member.name) advises: \(finding.remedy.line)")

@@ -24,8 +24,15 @@ extension Simulation {
             keysAndUsers: "rows \(rows) revision \(view.latestRevision) compacted \(view.compactRevision) \(usersDigest(state))",
             leasesAndMembers: leasesAndMembersDigest(state))
         if member.harm.hasDamagedCopy, !state.condition.isConfirmed { member.harm.isUnproven = true }
-        guard member.harm.isUnproven else { return try checkers.summaries.check(summary, at: index, member.id) }
+        guard exempts(.unprovenMember, if: member.harm.isUnproven) else {
+            return try checkers.summaries.check(summary, at: index, member.id)
+        }
         member.harm.claims.append((index, summary, state.condition.allows(.giveCopy)))
+    }
+
+    func forgetPromises(of member: SimulatedMember) {
+        exempts(.lostRecords)
+        checkers.durability.recordsDestroyed(of: member.id)
     }
 
     /// Ends the exception for a member whose state has proved right. One with a wrong state must know that it may be wrong.
@@ -36,8 +43,8 @@ extension Simulation {
             member.harm.isWrong = claim.summary != right
             if member.harm.isWrong { member.harm.hasDamage = true }
             if claim.summary.leasesAndMembers != right.leasesAndMembers { member.harm.hadWrongLeases = true }
-            guard claim.isConfirmed, claim.summary.keysAndUsers != right.keysAndUsers, !member.harm.hadWrongLeases, !mayHaveWrongMajority
-            else { continue }
+            guard claim.isConfirmed, claim.summary.keysAndUsers != right.keysAndUsers else { continue }
+            if exempts(.wrongLeases, if: member.harm.hadWrongLeases) || exempts(.wrongMajority, if: mayHaveWrongMajority) { continue }
             throw Violation(
                 checker: "doubt", text: "\(member.name) counts as confirmed at \(claim.index) with \(claim.summary), others \(right)")
         }

@@ -25,7 +25,7 @@ extension Simulation {
         erase(start..<start + Self.sectorBytes, of: "\(wal)/\(name)", member)
         counts.lostLogSectors += 1
         member.marks.hasLostRecords = true
-        checkers.durability.recordsDestroyed(of: member.id)
+        forgetPromises(of: member)
     }
 
     func noteCatchingUp(_ member: SimulatedMember) {

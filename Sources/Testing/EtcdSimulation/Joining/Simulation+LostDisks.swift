@@ -29,6 +29,7 @@ extension Simulation {
             member.incarnation = 1
             scheduleRestart(member)
         }
+        exempts(.severalClusters, if: plan.hasSeveralClusters)
         switch plan {
         case .random:
             network.resetChance = Double.random(in: 0...0.003, using: &rng)
@@ -49,8 +50,7 @@ extension Simulation {
         }
         heal()
         guard try awaitHealing() else {
-            guard plan == .harm else { return }
-            if needsBackup { throw .endOfPromise }
+            if plan != .harm || needsBackup { throw .end(.needsBackup) }
             throw Violation(checker: "healing", text: "a majority had its files, but only a restore would help: \(summary)")
         }
         let healedAt = now

@@ -111,7 +111,7 @@ extension Simulation {
         try writeEverywhere()
         record("\(member.name) gets an old copy of its directory")
         stop(member)
-        checkers.durability.recordsDestroyed(of: member.id)
+        forgetPromises(of: member)
         (member.disk, member.marks.hasLostRecords) = (old, true)
         scheduleRestart(member)
         try run(until: now + .milliseconds(5000))

@@ -133,7 +133,7 @@ extension Simulation {
             checkers = Checkers()
             checkers.histories = histories
         }
-        if member.marks.hasUnreadDamage { checkers.durability.recordsDestroyed(of: member.id) }
+        if member.marks.hasUnreadDamage { forgetPromises(of: member) }
         (member.lostVoters, member.marks.hasUnreadDamage, member.marks.refusal) = ([], false, nil)
     }
 }

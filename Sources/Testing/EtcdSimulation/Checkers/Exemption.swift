@@ -1,0 +1,32 @@
+// What the checkers let pass, because the promises leave it out. A run records those that it has used, and each series has ceilings.
+
+package enum Exemption: String, Sendable, CaseIterable {
+    /// See `HarmMarks.isUnproven`.
+    case unprovenMember
+    /// Most voters are unproven, so they may confirm wrong data, and outvote a sound member.
+    case wrongMajority
+    /// The keys of a confirmed member have come to differ, because its leases were wrong.
+    case wrongLeases
+    /// No checksum covers the peer URLs in a database.
+    case harmedPeerURL
+    /// `Durability` forgets the promises of a member whose log was harmed.
+    case lostRecords
+    /// The checkers that follow one history are off.
+    case severalClusters
+
+    // These end the run.
+
+    /// Nothing tells a changed storage version from a real one.
+    case harmedVersion
+    /// No sound majority can contradict a harmed database that is ahead of its log.
+    case believedDatabase
+    /// Too many logs or databases are lost for the cluster to heal.
+    case needsBackup
+    /// A new member's log begins after the end of the others' backups, and only an operator can give up the entries after that gap.
+    case gapInBackup
+}
+
+extension Violation {
+    /// Ends a run that no promise covers any more. It does not count as a failure.
+    static func end(_ exemption: Exemption) -> Violation { Violation(checker: "exemption", text: exemption.rawValue, exemption: exemption) }
+}
