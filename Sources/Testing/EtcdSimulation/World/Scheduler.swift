@@ -47,7 +47,7 @@ struct Scheduler {
     }
 }
 
-/// `slot` is a member's index in `Simulation.members`, and `incarnation` counts its starts: events for an earlier incarnation
+/// `slot` is a member's index in `World.members`, and `incarnation` counts its starts: events for an earlier incarnation
 /// are ignored.
 enum Event {
     case tick(slot: Int, incarnation: Int)

@@ -1,0 +1,112 @@
+// Kinds of harm that random blows rarely bring about.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBase
+import EtcdCondition
+import EtcdFileIO
+import EtcdMember
+import EtcdMemberTasks
+import EtcdReplica
+import EtcdSimulatedDisk
+import EtcdStateMachine
+
+extension HarmPlan {
+    func outvoteSoundMember() throws(Violation) {
+        try run(until: now + .milliseconds(3000))
+        let sound: SimulatedMember = members[0]
+        for member in members.dropFirst() {
+            world.shutDown(member)
+            member.disk.lose(SimulatedMember.directory.keyIndex, keepsName: false)
+            flipValues(of: member)
+        }
+        // No later write may hide the wrong values.
+        world.areClientsPaused = true
+        try world.operating.operate()
+        try run(until: now + .milliseconds(30_000))
+        try require(
+            "the sound member is disputed, and has its data", sound.state?.finding?.code == .dataDisputed && world.counts.repairs == 0)
+    }
+
+    func damageLeader() throws(Violation) {
+        try wait("the log is compacted") { members.allSatisfy { $0.state?.replica.consensus.window.first ?? 0 > 1 } }
+        guard let leader = members.first(where: \.isLeader), let follower = members.first(where: { !$0.isLeader }) else {
+            return try require("a member leads", false)
+        }
+        world.loseDisk(of: follower)
+        try wait("a learner has started") { follower.isRunning }
+        flipValues(of: leader)
+        leader.process?.monitor?.checkPeriodically()
+    }
+
+    func damageFollower() throws(Violation) {
+        try run(until: now + .milliseconds(3000))
+        // A read would find the damage, and the repair could end before the check. A compaction would make the hashes incomparable.
+        world.areClientsPaused = true
+        try run(until: now + .milliseconds(2000))
+        guard let leader = members.first(where: \.isLeader), let follower = members.first(where: { !$0.isLeader }) else {
+            return try require("a member leads", false)
+        }
+        flipValues(of: follower)
+        leader.process?.monitor?.checkPeriodically()
+        try wait("the leader raises an alarm") { world.counts.corruptAlarms > 0 }
+        world.areClientsPaused = false
+        for client in 0..<settings.clients { world.scheduler.schedule(.client(client), after: 0) }
+    }
+
+    func putDatabaseAhead() throws(Violation) {
+        try run(until: now + .milliseconds(3000))
+        let (member, name): (SimulatedMember, String) = (members[1], "consistent_index")
+        world.shutDown(member)
+        member.disk.lose(SimulatedMember.directory.keyIndex, keepsName: false)
+        noteDamage(of: member)
+        // The number has eight bytes, with the lowest one last.
+        for offset in offsets(of: name, member) {
+            _ = member.disk.flipBit(of: SimulatedMember.directory.database, at: UInt64(offset + name.utf8.count + 5), bit: 0)
+        }
+        try world.operating.operate()
+        try wait("the member gives up its database") { world.counts.distrustedDatabases > 0 }
+    }
+
+    private func flipValues(of member: SimulatedMember) {
+        noteDamage(of: member)
+        for offset in offsets(of: "value-", member) {
+            _ = member.disk.flipBit(of: SimulatedMember.directory.database, at: UInt64(offset), bit: 0)
+        }
+    }
+
+    func damageBranch() throws(Violation) {
+        let (member, path): (SimulatedMember, String) = (members[1], SimulatedMember.directory.database)
+        var (file, branches): ([UInt8], [Int]) = ([], [])
+        func number(at offset: Int) -> Int { Int(file[offset]) | Int(file[offset + 1]) << 8 }
+        while branches.isEmpty, now < world.faultsEnd {
+            try run(until: now + .milliseconds(3000))
+            file = (try? member.disk.contents(of: path).array) ?? []
+            // A page has its type at offset 8, and its number of elements at 10. Each element has 16 bytes, and begins with the
+            // distance to its key.
+            branches = stride(from: 0, to: file.count, by: Self.pageBytes).filter { number(at: $0 + 8) == 1 }
+        }
+        try require("the database has a branch page", !branches.isEmpty)
+        noteDamage(of: member)
+        for page in branches {
+            let element: Int = page + 16 + 16 * Int.random(in: 0..<number(at: page + 10), using: &rng)
+            let offset: Int = element + number(at: element) + .random(in: 5...7, using: &rng)
+            _ = member.disk.flipBit(of: path, at: UInt64(offset), bit: .random(in: 0..<8, using: &rng))
+        }
+        for _ in 0..<50 {
+            try run(until: now + .milliseconds(100))
+            // The check names the bucket if only the order of keys is wrong.
+            let problems: [String] = member.state?.replica.apply.state.backend.fileReader.check() ?? []
+            guard let problem = problems.first(where: { !$0.hasPrefix("bucket ") }) else { continue }
+            throw Violation(checker: "durability", text: "\(member.name) has made its damage worse: \(problem)")
+        }
+    }
+
+    func deleteLog() throws(Violation) {
+        let (member, wal): (SimulatedMember, String) = (members[1], SimulatedMember.directory.wal)
+        for name in (try? member.disk.list(wal)) ?? [] { member.disk.lose("\(wal)/\(name)", keepsName: false) }
+        member.marks.isSpoilt = true
+        expectStop(of: member)
+        try run(until: now + .milliseconds(4000))
+    }
+}

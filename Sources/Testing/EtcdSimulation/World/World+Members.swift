@@ -1,0 +1,531 @@
+// The simulated host of the members: starts, iterations and crashes. Scheduled events take the place of the server's timers.
+
+import EtcdBBolt
+import EtcdBackend
+import EtcdBase
+import EtcdCondition
+import EtcdDataDirectory
+import EtcdFileIO
+import EtcdLease
+import EtcdMVCC
+import EtcdMember
+import EtcdMemberTasks
+import EtcdMembership
+import EtcdMessages
+import EtcdRaft
+import EtcdRaftMessages
+import EtcdReplica
+import EtcdSimulatedDisk
+import EtcdStateMachine
+import EtcdWAL
+
+extension World {
+    /// Watchers that lag by at least this many revisions are served by catch-up scans on another thread. The number is low, so that
+    /// such scans also occur in runs with only a few hundred revisions.
+    private static let shortHistoryRevisions: Int64 = 12
+    /// A short lifetime, so that tokens also expire during a run.
+    private static let tokenLifetime = Duration.seconds(3)
+    /// Shorter than the simulated leases, so that they get checkpoints.
+    private static let checkpointInterval = Duration.seconds(1)
+
+    func addMember(_ slot: Int) {
+        let disk = SimulatedDisk(seed: rng.next(), faults: DiskFaults(tearsSectors: false))
+        disk.reportMissingPages(percent: settings.missingPagesPercent)
+        let clock = SimulatedClock(&rng, isYoung: settings.scenario == .additionAfterBoot)
+        members.append(SimulatedMember(slot: slot, disk: disk, clock: clock))
+        // In a quarter of the runs, one member announces what an earlier release does.
+        members[slot].takesBoundProposals = settings.scenario != nil || settings.seed % 4 != 1 || slot != 0
+    }
+
+    func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {
+        let initial = member.existingCluster == nil ? Array(members.prefix(settings.members)) : [member]
+        var result = BootstrapSettings(
+            name: member.name, directory: SimulatedMember.directory,
+            initialMembers: initial.map { ($0.name, [$0.peerURL]) }, token: "simulated",
+            isNewCluster: member.existingCluster == nil, forcesNewCluster: member.hasForceFlag, electionTicks: 10, preVote: true,
+            snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: settings.setup.learnersMax,
+            minimumLeaseTTL: 2,
+            seed: rng.next(), unsafeNoSync: false)
+        result.existingCluster = member.existingCluster
+        result.lostVoters = member.lostVoters
+        if settings.bug == .recoverByForce, !member.lostVoters.isEmpty { (result.lostVoters, result.forcesNewCluster) = ([], true) }
+        result.repairsDatabase = repairsDatabase(member)
+        result.logSegmentSizeBytes = 64 << 10
+        result.databaseGrowStepBytes = 64 << 10
+        // Half of all starts leave the search for free pages to the running member.
+        result.deferredSearchBytes = Bool.random(using: &rng) ? 0..<UInt64.max : 0..<0
+        // The simulated databases are small, so they shrink for a few pages.
+        result.databaseShrinking.freePercent = 30
+        result.databaseShrinking.freeBytesMin = 16 << 10
+        result.databaseShrinking.movedBytesMax = 16 << 10
+        return result
+    }
+
+    func repairsDatabase(_ member: SimulatedMember) -> Bool {
+        settings.damage != nil || settings.setup.repairsDatabase || member.marks.repairsDatabase
+    }
+
+    var transactionOperationsMax: Int { settings.quotaBytes == 0 ? 128 : 8 }
+
+    private func memberSettings(_ member: SimulatedMember, _ clusterID: ClusterID) -> MemberSettings {
+        let services = ServiceSettings(
+            clusterID: clusterID, memberID: member.id,
+            // An alarm ends only if the largest request fits into the quota. So requests must be small if the quota is small.
+            requestBytesMax: settings.quotaBytes == 0 ? 1536 << 10 : 4096, transactionOperationsMax: transactionOperationsMax,
+            requestTimeout: .seconds(7), quotaBytes: settings.quotaBytes, electionTimeout: .seconds(1), watchProgressInterval: .seconds(1),
+            // The start time is different for every start of every member. The start times are so far apart that no two requests
+            // get the same ID.
+            startMilliseconds: newNumber() << 16, checksReconfiguration: settings.checksReconfiguration)
+        var result = MemberSettings(
+            services, name: member.name, clientURLs: ["http://\(member.name):2379"], walDirectory: "d/member/wal",
+            tokenKind: settings.tokenKind, tokenLifetime: Self.tokenLifetime)
+        result.automaticCheckpointInterval = Self.checkpointInterval
+        result.role = scripts.role(of: member) ?? MemberRole()
+        (result.repairsDatabase, result.comparisonInterval) = (repairsDatabase(member), .seconds(10))
+        return result
+    }
+
+    func start(_ member: SimulatedMember) throws(Violation) {
+        try starting(member) {
+            try prepareDirectory(of: member)
+            try bootstrap(member)
+        }
+    }
+
+    func prepareDirectory(of member: SimulatedMember) throws(FileError) {
+        try member.disk.createDirectory("d", mode: 0o700)
+        try member.disk.syncDirectory(".")
+    }
+
+    /// Runs a part of a start, and judges its error.
+    func starting(_ member: SimulatedMember, _ part: () throws -> Void) throws(Violation) {
+        do {
+            try part()
+        } catch let violation as Violation {
+            throw violation
+        } catch let error as FileError {
+            record("\(member.name) cannot start: \(error)")
+            if member.isUp { stop(member) }
+            // The disk is full. Lifts the limit on its capacity, like an operator who frees space.
+            member.disk.plan(DiskFaults())
+            return scheduleRestart(member)
+        } catch {
+            if isDiskDown(member) { return crash(member, "while starting") }
+            stop(member)
+            let refusal = (error as? BootstrapError)?.refusal
+            if error is ForeignData, member.marks.hasForeignData {
+                counts.refusedStarts += 1
+                record("\(member.name) refuses its data: \(error)")
+                return scheduleRestart(member)
+            }
+            if settings.joining == .mistakes, member.hasForceFlag,
+                (error as? ForeignData)?.isOfForce == true || refusal == .forceOfRemovedMember
+            {
+                record("\(member.name) refuses the force: \(error)")
+                // Further starts ignore the flag, except on the data of a removed member.
+                member.hasForceFlag = error is ForeignData
+                return scheduleRestart(member)
+            }
+            if !member.lostVoters.isEmpty {
+                member.lostVoters = []
+                counts.refusedRecoveries += 1
+                record("\(member.name) refuses the recovery: \(error)")
+                return scheduleRestart(member)
+            }
+            // The operator has to act, and the system starts the member again until then.
+            if settings.harmsFiles, member.hasDamage || member.marks.hasLostRecords, let damage = (error as? BootstrapError)?.damage {
+                record("\(member.name) does not start: \(error)")
+                member.marks.refusal = .damage(damage)
+                if damage == .log, !member.marks.hasLostRecords { member.marks.hasDatabaseCostLog = true }
+                return scheduleRestart(member)
+            }
+            if member.hasDamage, refusal == .otherVersion { throw .end(.harmedVersion) }
+            // A changed digit can make the note look like that of a newer release. The error says to delete it.
+            if member.marks.hasLostRecords, case .obstacle(.newerNote(let path)) = refusal {
+                member.disk.lose(path, keepsName: false)
+                return scheduleRestart(member)
+            }
+            // A removed member ends, also with a sound database. Some member must have applied the removal.
+            if (error as? BootstrapError)?.damage == .databaseOfRemovedMember, member.hasDamage, member.isRemovalApplied {
+                return retire(member.slot)
+            }
+            throw Violation(checker: "durability", text: "\(member.name) cannot start: \(error)")
+        }
+    }
+
+    func bootstrap(_ member: SimulatedMember, _ chosen: BootstrapSettings? = nil) throws {
+        member.incarnation += 1
+        var hasKeyIndex = false, isKeyIndexComplete = false, isAhead = false
+        let bootstrapped = try Bootstrap(chosen ?? bootstrapSettings(member), fileSystem: member.disk) { event in
+            if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
+            if case .databaseAheadOfLog = event { isAhead = true }
+            if case .distrustedDatabase = event {
+                self.counts.distrustedDatabases += 1
+                // After the loss of its last entries, a member gives up a sound database, too.
+                if member.marks.hasLostRecords { member.harm.hasDamage = true }
+            }
+        }.run()
+        if isAhead, !member.hasDamage, !member.marks.hasLostRecords {
+            throw Violation(checker: "stored state", text: "the database of \(member.name) is ahead of its log")
+        }
+        if isAhead, member.hasDamage, !judge.hasSoundMajority(answering: chosen?.doubtPolicy) {
+            record("\(member.name) believes a harmed database that is ahead of its log")
+            throw Violation.end(.believedDatabase)
+        }
+        member.id = bootstrapped.localID
+        if self.settings.joining != nil { try began(member, in: bootstrapped.clusterID) }
+        let (wasInitialized, statistics) = (bootstrapped.wasInitialized, bootstrapped.statistics)
+        let unsearchedDatabase = bootstrapped.unsearchedDatabase
+        member.keyIndexFile = bootstrapped.keyIndexFile
+        let settings = memberSettings(member, bootstrapped.clusterID)
+        bootstrapped.split { replica, log, commit in
+            member.running = Member(settings, consume replica, statistics: statistics, clock: { Instant(nanoseconds: 0) })
+            member.log = consume log
+            member.commit = consume commit
+        }
+        member.state = member.running?.state
+        member.running?.services.watches.shortHistoryRevisions = Self.shortHistoryRevisions
+        // On one member, watchers read all revisions with more than one change from the history.
+        if member.slot == 1 { member.running?.services.watches.changesMax = 1 }
+        // Another one notifies its watchers one after the other, in different iterations.
+        if member.slot == 2 { member.running?.services.watches.limitIterations(toWatchers: 1) }
+        // In a third of the runs, all watchers often have to continue with the history.
+        if self.settings.seed % 3 == 0 { member.running?.services.watches.rangesMax = 1 }
+        // On half of the members, requests that arrive together wait, and are handled one per iteration.
+        if member.slot % 2 == 0 { member.running?.services.limitIterations(toRequests: 1) }
+        // The number of keys per slice differs between members, because it must not affect the state.
+        member.state?.replica.apply.state.limits.keysPerSlice = 1 + member.slot % 3
+        // On half of the members, a compaction and its hash take many steps.
+        if member.slot % 2 == 0 { member.state?.replica.apply.compactionRowsMax = 16 }
+        // On one member, jobs decode the entries of transactions.
+        if member.slot == 1 { member.state?.replica.apply.state.limits.entryFieldsMax = 14 }
+        // On another one, jobs encode their responses.
+        if member.slot == 2 { member.state?.replica.apply.state.limits.responseOperationsMax = 2 }
+        record("\(member.name) starts \(hexadecimal(member.id)) life \(member.incarnation)")
+        judge.observed[member.id] = member.state?.appliedIndex ?? 0
+        if wasInitialized { try judge.checkRestart(member) }
+        if member.hasDamage, !isKeyIndexComplete || member.state?.condition.isConfirmed == false { member.harm.isUnproven = true }
+        try judge.compareState(of: member)
+        if hasKeyIndex, !member.hasDamage { try judge.checkKeyIndex(member, isComplete: isKeyIndexComplete) }
+        if let unsearchedDatabase { member.post(.request(DatabaseTask.search.rawValue, .searchFreePages(unsearchedDatabase, pause: {}))) }
+        checkDatabase(member)
+        let (slot, incarnation) = (member.slot, member.incarnation)
+        scheduler.schedule(.tick(slot: slot, incarnation: incarnation), after: UInt64.random(in: 0...100_000_000, using: &rng))
+        scheduler.schedule(.seal(slot: slot, incarnation: incarnation), after: .milliseconds(100))
+        scheduler.schedule(.runPeriodicTasks(slot: slot, incarnation: incarnation), after: .milliseconds(500))
+        scheduler.schedule(.compactionSlice(slot: slot, incarnation: incarnation), after: .milliseconds(10))
+        scheduleIteration(member)
+        guard self.settings.joining != nil, let state = member.state else { return }
+        member.process = SimulatedProcess(self, member, state)
+        try member.process?.start(wasInitialized: wasInitialized)
+    }
+
+    private func checkDatabase(_ member: SimulatedMember) {
+        member.nextDatabaseCheck = now + .milliseconds(2000)
+        member.post(.request(DatabaseTask.check.rawValue, .checkDatabase(pause: {})))
+    }
+
+    private func isDiskDown(_ member: SimulatedMember) -> Bool {
+        member.disk.faults.powerFailsAtOperation != nil || member.disk.faults.failingSynchronization != nil
+            || member.disk.faults.capacityBytes != nil || member.disk.faults.failingWrite != nil
+    }
+
+    /// The tokens of the requests that the simulator makes as a host.
+    private enum DatabaseTask: UInt64 {
+        case check, search, saveKeyIndex
+    }
+
+    private func finished(_ task: DatabaseTask?, _ problem: String?, of member: SimulatedMember) {
+        if let problem { return record("\(member.name) has a problem with its database: \(problem)") }
+        if task == .check { counts.databaseChecks += 1 }
+        if task == .check, isHealed { member.harm.isUnchecked = false }
+        if task == .search { counts.searchesOfFreePages += 1 }
+    }
+
+    // MARK: Stops and crashes
+
+    /// Stops the process as an operator does. In half of all cases, the power fails right afterwards.
+    func shutDown(_ member: SimulatedMember) {
+        // A process does not react while it is suspended or waits for its disk.
+        if member.pausedUntil > now || member.diskHangsUntil > now { return crash(member, "killed", isSilent: false) }
+        record("\(member.name) shuts down")
+        counts.stops += 1
+        do {
+            try member.finishWork()
+        } catch {
+            return diskFailed(member, "\(error)")
+        }
+        stop(member)
+        member.disk = Bool.random(using: &rng) ? member.disk.crash(seed: rng.next()) : member.disk.copy()
+        scheduleRestart(member)
+    }
+
+    /// Cuts the member's power: data that is not durable is kept or lost at random.
+    /// - Parameter isSilent: false if the machine first refuses connections, as after the end of a process.
+    func crash(_ member: SimulatedMember, _ reason: String, isSilent: Bool = true) {
+        record("\(member.name) crashes: \(reason)")
+        counts.crashes += 1
+        stop(member, isSilent: isSilent)
+        member.disk = member.disk.crash(seed: rng.next())
+        scheduleRestart(member)
+    }
+
+    /// Ends the process as the server does after a disk error.
+    func exit(_ member: SimulatedMember, _ reason: String) {
+        record("\(member.name) stops: \(reason)")
+        counts.diskErrors += 1
+        stop(member)
+        // Treats the disk as after a power failure, because a failed synchronization may have lost data.
+        member.disk.plan(DiskFaults())
+        member.disk = member.disk.crash(seed: rng.next())
+        scheduleRestart(member)
+    }
+
+    func stop(_ member: SimulatedMember, isSilent: Bool = false) {
+        for other in members where !isSilent && !network.isCut(other.slot, member.slot) && !network.isCut(member.slot, other.slot) {
+            refuse(other, at: member)
+        }
+        member.dropProcess()
+        unwritten[member.slot] = nil
+        network.resetAll(of: member.slot)
+        clients.loseOperations(of: member)
+        watchers.loseWatchClients(of: member)
+    }
+
+    /// Stops a removed member for good, even if it never learned of its removal.
+    func retire(_ slot: Int) {
+        let member = members[slot]
+        // A member that joins by itself also looks after its own removal.
+        guard !member.isRemoved, settings.joining == nil else { return }
+        record("\(member.name) is retired")
+        member.isRemoved = true
+        stop(member)
+    }
+
+    func scheduleRestart(_ member: SimulatedMember) {
+        guard !member.isRemoved, !member.isRestartScheduled else { return }
+        member.isRestartScheduled = true
+        let delay = isHealed ? UInt64.milliseconds(100) : UInt64.random(in: 50_000_000...3_000_000_000, using: &rng)
+        scheduler.schedule(.restart(slot: member.slot), after: delay)
+    }
+
+    func restart(_ slot: Int) throws(Violation) {
+        let member = members[slot]
+        member.isRestartScheduled = false
+        guard !member.isRunning, !member.isRemoved else { return }
+        if settings.joining == nil { try start(member) } else { try launch(member) }
+    }
+
+    // MARK: Time
+
+    func clock(_ member: SimulatedMember) -> Instant {
+        member.clock.instant(settings.bug == .expireEarly ? 2 * now : now)
+    }
+
+    func tick(_ member: SimulatedMember) throws(Violation) {
+        scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
+        recordConnections(of: member)
+        var times: HostTimes = exchange(&member.sickness.times, with: HostTimes())
+        times.lateness = .milliseconds(member.sickness.isStarved ? Int.random(in: 0...95, using: &rng) : 0)
+        member.post(.tick(connections: member.connections, roles: scripts.roles(knownTo: member), times: times))
+        // This stands for the daily check, which finds the damage that no client reads.
+        if member.hasDamage, now >= member.nextDatabaseCheck { checkDatabase(member) }
+        scheduleIteration(member)
+        try judge.judgeClaims(of: member)
+        operating.settleDispute(of: member)
+        harms.readMapping(of: member)
+    }
+
+    private func recordConnections(of member: SimulatedMember) {
+        for other in members where other.slot != member.slot {
+            let isConnected =
+                other.isRunning && other.pausedUntil <= now && !network.isCut(other.slot, member.slot)
+                && !network.isCut(member.slot, other.slot) && areConnected(member, other)
+            if !isConnected {
+                member.connections[other.id] = nil
+            } else if member.connections[other.id] == nil {
+                member.connections[other.id] = clock(member)
+            }
+        }
+    }
+
+    func seal(_ member: SimulatedMember) {
+        scheduler.schedule(.seal(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
+        guard member.state?.replica.apply.hasUnsealedChanges == true else { return }
+        member.post(.seal)
+        scheduleIteration(member)
+    }
+
+    func compactionSlice(_ member: SimulatedMember) {
+        scheduler.schedule(.compactionSlice(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(50))
+        guard member.state?.replica.apply.isCompacting == true else { return }
+        member.post(.compactionSlice)
+        scheduleIteration(member)
+    }
+
+    func runPeriodicTasks(_ member: SimulatedMember) {
+        scheduler.schedule(.runPeriodicTasks(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(500))
+        // Periodic tasks can propose entries, but at the end of a run all members have to reach the same entry.
+        if areClientsPaused { return }
+        // Disconnected members count as members that may not support checkpoints, so that checkpoints often stop and begin again.
+        member.post(.runPeriodicTasks(unixOffset: 0, supportingCheckpoints: Set(member.connections.keys)))
+        if Int.random(in: 0..<4, using: &rng) == 0, let file = member.keyIndexFile,
+            let checkpoint = member.state?.replica.apply.keyIndexCheckpoint
+        {
+            member.post(.request(DatabaseTask.saveKeyIndex.rawValue, .saveKeyIndex(checkpoint, to: file, pause: {})))
+        }
+        if member.state?.quota.isAlarmRaised == true { member.post(.defragment) }
+        if settings.harmsFiles, now / .milliseconds(500) % 4 == 0 {
+            write([LogRequest.checkFiles], of: member)
+            write([CommitRequest.checkFile], of: member)
+        }
+        purge(member)
+        scheduleIteration(member)
+    }
+
+    /// Keeps as few files as the flags allow.
+    private func purge(_ member: SimulatedMember) {
+        for surplus in MemberDirectory.Surplus.allCases {
+            let names = try? member.files.purge(surplus, kept: (1, 1), applied: member.state?.appliedIndex ?? 0)
+            if surplus == .segments { counts.removedSegments += names?.count ?? 0 }
+        }
+    }
+
+    // MARK: Iterations
+
+    func scheduleIteration(_ member: SimulatedMember) {
+        guard !member.isIterationScheduled else { return }
+        member.isIterationScheduled = true
+        let phase: VirtualTime = now % .milliseconds(100)
+        let wait: VirtualTime = member.sickness.isStarved && phase > .milliseconds(5) ? .milliseconds(100) - phase : 0
+        let delay = wait + UInt64.random(in: 1_000...200_000, using: &rng)
+        scheduler.schedule(.iteration(slot: member.slot, incarnation: member.incarnation), after: delay)
+    }
+
+    /// Runs one iteration as the server does: the member handles its events until nothing is left to do.
+    func iterate(_ member: SimulatedMember) throws(Violation) {
+        member.isIterationScheduled = false
+        judge.iterations += 1
+        var events = member.takeEvents()
+        repeat {
+            // Reads the unapplied entries before the step, because the step may apply them and drop them from memory at once.
+            let unapplied = judge.unobservedEntries(member)
+            guard let effects = member.running?.handle(events, now: clock(member)) else { return }
+            events = []
+            if !member.hasDamage, let problem = member.running?.services.databaseProblem {
+                throw Violation(checker: "durability", text: "\(member.name) has a damaged database: \(problem)")
+            }
+            if let cause = member.state?.mismatch?.cause, counts.damages == 0 {
+                throw Violation(checker: "repair", text: "all members are sound, but \(member.name) says: \(cause)")
+            }
+            if settings.bug == .applyTwice { try applyAgain(member) }
+            let isElected = effects.notices.contains { if case .status(let status) = $0 { status.role == .leader } else { false } }
+            try judge.observe(member, unapplied: unapplied, isElected: isElected)
+            try carryOut(effects, of: member)
+        } while member.running?.hasWork == true
+        if member.state?.replica.apply.state.isWriting == true { counts.pausedWrites += 1 }
+        if member.running?.hasMore == true { scheduleIteration(member) }
+        if member.running?.hasWaitingWrites == true { counts.waitsForLog += 1 }
+    }
+
+    private func applyAgain(_ member: SimulatedMember) throws(Violation) {
+        guard member.slot == 0, member.state?.replica.apply.state.isUnfinished == false,
+            let applied = member.state?.appliedIndex, applied > 30,
+            let last = member.state?.replica.consensus.entries(from: applied, through: applied).first, !last.data.isEmpty
+        else { return }
+        var entry = last
+        entry.index += 1
+        do throws(StateMachineFailure) {
+            while let state = member.state, try state.replica.apply.state.apply(entry, respondingTo: nil, now: clock(member)) == nil {}
+        } catch {
+            throw Violation(checker: "state machine", text: "\(member.name) cannot apply: \(error)")
+        }
+    }
+
+    /// Carries out the effects of a step. Log, database, network and jobs take simulated time; clients get their responses at
+    /// once.
+    private func carryOut(_ effects: Effects, of member: SimulatedMember) throws(Violation) {
+        for notice in effects.notices where member.isRunning { try handle(notice, of: member) }
+        guard member.isRunning else { return }
+        if !effects.log.isEmpty { write(effects.log, of: member) }
+        if !effects.commit.isEmpty { write(effects.commit, of: member) }
+        if settings.bug == .commitBeforeSync { write(member.state?.replica.takeCommits(isLogDurable: true) ?? [], of: member) }
+        for message in effects.messages { send(message, from: member) }
+        if let delay = effects.wakeAfter {
+            // The member's clock may be slow, and the rest of a delay may be too short for it to notice.
+            scheduler.schedule(.wake(slot: member.slot, incarnation: member.incarnation), after: VirtualTime(delay) + 10_000)
+        }
+        for snapshot in effects.snapshots { post(snapshot, from: member) }
+        for (token, job) in effects.jobs { begin(job, token, of: member) }
+        for (token, request) in effects.forwardedRequests { forward(request, token, from: member) }
+        for (number, response) in effects.forwardedResponses { respond(number, response) }
+        for query in effects.queries { send(query, from: member) }
+        for (token, response) in effects.hostResponses { answer(token, response, of: member) }
+        for case (let token, .finished(let problem)) in effects.hostResponses {
+            finished(DatabaseTask(rawValue: token), problem, of: member)
+        }
+        for (token, response) in effects.hostResponses { continueJoining(token, response, of: member) }
+        if settings.bug == .progressBeforeEvents, !effects.measurements.changes.isEmpty { try watchers.reportProgressEarly(member) }
+        if settings.scenario != nil {
+            for case .end(let call, let error?) in effects.responses.flatMap(\.responses) { member.errors[call] = error }
+            for case .refused(let call, _) in effects.responses.flatMap(\.responses) { member.errors[call] = .limitExceeded }
+        }
+        for (_, responses) in effects.responses { try clients.receive(responses, from: member) }
+    }
+
+    private func handle(_ notice: MemberNotice, of member: SimulatedMember) throws(Violation) {
+        switch notice {
+        case .status(let status):
+            record("\(member.name) \(status.role) term \(status.term) lead \(hexadecimal(status.lead))")
+            if status.role == .leader { counts.elections += 1 }
+        case .earlyElection:
+            counts.earlyElections += 1
+            record("\(member.name) forgets its leader")
+        case .leadershipSettled where settings.bug == .forgetLeaseExtension:
+            member.state?.replica.apply.state.lessor.promote(extension: .zero, now: clock(member))
+        case .transferBegins(let target):
+            counts.stallTransfers += 1
+            record("\(member.name) transfers to \(hexadecimal(target)) because its disk hangs")
+        case .handsOver(let target, let reason): record("\(member.name) hands over to \(hexadecimal(target)) for \(reason)")
+        case .leadershipSettled where settings.hasDamage:
+            // After a compaction, members compare their hashes only in a cluster with a version.
+            member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))
+        case .repair(let event): try judge.handle(event, of: member)
+        case .corruptionChanged(let corruption?):
+            if judge.mayHaveWrongMajority { member.harm.hasMetWrongMajority = true }
+            guard member.hasDamage || exempts(.wrongMajority, if: member.harm.hasMetWrongMajority) else {
+                throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
+            }
+        case .compactionHashed where !member.hasDamage: try judge.compareCompactionHashes(of: member)
+        case .snapshotSaved: member.marks.hasDamagedSnapshot = false
+        case .keysAgreed: counts.agreements += 1
+        case .quotaExceeded: counts.alarmsRaised += 1
+        case .quota(.alarmEnds): counts.alarmsEnded += 1
+        case .event(.memberRemoved(let id, _)):
+            guard let removed = members.first(where: { $0.id == id }), !removed.isRemoved else { return }
+            removed.isRemovalApplied = true
+            scheduler.schedule(.retire(slot: removed.slot), after: .milliseconds(2000))
+        case .snapshotInstalled(let index):
+            counts.snapshotsInstalled += 1
+            judge.noteReplacement(of: member)
+            member.replacedAt = member.state?.view.latestRevision ?? 0
+            record("\(member.name) has installed the snapshot at \(index)")
+        case .removed:
+            record("\(member.name) is removed")
+            lastRemoval = now
+            // Keeps the member running for another second, as the server does, so that the others learn that its removal is
+            // committed. In 30 % of all cases it stops at once.
+            scheduler.schedule(.retire(slot: member.slot), after: .milliseconds(network.roll(0.3) ? 0 : 1000))
+        case .failed(.state(let error)): throw Violation(checker: "state machine", text: "\(member.name) cannot apply: \(error)")
+        case .failed(.log(let error)) where member.marks.hasLostRecords:
+            member.process?.keeper?.startOver(as: .damaged(reason: "\(error)"))
+            member.marks.refusal = .damage(.log)
+            crash(member, "\(error)")
+        case .failed(.log(let error)): throw Violation(checker: "log matching", text: "\(member.name): \(error)")
+        case .failed(.snapshot(let error)) where member.harm.hasDamagedCopy: exit(member, "\(error)")
+        case .failed(.snapshot(let error)):
+            throw Violation(checker: "durability", text: "\(member.name) cannot load a received snapshot: \(error)")
+        default: break
+        }
+    }
+}
