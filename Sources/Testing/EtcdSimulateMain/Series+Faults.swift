@@ -38,17 +38,19 @@ extension Series {
                 }
             },
             Series("clusters with authentication keep every promise under faults", authentication),
-            Series("a member with a damaged database gives no wrong answer, and repairs itself", damage),
-            Series("a damaged leader passes over a follower that needs a snapshot") { findings in
+            Series("a member with a damaged database gives no wrong answer, and repairs itself", ceilings: [.unprovenMember: 32], damage),
+            Series("a damaged leader passes over a follower that needs a snapshot", ceilings: [.unprovenMember: 2]) { findings in
                 for seed: UInt64 in [94, 305] { findings.run(.damaged(.lostFile, seed: seed)) }
             },
-            Series("frequent compactions do not put a confirmation off") { $0.run(.damaged(.flippedBits, seed: 195)) },
-            Series("an operator settles a tie between two voters") { findings in
+            Series("frequent compactions do not put a confirmation off", ceilings: [.unprovenMember: 1]) {
+                $0.run(.damaged(.flippedBits, seed: 195))
+            },
+            Series("an operator settles a tie between two voters", ceilings: [.unprovenMember: 1]) { findings in
                 var settings = SimulationSettings.damaged(.flippedUsers, seed: 1)
                 (settings.members, settings.hasFaults) = (2, false)
                 findings.expect(findings.run(settings).settledDisputes > 0, "there was no tie")
             },
-            Series("some runs of the long search keep every promise", search),
+            Series("some runs of the long search keep every promise", ceilings: [.unprovenMember: 2], search),
             Series("an entry that is committed as a run ends reaches all members") { $0.run(.varied(seed: 600_340_871)) },
         ]
     }

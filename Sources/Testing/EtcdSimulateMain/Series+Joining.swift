@@ -3,28 +3,46 @@
 import EtcdSimulation
 
 extension Series {
+    /// Nearly every run has a member that is unproven for a while.
+    private static let harmCeilings: [Exemption: Int] = [
+        .unprovenMember: 80, .lostRecords: 52, .believedDatabase: 3, .needsBackup: 2, .harmedVersion: 1, .wrongMajority: 1, .wrongLeases: 1,
+        .harmedPeerURL: 1,
+    ]
+
     static var joining: [Series] {
         [
-            Series("a first installation that is interrupted at any step gives one cluster", interruptions),
-            Series("members that lose their disks at random keep every promise, and heal", lostDisks),
-            Series("harm to any file of any member gives no wrong answer, and the remedies lead to a healthy cluster", harm),
+            Series("a first installation that is interrupted at any step gives one cluster", ceilings: [.needsBackup: 2], interruptions),
+            Series(
+                "members that lose their disks at random keep every promise, and heal", ceilings: [.lostRecords: 28, .needsBackup: 10],
+                lostDisks),
+            Series(
+                "harm to any file of any member gives no wrong answer, and the remedies lead to a healthy cluster", ceilings: harmCeilings,
+                harm),
             Series("commits do not make a damaged branch page worse") { findings in
                 for seed in UInt64(1)...20 { findings.run(JoiningPlan.script(.damagedBranch).settings(seed: seed)) }
             },
             Series("a damaged leader sends no snapshot, and blames nobody") { findings in
                 for seed in UInt64(1)...10 { findings.run(JoiningPlan.script(.damagedLeader).settings(seed: seed)) }
             },
-            Series("an alarm for a damaged follower ends, and a database that is ahead of its log is replaced") { findings in
+            Series(
+                "an alarm for a damaged follower ends, and a database that is ahead of its log is replaced", ceilings: [.unprovenMember: 10]
+            ) { findings in
                 for script: JoiningPlan.Script in [.damagedFollower, .databaseAhead] {
                     for seed in UInt64(1)...10 { findings.run(JoiningPlan.script(script).settings(seed: seed)) }
                 }
             },
-            Series("a voter with a damaged log that a recovery has removed joins again once its directory is deleted") { findings in
-                for seed: UInt64 in [600_340_595, 700_000_705] { findings.run(JoiningPlan.random.settings(seed: seed)) }
+            Series("a voter with a damaged log that a recovery has removed joins again once its directory is gone") { findings in
+                for seed: UInt64 in 1...5 { findings.run(JoiningPlan.script(.damagedOneOfTwo).settings(seed: seed)) }
             },
-            Series("an operator's mistakes mix no clusters, and lose no last copy", mistakes),
-            Series("members that lose all their machines come back from their bucket with every write that it had", restores),
-            Series("nobody founds while the first write of a cluster may still be on its way to the bucket") { findings in
+            Series(
+                "an operator's mistakes mix no clusters, and lose no last copy", ceilings: [.severalClusters: 48, .lostRecords: 6], mistakes
+            ),
+            Series(
+                "members that lose all their machines come back from their bucket with every write that it had",
+                ceilings: [.severalClusters: 48, .gapInBackup: 3], restores),
+            Series(
+                "nobody founds while the first write of a cluster may still be on its way to the bucket", ceilings: [.severalClusters: 3]
+            ) { findings in
                 for seed: UInt64 in [57, 117, 125] { findings.run(JoiningPlan.restores.settings(seed: seed)) }
             },
             Series("a database whose creation was interrupted counts as none") { $0.run(JoiningPlan.random.settings(seed: 700)) },

@@ -48,6 +48,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case lostSector
         /// While a member is replaced, the leader of the other two acknowledges a write and loses its disk.
         case survivorOfTwo
+        /// The same, but its log is damaged. The recovery removes it, and it joins again when the operator has moved its directory away.
+        case damagedOneOfTwo
         /// One of two voters goes down before it hears that the promotion of a third is committed. The others serve, and the leader loses
         /// its disk. An operator takes the first for the survivor of two, and tries a recovery, which would drop those writes.
         case laggingSurvivor

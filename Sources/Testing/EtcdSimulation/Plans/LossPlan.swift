@@ -157,14 +157,14 @@ final class LossPlan: WorldPart {
             damageLog(of: members[0])
             try wait("the log is set aside") { (try? members[0].files.newestCopy()) != nil }
             for member in members.dropFirst() { world.loseDisk(of: member) }
-        case .survivorOfTwo:
+        case .survivorOfTwo, .damagedOneOfTwo:
             world.loseDisk(of: members[2])
             try wait("two voters are left") { members.prefix(2).allSatisfy { $0.state?.membership.voters.count == 2 } }
             world.cutOff(members[2])
             try run(until: now + .milliseconds(500))
             guard let leader = members.first(where: \.isLeader) else { return try require("a member leads", false) }
             try write(at: leader)
-            world.loseDisk(of: leader)
+            if script == .survivorOfTwo { world.loseDisk(of: leader) } else { damageLog(of: leader) }
         case .laggingSurvivor: try recoverLaggingVoter()
         case .outvotedSoundMember: try world.harms.outvoteSoundMember()
         case .damagedBranch: try world.harms.damageBranch()
@@ -236,7 +236,7 @@ final class LossPlan: WorldPart {
             try run(until: now + .milliseconds(1000)) { world.isWhole }
             if world.isWhole { return true }
             if world.joining.isHistoryLost { return false }
-            // A voter with a damaged log that the operator's recovery has removed waits, and asks for the deletion of its directory.
+            // A voter with a damaged log that the operator's recovery has removed waits, until its directory is moved away.
             for member in members where member.marks.isSpoilt && givenUp.contains(member.id) {
                 if world.survivors.contains(where: { $0.state?.membership.removed.contains(member.id) == true }) {
                     world.loseDisk(of: member)
