@@ -9,8 +9,8 @@ extension Remedy {
         case memberSaidToBeRemoved(String)
         /// The same, for a member with a damaged log, which may not even know its cluster.
         case memberUnknownToVoters
-        /// An unfinished restore has only copies.
-        case staging(String)
+        /// Its files may lie in each of the directories, beside data that were set aside.
+        case unfinishedRestore
         case unreadableNote(String)
         case keyIndex(String)
         case selfSignedCertificates(String)
@@ -23,7 +23,7 @@ extension Remedy {
         case .memberUnknownToVoters:
             "has no member with this peer URL, so this one was removed, or the cluster was restored without it; move its data directory "
                 + "and any --wal-dir away to let it join, and keep them, because they may have writes that the cluster lacks"
-        case .staging(let path): "repeat it, or remove \(path) to start without its data"
+        case .unfinishedRestore: "repeat it, or to start without its data, move the files of that directory and of any --wal-dir away"
         case .unreadableNote(let path): "\(path) is damaged or of a newer release; delete it to start with the data as they are"
         case .keyIndex(let path): "To start with the data as they are, remove \(path)"
         case .selfSignedCertificates(let path): "remove \(path): the next start makes new ones"

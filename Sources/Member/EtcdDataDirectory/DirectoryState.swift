@@ -22,11 +22,13 @@ package struct DirectoryState: Sendable, Equatable {
 
 extension MemberDirectory {
     package func state() throws(FileError) -> DirectoryState {
+        // The files of a restore may still be root's.
+        if let obstacle = try unfinishedRestore() { return DirectoryState(hasLog: false, obstacles: [obstacle]) }
         var state = DirectoryState(hasLog: try hasLog, note: try read(.standing))
         if !state.hasLog { state.remnant = try hasUsedDatabase ? layout.database : remnantOfLog() }
         let names = try names(in: layout.path)
         let hasMember = names.contains(DataDirectory.memberName)
-        state.obstacles = [try unfinishedRestore(), unusedLog, hasMember ? nil : dataBelow(names)].compactMap(\.self)
+        state.obstacles = [unusedLog, hasMember ? nil : dataBelow(names)].compactMap(\.self)
         if names.contains("proxy") { state.obstacles.append(.proxy(isBesideMember: hasMember)) }
         if case .damaged = state.note, let json = try? JSONValue(parsing: disk.contents(of: path(of: .standing))) {
             if json["version"]?.unsigned ?? 0 > StandingNote.version { state.obstacles.append(.newerNote(path(of: .standing))) }
@@ -46,7 +48,16 @@ extension MemberDirectory {
     package var isRestored: Bool { get throws(FileError) { try hasLog ? !disk.exists(staging) : false } }
 
     /// Whether the directory has no member's data.
-    var isVacant: Bool { get throws(FileError) { try remnantOfLog() == nil ? !hasUsedDatabase : false } }
+    var isVacant: Bool {
+        get throws(FileError) {
+            // These hold data, too: a log that `--wal-dir` hides, and databases that have not taken their place yet.
+            let suffixes = [".wal", ".snap.db", ".repaired"]
+            for directory in directories where try ownNames(in: directory).contains(where: { suffixes.contains(where: $0.hasSuffix) }) {
+                return false
+            }
+            return try remnantOfLog() == nil ? !hasUsedDatabase : false
+        }
+    }
 
     /// Whether the operator has deleted the data. A mount point can only be emptied.
     package func isDeleted() throws(FileError) -> Bool {

@@ -28,8 +28,7 @@ extension MemberDirectory {
 
     package func unfinishedRestore() throws(FileError) -> StartObstacle? {
         guard try disk.exists(staging) else { return nil }
-        // The directory may be root's, if an interruption came before it had its owner.
-        let notes = ((try? disk.list(staging)) ?? []).map { join(staging, $0) }
+        guard let notes = try? disk.list(staging).map({ join(staging, $0) }) else { return .unfinishedRestore }
         if notes.contains(movingNote) { return .unfinishedRecovery }
         if try disk.exists(layout.member), self[.standing] != .superseded, try !isVacant { return nil }
         return notes.contains(movedNote) ? .unfinishedRecovery : .unfinishedRestore
@@ -47,9 +46,10 @@ extension MemberDirectory {
     }
 
     /// For a start that nothing blocks. A `restore.tmp` that stayed would later make a lost member look like an unfinished restore.
+    /// - Throws: if a tool is still at work.
     package func removeStaging() throws {
         guard try disk.exists(staging) else { return }
-        try withLock { try disk.removeTree(staging) }
+        try withLock { try? disk.removeTree(staging) }
         try disk.syncDirectory(layout.path)
     }
 
@@ -137,6 +137,7 @@ package final class Installation {
 
     /// Unless this throws, `commit` or `abandon` has to follow.
     package func begin() throws {
+        for path in target.directories where try disk.isLinkOrMountPoint(path) && !disk.exists(path) { throw DirectoryError.deadLink(path) }
         try createDirectory(layout.path)
         lock = try target.lock()
         try requireVacancy()
@@ -147,7 +148,6 @@ package final class Installation {
         newDirectories = try [layout.wal, target.staging].filter { try !disk.exists($0) }
         if kind != .automatic { try createDirectory(target.staging) }
         try createDirectory(staged.layout.snapshots)
-        if kind == .automatic { try target.write(.standing, .superseded) }
     }
 
     /// - Parameter hasForceFlag: a flag that is left from an earlier recovery would open the gate, unless it is noted as used.
@@ -159,10 +159,14 @@ package final class Installation {
             try disk.replaceContents(of: target.movingNote, with: Bytes(String(target.unusedNumber())))
             try target.finishSettingAside()
         }
-        if let mark = try target.keepCopies() {
-            for path in [mark, parentDirectory(of: mark)] { handOver(path, [layout.path, layout.member]) }
+        if let mark = try target.keepCopies(), let copy = try target.newestCopyLayout() {
+            for path in [mark, copy.snapshots, copy.wal, copy.member] where try disk.exists(path) {
+                handOver(path, [layout.path, layout.member])
+            }
         }
         if isInPlace {
+            // The copy takes long, and somebody may have mounted or put back a member's data meanwhile.
+            guard try target.isVacant, try disk.exists(database) else { throw DirectoryError.notEmpty(layout.path) }
             try target.write(.standing, .superseded)
             handOver(target.path(of: .standing), [layout.path, layout.member])
             // The notes of an earlier member may have outlived its data.
@@ -188,7 +192,7 @@ package final class Installation {
         defer { lock?.close() }
         try discardAttempt()
         for path in newDirectories { try? disk.remove(path) }
-        if kind == .automatic { try target.removeEmptyDirectories() }
+        if kind == .automatic { try target.removeLeftovers() }
     }
 
     private func writeLog(_ cluster: NewCluster, origin: ClusterOrigin?, _ options: WriteAheadLog.Options) throws {
@@ -225,7 +229,7 @@ package final class Installation {
         let parent = parentDirectory(of: path)
         if parent != path { try createDirectory(parent) }
         try disk.createDirectory(path, mode: 0o700)
-        handOver(path, [parent])
+        handOver(path, [parent, layout.member])
         try disk.syncDirectory(parent)
     }
 }

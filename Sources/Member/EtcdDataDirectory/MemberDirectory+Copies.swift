@@ -51,6 +51,8 @@ extension MemberDirectory {
     /// The path of the newest copy; nil if there is none.
     package func newestCopy() throws(FileError) -> String? { try copies().last?.path }
 
+    package func newestCopyLayout() throws(FileError) -> DataDirectory? { try copy(copies().last?.number ?? 0) }
+
     /// A number that not even a part of a copy has.
     func unusedNumber() throws(FileError) -> UInt64 {
         var used = try copies().map(\.number)

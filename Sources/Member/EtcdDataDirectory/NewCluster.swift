@@ -38,12 +38,14 @@ package enum DirectoryError: Error, Equatable, CustomStringConvertible {
     case notEmpty(String)
     case hasLog(String)
     case locked(String)
+    case deadLink(String)
 
     package var description: String {
         switch self {
         case .unlistedName(let name): "couldn't find local name \"\(name)\" in the initial cluster configuration"
         case .notEmpty(let path): "data-dir \"\(path)\" not empty or could not be read"
         case .hasLog(let path): "wal-dir \"\(path)\" exists"
+        case .deadLink(let path): "\(path) is a link whose target does not exist: create that directory, or mount its volume"
         case .locked(let path): "another restore is writing to data-dir \"\(path)\""
         }
     }

@@ -4,7 +4,7 @@ package import EtcdBackup
 package import EtcdBase
 package import EtcdCondition
 
-enum NoteFile: String, CaseIterable {
+enum NoteFile: String {
     case standing, origin, gate, flags, joined, forced, corrupt, history
     case voteFloor = "vote-floor"
     case readFailed = "read-failed"

@@ -36,7 +36,6 @@ extension MemberDirectory {
             try write(.standing, note)
             return try setAside()
         case .discard:
-            try disk.removeTree(unfinishedDatabase)
             for directory in directories { try removeOwnFiles(in: directory) }
             try remove(.standing)
         case .vacate(let record):
@@ -80,8 +79,9 @@ extension MemberDirectory {
         try disk.syncDirectory(directory)
     }
 
-    /// `etcdutl snapshot restore` refuses a data directory that has them. The member itself does not mind if one has to stay.
-    package func removeEmptyDirectories() throws(FileError) {
+    /// Removes what an automatic restore leaves before it commits, because `etcdutl snapshot restore` would refuse the directory.
+    package func removeLeftovers() throws(FileError) {
+        try disk.removeTree(unfinishedDatabase)
         for path in [layout.snapshots, layout.defaultWAL, layout.member] where !disk.isLinkOrMountPoint(path) {
             if try disk.exists(path), try disk.list(path).isEmpty { try? disk.remove(path) }
         }

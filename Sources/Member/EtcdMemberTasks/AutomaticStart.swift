@@ -128,6 +128,14 @@ package final class AutomaticStart {
             answers.explain("waiting for a leader")
             phase = .beginning
         }
+        switch phase {
+        case .searching(let begun), .asking(_, _, _, _, let begun):
+            // Founding or joining would spoil what the operator is restoring.
+            guard let obstacle = try files.unfinishedRestore() else { break }
+            phase = .searching(since: begun)
+            return wait("unless etcdutl is still running: " + obstacle.text(files.layout), begun, host)
+        default: break
+        }
         return switch (phase, result) {
         case (.beginning, _): try begin(host)
         case (.checking(let ownership), .standings(let round)): try open(ownership, after: round, host)
@@ -296,7 +304,7 @@ package final class AutomaticStart {
         search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:))
         awaitsBackup = search.obstacle == nil
         if awaitsBackup { noteBackup(in: &search, host) }
-        if restore != nil, damage == nil { try files.removeEmptyDirectories() }
+        if restore != nil, damage == nil { try files.removeLeftovers() }
         search.wantsRoot = flags.rootPassword != nil
         (search.hasDamagedLog, search.comparesNames) = (damage != nil, !flags.usesRecords)
         search.wasJoining = try !flags.isReadReplica && files.read(.standing) == .learner

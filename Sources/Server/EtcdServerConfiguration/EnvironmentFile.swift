@@ -11,13 +11,14 @@ package struct EnvironmentFile: Sendable, Equatable {
     package private(set) var commandLines: [String: String] = [:]
 
     /// Nil if the file is none of this kind: it neither begins with an assignment, nor has only comments that name variables.
-    package init?(_ content: [UInt8]) throws(ConfigurationError) {
+    /// - Parameter isExpected: whether an empty file is one, too.
+    package init?(_ content: [UInt8], isExpected: Bool) throws(ConfigurationError) {
         guard let bytes = try? TextEncoding.utf8(content) else { return nil }
-        let text: String = String(decoding: bytes.filter { $0 != UInt8(ascii: "\r") }, as: UTF8.self)
+        let text: String = String(String(decoding: bytes, as: UTF8.self).map { $0 == "\r\n" || $0 == "\r" ? "\n" : $0 })
         var rest: Substring = text[...]
         Self.skipComments(&rest)
         var first: Substring = rest
-        guard rest.isEmpty ? text.contains(Self.prefix) : Self.takeName(&first) != nil else { return nil }
+        guard rest.isEmpty ? isExpected || text.contains(Self.prefix) : Self.takeName(&first) != nil else { return nil }
         while !rest.isEmpty {
             let line: Int = text[..<rest.startIndex].count { $0 == "\n" } + 1
             guard let name = Self.takeName(&rest) else { throw ConfigurationError("line \(line) is not of the form NAME=value") }

@@ -82,6 +82,18 @@ def test_a_restore_on_every_machine_opens_only_one_cluster(tmp_path):
         wait_served(*cluster.members)
 
 
+def test_a_waiting_member_founds_nothing_while_its_directory_is_restored(tmp_path):
+    with listed(tmp_path, 2, SHORT_LISTENING) as cluster:
+        first, second = cluster.members
+        start(first)
+        waits(first, "waiting for an answer")
+        (first.directory / "restore.tmp").mkdir()
+        start(second)
+        waits(first, "has not finished")
+        (first.directory / "restore.tmp").rmdir()
+        whole(cluster)
+
+
 def test_a_lost_majority_takes_one_command_and_the_starts(tmp_path):
     with listed(tmp_path) as cluster:
         first, second, third = cluster.members

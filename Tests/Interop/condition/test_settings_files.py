@@ -12,7 +12,7 @@ from support import ROOT
 from support.members import RIGHT, call, value
 from support.operating import save, tool
 
-DEBIANS_UNIT = "[Service]\nEnvironment=ETCD_NAME=%H\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd/default\nExecStart=/usr/bin/etcd $DAEMON_ARGS\n"
+DEBIANS_UNIT = "[Service]\nEnvironment=ETCD_NAME=%H\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd/default\nExecStart=etcd $DAEMON_ARGS\n"
 OUR_UNIT = (ROOT / "container/etcd.service").read_text()
 
 
@@ -67,9 +67,16 @@ def test_settings_that_cannot_be_followed_are_refused(tmp_path, text, cause):
 
 
 def test_headings_and_harmless_flags_are_skipped_and_missing_members_are_named(snapshot, tmp_path):
-    done = restore(snapshot, tmp_path, f'[Member]\nETCD_NAME=m0\n [Clustering] \nETCD_DATA_DIR={tmp_path}/d\nDAEMON_ARGS="--log-level=warn"\n')
+    done = restore(snapshot, tmp_path, f'[Member]\rETCD_NAME=m0\r\n [Data] \nETCD_DATA_DIR={tmp_path}/d\nDAEMON_ARGS="--logger=zap"')
     assert done.returncode == 0 and (tmp_path / "d/member").exists(), done.stderr
     assert 'the list lacks: "m1", "m2"' in done.stdout
+
+
+def test_a_flag_that_replaces_a_setting_names_the_members_own_data(snapshot, tmp_path):
+    flag = f"--data-dir={tmp_path}/real"
+    assert restore(snapshot, tmp_path, f"ETCD_DATA_DIR={tmp_path}/stale\nDAEMON_ARGS={flag}\n", flag).returncode == 0
+    done = tool("etcdutl", "recover", f"--config-file={tmp_path / 'settings'}", flag)
+    assert (tmp_path / "real/member.aside.1").exists(), done.stderr
 
 
 def test_a_cluster_of_one_gets_a_new_id_unless_the_command_gives_a_token(snapshot, tmp_path):
@@ -91,7 +98,7 @@ def test_the_packages_directory_is_taken_only_without_signs_of_another(snapshot,
     if subprocess.run(["unshare", "-m", "true"], check=False).returncode:
         pytest.skip("no mount namespace")
     script = """for folder in /etc /var/lib; do mount -t tmpfs none $folder; done; mkdir -p /etc/default /etc/systemd/system
-        echo "$1" >/etc/systemd/system/etcd.service; printf '%s\\nETCD_NAME=a\\n' "$2" >/etc/default/etcd
+        echo "$1" >/etc/systemd/system/etcd.service; printf %s "$2" >/etc/default/etcd
         "$UTL_UNDER_TEST" snapshot restore "$3" --config-file=/etc/default/etcd; ls /var/lib/etcd/member"""
     done = subprocess.run(["unshare", "-m", "sh", "-ec", script, "sh", unit, text, snapshot], capture_output=True, text=True, check=False)
     assert (done.returncode, "ive --data-dir" in done.stderr) == (int(is_refused), is_refused), done.stderr
@@ -101,8 +108,9 @@ def test_the_packages_directory_is_taken_only_without_signs_of_another(snapshot,
 def test_a_restore_and_a_recovery_keep_a_link(snapshot, tmp_path, link):
     member = harness.Member(tmp_path / "data")
     (member.directory / link).parent.mkdir(parents=True)
-    (tmp_path / "volume/lost+found").mkdir(parents=True)
     (member.directory / link).symlink_to(tmp_path / "volume")
+    assert "target does not exist" in restore(snapshot, tmp_path, f"data-dir: {member.directory}\n").stderr
+    (tmp_path / "volume/lost+found").mkdir(parents=True)
     assert restore(snapshot, tmp_path, f"data-dir: {member.directory}\n").returncode == 0
     with member:
         assert value(member) == RIGHT

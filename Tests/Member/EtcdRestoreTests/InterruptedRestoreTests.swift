@@ -1,6 +1,7 @@
 // Interrupts each way to restore at each operation of the disk, in each layout.
 
 import EtcdBase
+import EtcdCondition
 import EtcdFileIO
 import EtcdRestore
 import EtcdSimulatedDisk
@@ -59,7 +60,7 @@ import Testing
             machine.disk = machine.disk.crash(seed: random.next())
             let first = try start(&machine, step)
             if isComplete { #expect(first == .new) }
-            if way != .automatic, isBegun || hasRefused && step > 10 { #expect(first != .empty, "step \(step)") }
+            if way != .automatic, isBegun { #expect(first != .empty, "step \(step)") }
             if case .refused = first {
                 hasRefused = true
                 // The repetition is killed, too.
@@ -95,6 +96,24 @@ import Testing
         try machine.disk.replaceContents(of: "log/.aside.1/0000000000000000-0000000000000000.wal", with: "older")
         try machine.restore()
         #expect(try machine.files.copy(2)?.wal == "log/.aside.2" && machine.disk.list("log/.aside.1").count == 1)
+    }
+
+    @Test(arguments: [Machine.Way.file, .automatic], ["snap/db", "wal/1.wal", "snap/1.snap.db", "db.repaired"])
+    func dataThatAppearDuringTheCopyAreKept(way: Machine.Way, name: String) throws {
+        let machine = try Machine(way, wal: "log", mounts: ["d/member/wal"])
+        let staged = try machine.stage()
+        let data = try machine.disk.contents(of: "snapshot.db")
+        try machine.disk.replaceContents(of: "d/member/" + name, with: data)
+        #expect(throws: DirectoryError.notEmpty("d")) { try staged.commit(gate: nil, hasForceFlag: false) }
+        let isKept = try machine.disk.contents(of: "d/member/" + name) == data
+        #expect(try isKept && !machine.files.has(.standing))
+    }
+
+    @Test func aRecoveryThatHasTouchedNothingDoesNotKeepAMemberFromJoiningAgain() throws {
+        let machine = try Machine(.ownData)
+        try machine.files.write(.standing, .evicted)
+        _ = try machine.stage()
+        #expect(try machine.start(isAutomatic: true) == .empty && machine.files.unfinishedRestore() == nil)
     }
 
     @Test(arguments: layouts)

@@ -127,13 +127,13 @@ package struct Bootstrap {
     }
 
     private func prepareDirectories() throws {
+        try files.removeStaging()
         try fileSystem.createDirectory(settings.directory.member, mode: 0o700)
         try fileSystem.createDirectory(settings.snapshotDirectory, mode: 0o700)
         // Creating the log makes its own directory durable, but not the directories above it.
         try fileSystem.syncDirectory(settings.directory.path)
         try fileSystem.syncDirectory(settings.directory.member)
         try repairFiles.recover()
-        try? files.removeStaging()
         for name in try snapshots.removeTemporaries() { record(.removedTemporary(name)) }
     }
 

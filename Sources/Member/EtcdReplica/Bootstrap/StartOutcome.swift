@@ -26,6 +26,7 @@ extension MemberDirectory {
         flags.mode = .automatic
         var state = try state()
         if case .blocked(let obstacle) = StartDecision(state, flags) { throw BootstrapError(obstacle, in: layout) }
+        try removeStaging()
         try apply(.restart(isForced: flags.forcesNewCluster))
         state.note = try read(.standing)
         var failure: BootstrapError?

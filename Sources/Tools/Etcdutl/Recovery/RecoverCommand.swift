@@ -59,7 +59,8 @@ enum RecoverCommand {
         if let replaced, site.restoresOthers {
             throw failure(
                 "without --initial-cluster-state=auto, all members are recovered from the same survivors. Nothing was written. Move "
-                    + "\(replaced.path) away, copy it to every machine, and name it with --survivors there")
+                    + "\(replaced.path) away, and any --wal-dir into it as member/wal. "
+                    + "Copy it to every machine, and name it with --survivors there")
         }
         defer { withExtendedLifetime(recovery) {} }
         let restore = try SnapshotRestore(site, source: recovery.state.databasePath, bump: bump, state: recovery.tokenSuffix)

@@ -10,9 +10,9 @@ import EtcdServerConfiguration
 
 struct RestoreSite {
     private enum Kind {
-        /// Flags alone have described the cluster, or have named its members.
+        /// Flags alone have described the cluster.
         case explicit
-        /// Each member of the file's list is restored.
+        /// Each member of the list is restored.
         case listed
         /// A cluster of one, which these members join by themselves.
         case automatic(others: [String])
@@ -39,6 +39,7 @@ struct RestoreSite {
         let settings = file.settings
         bucketVariables = file.bucketVariables
         self.settings = settings
+        kind = .listed
         complete("name", settings.name)
         complete("data-dir", settings.dataDirectory)
         // Another data directory must not get the member's own log.
@@ -61,7 +62,6 @@ struct RestoreSite {
             if settings.cluster.initialCluster.isEmpty {
                 throw failure("the member uses discovery: name all members with --initial-cluster")
             }
-            kind = .listed
             return complete("initial-cluster", settings.cluster.initialCluster)
         }
         let others: [String] = try exitOnError { try settings.listedMembers() }.map(\.name).filter { $0 != name && $0 != settings.name }
@@ -94,15 +94,21 @@ struct RestoreSite {
 
     /// In a cluster that has grown by `member add`, each member's list ends with that member.
     private func warning(of formerMembers: [ClusterMember], in directory: DataDirectory) -> String {
-        guard let settings, settings.cluster.discovery.srvDomain.isEmpty, let listed = try? settings.listedMembers() else { return "" }
+        guard var settings else { return "" }
+        if case .listed = kind { settings.cluster.initialCluster = call.string("initial-cluster") }
+        guard !settings.cluster.initialCluster.isEmpty, let listed = try? settings.listedMembers() else { return "" }
         let urls = Set(listed.flatMap(\.peerURLs).map(\.description))
         let missing = formerMembers.filter { former in
             !former.isLearner && !listed.contains { $0.name == former.name } && urls.isDisjoint(with: former.peerURLs)
         }
         if missing.isEmpty { return "" }
         let names = missing.map { ($0.isStarted ? $0.name : hexadecimal($0.id)).quoted }.sorted().joined(separator: ", ")
-        let steps = "move \(directory.path) away, and repeat this command on every machine with the same, complete --initial-cluster"
-        let remedy = if case .listed = kind { steps } else { "add them to --initial-cluster on all machines" }
+        let remedy =
+            switch kind {
+            case .listed where call.command.name == "recover": "add them later with `etcdctl member add`"
+            case .listed: "move \(directory.path) and any --wal-dir away, and restore every machine with the complete --initial-cluster"
+            default: "add them to --initial-cluster on all machines"
+            }
         return "WARNING: the data had voters that the list lacks: \(names). If the new cluster shall have them, \(remedy).\n"
     }
 
@@ -115,7 +121,8 @@ struct RestoreSite {
         case .explicit: return ""
         case .listed where !restoresOthers: return start + "Start it.\n"
         case .listed:
-            return start + "Run this command on every other listed machine, from the same data and with its own settings. Then start all.\n"
+            return start + "Run this command on every other listed machine, from the same data, with its own settings and "
+                + "--initial-cluster=\(call.string("initial-cluster").shellWord). Then start all.\n"
         case .automatic where settings?.listsOthers == false:
             return start + "Start it. Read replicas join again when you have moved their data directories away.\n"
         case .automatic(let others):

@@ -12,8 +12,9 @@ struct SettingsFile {
     static let packageFile: String = "/etc/default/etcd"
     /// As in our unit, which reads `packageFile`, and as in Debian's.
     private static let directories: (package: String, debian: String) = ("/var/lib/etcd", "/var/lib/etcd/default")
+    private static let unitName: String = "etcd.service"
     /// In the order in which systemd looks.
-    private static let units: [String] = ["/etc", "/run", "/usr/local/lib", "/lib", "/usr/lib"].map { $0 + "/systemd/system/etcd.service" }
+    private static let units: [String] = ["/etc", "/run", "/usr/local/lib", "/lib", "/usr/lib"].map { $0 + "/systemd/system/" + unitName }
     /// The settings that decide about a restore, each with the flag that takes its place.
     private static let overrides: [String: String] = [
         "name": "name", "data-dir": "data-dir", "wal-dir": "wal-dir", "initial-advertise-peer-urls": "initial-advertise-peer-urls",
@@ -27,13 +28,14 @@ struct SettingsFile {
     private let path: String
     private let call: Invocation
     private let content: [UInt8]
+    private var isPackageFile: Bool { call.disk.isSameFile(path, Self.packageFile) }
 
     init(_ path: String, _ call: Invocation) throws {
         self.path = path
         self.call = call
         content = try POSIXFileSystem().read(path)
         do {
-            if let file = try EnvironmentFile(content) {
+            if let file = try EnvironmentFile(content, isExpected: isPackageFile) {
                 try read(file)
             } else if let pod = try PodManifest(content) {
                 try read(pod)
@@ -69,12 +71,12 @@ struct SettingsFile {
     // MARK: A file of variables
 
     private mutating func read(_ file: EnvironmentFile) throws {
-        for (name, text) in file.commandLines.sorted(by: <) { try refuseSettings(in: text, of: "\(name) in \(path)") }
         var variables = file.variables
+        for (name, text) in file.commandLines.sorted(by: <) { try replaceSettings(in: text, of: "\(name) in \(path)", &variables) }
         if variables["ETCD_CONFIG_FILE", default: ""].isEmpty {
-            let unit = call.disk.isSameFile(path, Self.packageFile) ? Self.installedUnit : nil
+            let unit = isPackageFile ? Self.installedUnit : nil
             if variables["ETCD_DATA_DIR", default: ""].isEmpty { variables["ETCD_DATA_DIR"] = try dataDirectory(unit: unit) }
-            try refuseSettings(in: unit ?? "", of: "etcd.service", besides: file.variables)
+            try replaceSettings(in: unit ?? "", of: Self.unitName, besides: file.variables, &variables)
         }
         try parse([], variables)
         bucketVariables = file.bucketVariables
@@ -105,21 +107,27 @@ struct SettingsFile {
         throw failure("\(path) has no ETCD_DATA_DIR: give --data-dir, which is \(usual)\(package) with swift-etcd's package and image")
     }
 
-    /// Only systemd or a script knows whether these flags and variables reach the member.
-    /// - Parameter variables: those of the file, which override a unit's.
-    private func refuseSettings(in text: String, of source: String, besides variables: [String: String] = [:]) throws {
-        let words = text.split { $0.isWhitespace || "\"'\\=".contains($0) }
-        for (setting, flag) in Self.overrides.sorted(by: <) where !call.changed.contains(flag) {
+    /// Only systemd or a script knows whether the flags and variables in `text` reach the member, so the command has to give them.
+    /// - Parameter own: the variables of the file, which override a unit's.
+    private func replaceSettings(
+        in text: String, of source: String, besides own: [String: String] = [:], _ variables: inout [String: String]
+    ) throws {
+        let words = text.split { $0.isWhitespace || "\"'\\=".contains($0) }.map(String.init)
+        for (setting, flag) in Self.overrides.sorted(by: <) {
             let variable = "ETCD_" + String(setting.uppercased().map { $0 == "-" ? "_" : $0 })
-            // The name alone changes no ID, and a list without it is refused.
-            let names = ["-" + setting, "--" + setting] + (setting == "name" ? [] : [variable])
-            guard variables[variable] == nil, let place = words.lastIndex(where: { names.contains(String($0)) }) else { continue }
-            if source == "etcd.service", setting == "data-dir", words.dropFirst(place + 1).first == Self.directories.package[...] {
+            guard own[variable] == nil, let place = words.lastIndex(where: ["-" + setting, "--" + setting, variable].contains) else {
                 continue
             }
-            throw failure(
-                "\(source) sets \(words[place]), which this command cannot follow. Nothing was written. "
-                    + (flag.isEmpty ? "Write" : "Give --\(flag), or write") + " all settings as ETCD_ variables into a copy of the file")
+            // Without a list, the name changes no ID.
+            if words[place] == "ETCD_NAME", own["ETCD_INITIAL_CLUSTER"] == nil { continue }
+            if source == Self.unitName, words.dropFirst(place + 1).first == variables[variable] { continue }
+            guard call.changed.contains(flag) else {
+                let other = setting == "config-file" ? "Name that file, or write" : flag.isEmpty ? "Write" : "Give --\(flag), or write"
+                throw failure(
+                    "\(source) sets \(words[place]), which this command cannot follow. Nothing was written. "
+                        + "\(other) all settings as ETCD_ variables into a copy of the file")
+            }
+            if flag == setting { variables[variable] = call.string(flag) }
         }
     }
 

@@ -95,10 +95,6 @@ struct SnapshotRestore {
     typealias Outcome = (revision: Int64, nextSteps: String)
 
     func run(_ data: RestoreSource, history: HistoryNote? = nil, _ kind: Installation.Kind = .intoVacancy) throws -> Outcome {
-        if kind == .intoVacancy, let obstacle {
-            let advice = "\nStop the member, and move its data directory and any --wal-dir away. Keep them until the restore is checked"
-            throw failure(obstacle + (site.settings == nil ? "" : advice))
-        }
         let fields: KeyValuePairs<String, ConsoleLog.Value> = [
             "path": .text(source), "wal-dir": .text(dataDirectory.wal), "data-dir": .text(dataDirectory.path),
             "snap-dir": .text(dataDirectory.snapshots), "initial-memory-map-size": .number(Int64(mapBytes)),
@@ -112,6 +108,11 @@ struct SnapshotRestore {
                 return try restore.stage(data, kind, in: dataDirectory, site.call) { ConsoleLog.info("restoring snapshot", fields) }
             } catch let error as UnopenedDatabase {
                 throw panic(opening: error.path, error.description)
+            } catch let error as DirectoryError
+                where site.settings != nil && [.notEmpty(dataDirectory.path), .hasLog(dataDirectory.wal)].contains(error)
+            {
+                throw failure(
+                    "\(error)\nStop the member, and move the files of its data directory and any --wal-dir away. Keep them for now")
             }
         }
         if let bar = site.barToJoining, staged.state.hasAuthentication {
@@ -120,7 +121,10 @@ struct SnapshotRestore {
         }
         log(staged)
         try staged.commit(gate: site.gate, hasForceFlag: site.settings?.cluster.forceNewCluster == true)
-        if kind == .replacing, let copy = try files.newestCopy() { ConsoleLog.info("set the old data aside", ["path": .text(copy)]) }
+        if kind == .replacing, let copy = try files.newestCopyLayout() {
+            ConsoleLog.info(
+                "set the old data aside", ["path": .text(copy.member), "snap-dir": .text(copy.snapshots), "wal-dir": .text(copy.wal)])
+        }
         ConsoleLog.info("restored snapshot", fields)
         return (staged.state.revision, site.nextSteps(in: dataDirectory, formerMembers: staged.state.members))
     }
