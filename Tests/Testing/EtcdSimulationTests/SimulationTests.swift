@@ -19,6 +19,11 @@ struct SimulationTests {
         #expect(first.traceHash != run(8).traceHash)
     }
 
+    @Test("proposals that a flooded leader loses do not make a run depend on the order of a dictionary")
+    func determinismInFlood() {
+        #expect(Set((0..<3).map { _ in Simulation(.varied(seed: 7)).run().traceHash }).count == 1)
+    }
+
     @Test("a leader that was replaced without noticing keeps every promise about leases", arguments: UInt64(1)...3)
     func replacedLeader(seed: UInt64) {
         var settings = SimulationSettings.short(seed: seed, seconds: 13)

@@ -301,7 +301,7 @@ final class ProposalTracker {
     /// trips.
     private func stopCountingLostProposals(now: Instant) {
         let lost = pending.filter { $0.value.logBytes > 0 && $0.value.passed + electionTimeout / 2 <= now }
-        for (id, call) in lost {
+        for (id, call) in lost.sorted(by: { $0.key < $1.key }) {
             leaveLog(id, bytes: call.logBytes, now: now)
             pending[id]?.logBytes = 0
         }
@@ -318,7 +318,7 @@ final class ProposalTracker {
         isStopped = true
         log.queue.removeAll()
         defer { (pending, overdue, parked) = ([:], [:], []) }
-        return Array(pending.values)
+        return pending.sorted { $0.key < $1.key }.map(\.value)
     }
 
     var pendingCount: Int { pending.count }
