@@ -255,7 +255,7 @@ struct LayeringTests {
     @Test("only Remedy advises deleting a member's files")
     func deletions() throws {
         let advice =
-            #/("|[;,.:] |or |and )([dD]elete|[rR]emove|[eE]mpty) ((its|the|their) data|it to|\\\([^)]*([pP]ath|[dD]irectory|layout))/#
+            #/("|[;,.:] |or |and )([dD]elete|[rR]emove|[eE]mpty) ((its|the|their) data|it to|them when|\\\([^)]*([pP]ath|[dD]irectory|layout))/#
         #expect(try matches(advice, near: ["elete ", "emove ", "mpty "], outside: "/EtcdCondition/Remedy") == [])
     }
 

@@ -1,4 +1,4 @@
-// All advice about giving up files. It says "delete" only with a proof that no client's write is lost, and "move away" otherwise.
+// All advice about giving up files. Data that may have the last copy of a write are moved away, or left to the operator.
 
 extension Remedy {
     /// Files that stand in the way, with their paths.
@@ -12,6 +12,8 @@ extension Remedy {
         /// Its files may lie in each of the directories, beside data that were set aside.
         case unfinishedRestore
         case unreadableNote(String)
+        /// Only the operator knows whether its writes still matter.
+        case earlierSpool
         case keyIndex(String)
         case selfSignedCertificates(String)
     }
@@ -25,6 +27,8 @@ extension Remedy {
                 + "and any --wal-dir away to let it join, and keep them, because they may have writes that the cluster lacks"
         case .unfinishedRestore: "repeat it, or to start without its data, move the files of that directory and of any --wal-dir away"
         case .unreadableNote(let path): "\(path) is damaged or of a newer release; delete it to start with the data as they are"
+        case .earlierSpool:
+            "the spool had files of an earlier cluster that never reached the bucket; delete them when you no longer need them"
         case .keyIndex(let path): "To start with the data as they are, remove \(path)"
         case .selfSignedCertificates(let path): "remove \(path): the next start makes new ones"
         }

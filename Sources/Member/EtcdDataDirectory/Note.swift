@@ -70,8 +70,8 @@ extension Note where Value == ClusterOrigin {
 }
 
 extension Note where Value == Gate {
-    /// A damaged one keeps the gate closed, until the cluster has all that the member's flags could ask for.
-    package static var gate: Note { checked(.gate, encode: \.json, decode: Gate.init(json:)) }
+    package static var gate: Note { gate(ifDamaged: nil) }
+    package static func gate(ifDamaged closed: Gate?) -> Note { checked(.gate, encode: \.json) { Gate(json: $0) ?? closed } }
 }
 
 extension Note where Value == JSONValue {

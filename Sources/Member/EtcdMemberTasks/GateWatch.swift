@@ -35,7 +35,7 @@ final class GateWatch {
             return
         }
         let closed = Gate(.joined, voters: Gate.healingVoters, needsRoot: flags.rootPassword != nil, needsBackup: flags.restoresItself)
-        noted = try files.has(.gate) ? files[.gate] ?? closed : nil
+        noted = try files.read(.gate(ifDamaged: closed))
         // Hashing takes so long that a leader would miss its heartbeats, so it comes before the member runs.
         if noted != nil { passwordHash = flags.rootPassword?() }
     }

@@ -4,6 +4,7 @@
 package import EtcdBackup
 package import EtcdBackupWriter
 import EtcdBase
+import EtcdCondition
 package import EtcdFileIO
 import EtcdGoCompatibility
 package import EtcdS3
@@ -189,9 +190,7 @@ private final class BackupWork: BackupHost {
     private func reportFiles() {
         let (finished, removed, unreadable) = driver.writer.takeChanges()
         if let path = driver.writer.earlierSpool.take() {
-            logger.warn(
-                "the spool had files of an earlier cluster that never reached the bucket; delete them when you no longer need them",
-                [.string("path", path)])
+            logger.warn(Remedy.advice(.earlierSpool), [.string("path", path)])
         }
         for error in unreadable {
             logger.warn("an unfinished file of the backup cannot be read, and stays as it is", [.error(error)])

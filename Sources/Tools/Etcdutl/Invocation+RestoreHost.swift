@@ -28,6 +28,6 @@ extension Invocation: RestoreHost {
     package func handOver(_ path: String, toOwnerOf directories: [String]) {
         // A new volume may still belong to root.
         let owners = directories.compactMap(FileOwner.init(of:))
-        if FileOwner.isRoot { (owners.first { !$0.isRootUser } ?? owners.last)?.take(path) }
+        if FileOwner.isRoot { owners.first { !$0.isRootUser }?.take(path) }
     }
 }

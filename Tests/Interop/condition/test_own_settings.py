@@ -2,6 +2,8 @@
 
 import json
 import re
+import urllib.error
+import urllib.request
 
 import pytest
 
@@ -92,6 +94,16 @@ def test_a_waiting_member_founds_nothing_while_its_directory_is_restored(tmp_pat
         waits(first, "has not finished")
         (first.directory / "restore.tmp").rmdir()
         whole(cluster)
+
+
+def test_a_request_to_join_another_origin_is_refused_before_it_is_read(tmp_path):
+    with listed(tmp_path, 1, SHORT_LISTENING) as cluster:
+        member = cluster.members[0].start()
+        note = json.loads((member.directory / "member/origin").read_text())
+        for origin, status in [(note["origin"], 400), ("abc", 412)]:
+            headers = {"X-Etcd-Cluster-ID": note["cluster"], "X-Etcd-Cluster-Origin": origin}
+            with pytest.raises(urllib.error.HTTPError, match=str(status)):
+                urllib.request.urlopen(urllib.request.Request(member.peer_url + "/members/join", b"", headers), timeout=10)
 
 
 def test_a_lost_majority_takes_one_command_and_the_starts(tmp_path):

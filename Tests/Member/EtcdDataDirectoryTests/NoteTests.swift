@@ -17,7 +17,7 @@ import Testing
         try disk.syncDirectory(".")
     }
 
-    @Test func aGateStaysReadableAndDamageShows() throws {
+    @Test func aGateStaysReadableAndDamageDoesNotOpenIt() throws {
         let recorded: Bytes = #"{"version":1,"note":{"cause":"founded","voters":3,"root":false},"checksum":"aae6a523e4e059c5"}"#
         let files = MemberDirectory(directory, disk)
         #expect(try files.read(.gate) == nil)
@@ -26,7 +26,7 @@ import Testing
         for offset in 0..<UInt64(recorded.count) {
             try disk.replaceContents(of: "d/member/gate", with: recorded)
             #expect(disk.flipBit(of: "d/member/gate", at: offset, bit: 0))
-            #expect(try files.has(.gate) && files.read(.gate) == nil, "byte \(offset)")
+            #expect(try files.read(.gate(ifDamaged: Gate(.joined, voters: 9)))?.voters == 9, "byte \(offset)")
         }
     }
 
