@@ -647,10 +647,10 @@ def test_grpc_accepts_tokens_in_either_metadata_key(secured):
         with pytest.raises(grpc.RpcError) as error:
             read(field(1, b"a"), timeout=10, metadata=[("token", "bad.3")])
         assert error.value.code() == grpc.StatusCode.UNAUTHENTICATED
-        # The token names an entry that does not exist yet, so the call waits for it until the client's deadline.
+        # The token names an entry that does not exist, as after a restore. It is refused before the request timeout of 7 s.
         with pytest.raises(grpc.RpcError) as error:
-            read(field(1, b"a"), timeout=0.5, metadata=[("token", "aaaaaaaaaaaaaaaa.99999999")])
-        assert error.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
+            read(field(1, b"a"), timeout=5, metadata=[("token", "aaaaaaaaaaaaaaaa.99999999")])
+        assert error.value.code() == grpc.StatusCode.UNAUTHENTICATED
 
 
 def test_client_certificates_identify_users(tmp_path):
@@ -911,10 +911,12 @@ def test_enabling_authentication_cancels_watches_without_a_user(tmp_path):
 
 
 def test_few_requests_wait_for_an_unknown_token(tmp_path):
-    """A simple token contains a log index, and a request waits until this entry is applied. Of 400 requests with an index far
-    in the future, each with a megabyte, a few wait and the others are refused at once."""
-    with harness.Member(tmp_path / "data", extra=CHEAP) as member, grpc.insecure_channel(member.endpoint) as channel:
+    """A simple token contains a log index, and without a quorum a request waits until this entry is applied. Of 400 requests with an
+    index far in the future, each with a megabyte, a few wait and the others are refused at once."""
+    with Cluster(tmp_path, ("ours", "ours"), extra=CHEAP) as cluster, grpc.insecure_channel(cluster.members[0].endpoint) as channel:
+        member, other = cluster.members
         set_up(member)
+        other.kill()
         before = resident(member)
         put = channel.unary_unary("/etcdserverpb.KV/Put")
         metadata = [("token", "aaaaaaaaaaaaaaaa.99999999")]
