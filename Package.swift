@@ -249,7 +249,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup",
             "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdServerLog",
             "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", "EtcdTransportSecurity", protobuf, crypto, "EtcdCondition",
-            "EtcdS3", "EtcdDataDirectory", "EtcdRestore",
+            "EtcdS3", "EtcdDataDirectory", "EtcdRestore", "EtcdThreads",
         ]),
     module(
         "EtcdProgram", in: "Tools",

@@ -163,3 +163,14 @@ tests:
           - exp_labels: {severity: critical, job: etcd}
             exp_annotations: {runbook: "Documentation/Operations/Runbook.md#member-silent", summary: "If one more member fails, the cluster etcd accepts no writes."}
       - {eval_time: 29m, alertname: EtcdMajorityAtRisk, exp_alerts: []}
+
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_server_finding{job="etcd", instance="a", code="restore-differs"}', values: 1x20}
+      - {series: 'etcd_server_finding{job="etcd", instance="b", code="backup-key-differs"}', values: 0x10 1x10}
+    alert_rule_test:
+      - eval_time: 18m
+        alertname: EtcdRestoreDiffers
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a, code: restore-differs}
+            exp_annotations: {runbook: "Documentation/Operations/Runbook.md#restore-differs", summary: "After a total loss, the backup of a may not bring this cluster back."}

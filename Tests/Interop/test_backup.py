@@ -308,6 +308,6 @@ def test_recorded_backups_of_version_2_keep_their_histories(tmp_path):
     assert stored_keys(tmp_path / "new") == {b"first": b"1", b"second": b"2"}
     assert "raised by 2000000000" in run(*words, tmp_path / "old", "--history", old["id"])
     assert stored_keys(tmp_path / "old") == {b"first": b"1"}
-    # A restore writes only the second field of the note, which names the history that it continues.
+    # A restore writes only the second field of the note, which begins with the history that it continues, and its last entry.
     run(*words, tmp_path / "again", "--history", old["id"])
-    assert (tmp_path / "again/member/history").read_bytes()[:-4] in (tmp_path / "history").read_bytes()
+    assert (tmp_path / "again/member/history").read_bytes()[2:14] == (tmp_path / "history").read_bytes()[-16:-4]

@@ -20,6 +20,7 @@ package struct AppliedEntries: Sendable {
 
     /// An entry that was applied before; nil if the WAL lacks it.
     func entry(at index: LogIndex) -> Entry? {
+        if index == 0 { return nil }
         var follower = WALFollower(fileSystem, walDirectory, from: index)
         guard let entry = try? follower.next(upTo: index).first else { return nil }
         return try? Entry(decoding: entry.bytes)

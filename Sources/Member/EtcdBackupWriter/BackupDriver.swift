@@ -6,6 +6,7 @@ package import EtcdBase
 package enum BackupNotice {
     case continuesNone(of: [String])
     case commandIsNew
+    case keyIsNew
     /// - Parameter completeAt: nil if the copy may lack entries.
     case copiedLog(completeAt: Int64?)
     case savedSnapshot(BackupMark, sizeBytes: UInt64, took: Duration)
@@ -19,6 +20,8 @@ package protocol BackupHost: AnyObject {
     /// In nanoseconds.
     var unixTime: Int64 { get }
     var command: (any BackupCopier)? { get }
+    /// The key in `--backup-key-file` now; nil if there is none, or if the file is not valid.
+    func key() -> BackupKey?
     /// Throws unless so many more bytes leave enough space for the member.
     func checkSpace(_ bytes: UInt64) throws
     func report(_ notice: BackupNotice)
@@ -69,6 +72,11 @@ package struct BackupDriver {
             planner.logCopied(now: host.now, isComplete: time != nil)
             host.report(.copiedLog(completeAt: time))
             if planner.isCheckDue(now: begun) { try checkFiles(host) }
+            try writer.lookAtDirectory(now: host.now)
+            guard let key = host.key(), time != nil, try writer.take(key) else { return }
+            snapshotTime = 0
+            planner.opened(now: host.now, snapshotAge: nil)
+            host.report(.keyIsNew)
         case .beginSnapshot:
             if writer.bucket?.hasSnapshot == true { return planner.snapshotPostponed(now: begun) }
             snapshotBegun = begun
@@ -99,8 +107,6 @@ package struct BackupDriver {
     private mutating func checkFiles(_ host: some BackupHost) throws {
         let lost = try writer.lostFile { host.command?.mayHaveMoved($0) == true }
         planner.filesChecked(now: host.now, hasLoss: lost != nil)
-        // A bucket's own thread does this, because the log must not wait for it.
-        if writer.bucket == nil { try writer.rivals?.look(in: writer.directory) }
         guard let lost else { return }
         writer.coverage.lost(keepsCopies: host.command != nil)
         snapshotTime = 0

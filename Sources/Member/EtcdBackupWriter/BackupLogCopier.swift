@@ -20,6 +20,8 @@ struct BackupLogCopier {
     private static let incompleteCallsMax = 5
 
     var log: BackupLogWriter
+    /// Whether to mark the time without waiting for a write or for the end of the minute.
+    var isMarkUrgent: Bool = false
     private let directory: BackupDirectory
     private var follower: WALFollower
     private var incompleteCalls = 0
@@ -48,9 +50,16 @@ struct BackupLogCopier {
         -> Bool
     {
         let mark = position.mark
-        if !position.isBehindGate { log.leaveGate() }
-        // A restore has to know at once, so that it prefers the files of other members.
-        if position.isCorrupt, !log.position.isCorrupt { finished.append(try finishFile(isCorrupt: true)) }
+        if let changed = withFlags(of: position) {
+            // A restore has to know at once, and only finished files are copied.
+            finished.append(try finishFile(flags: changed))
+            finished.append(try finishFile())
+        }
+        if mark.time < (unwritten ?? log.position.mark).time {
+            // A file's ends must tell its times.
+            if let idle = unwritten.take() { try log.mark(idle) }
+            if log.hasMarks { finished.append(try finishFile()) }
+        }
         var hasNewEntries = false
         while true {
             let entries = try nextEntries(upTo: mark.index)
@@ -62,10 +71,13 @@ struct BackupLogCopier {
         // Without the newest changes, the mark of the current time would be wrong: a restore to this time would lack them. After a
         // restart, the backup can have entries that the member has not applied again yet.
         let isComplete = position.isCurrent && log.position.index == mark.index
-        let isMarked = isComplete && (isLast || wants(mark))
+        let isMarked = isComplete && (isLast || isMarkUrgent || wants(mark))
         if isMarked {
+            isMarkUrgent = false
             // The end of an idle time is marked, so that a restore can tell it from a pause of the backup.
-            if let unwritten, unwritten.index != mark.index { try log.mark(unwritten) }
+            if let unwritten, unwritten.index != mark.index || mark.time - unwritten.time >= Self.idleMarkInterval.wholeNanoseconds {
+                try log.mark(unwritten)
+            }
             try log.mark(mark)
         }
         if isComplete { unwritten = isMarked ? nil : mark }
@@ -85,7 +97,16 @@ struct BackupLogCopier {
 
     private func wants(_ mark: BackupMark) -> Bool {
         let last = log.position.mark
-        return mark.index != last.index || mark.time - last.time >= Self.idleMarkInterval.wholeNanoseconds
+        return mark.index != last.index || !(0..<Self.idleMarkInterval.wholeNanoseconds).contains(mark.time - last.time)
+    }
+
+    /// - Returns: nil if the current file has the right flags.
+    private func withFlags(of member: MemberPosition) -> BackupPosition? {
+        var position = log.position
+        if member.isCorrupt { position.isCorrupt = true }
+        if !member.isBehindGate { position.isBehindGate = false }
+        if member.hasUsersOrLeases { position.hasUsersOrLeases = true }
+        return position == log.position ? nil : position
     }
 
     private mutating func nextEntries(upTo index: LogIndex) throws -> [EncodedEntry] {
@@ -98,11 +119,12 @@ struct BackupLogCopier {
     }
 
     /// Completes the current file and begins the next one.
-    mutating func finishFile(isCorrupt: Bool = false) throws -> BackupFile {
+    mutating func finishFile(flags: BackupPosition? = nil) throws -> BackupFile {
         let file = try log.finish()
         filledAt = nil
-        var position = log.position
-        if isCorrupt { position.isCorrupt = true }
+        var position = flags ?? log.position
+        position.digest = log.position.digest
+        position.sequence = log.position.sequence
         log = try directory.beginLog(after: position)
         return file
     }

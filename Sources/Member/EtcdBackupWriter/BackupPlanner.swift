@@ -98,7 +98,10 @@ package struct BackupPlanner {
     }
 
     /// Lets `open` be tried again soon, which was too early.
-    package mutating func postponed(now: Instant) { openDue = now + Self.postponement }
+    package mutating func postponed(now: Instant) {
+        isOpen = false
+        openDue = now + Self.postponement
+    }
 
     /// Lets the snapshot wait for a second, because the spool still has the last one.
     package mutating func snapshotPostponed(now: Instant) { snapshotDue = now + Self.logInterval }

@@ -14,6 +14,8 @@ package struct BackedUpMember: Sendable {
     let readDatabase: @Sendable () -> RevocableReader?
     /// What the member knows about its history; nil until it has joined its cluster.
     let history: @Sendable () -> HistoryNote?
+    /// Whether it was started with `--force-new-cluster`. It then takes a snapshot, which the members that it has left notice.
+    package var isForced: Bool = false
 
     package init(
         source: BackupSource, walDirectory: String, position: @escaping @Sendable () -> MemberPosition?,
@@ -37,8 +39,9 @@ package struct MemberPosition: Sendable {
     var isCurrent = true
     /// Whether the member knows that its keys or its database are corrupt.
     var isCorrupt = false
-    /// Whether the cluster serves no client until a backup has its first full snapshot.
+    /// Whether the cluster has served no client yet.
     package var isBehindGate: Bool = false
+    package var hasUsersOrLeases: Bool = false
 
     package init(mark: BackupMark, term: Term, isCurrent: Bool = true, isCorrupt: Bool = false) {
         self.mark = mark
@@ -66,12 +69,13 @@ package final class BackupWriter {
     /// A write waits a second for its copy, this long in the spool, and then for its upload. Each file costs a request. While the bucket
     /// is behind, the files are as long as in a directory.
     private static let uploadDelays: (usual: Duration, behind: Duration) = (.milliseconds(4500), BackupLogWriter.ageMax)
+    private static let earlierSpoolPrefix: String = "cluster-"
 
     private let member: BackedUpMember
     /// With a bucket, the spool.
-    let directory: BackupDirectory
+    private(set) var directory: BackupDirectory
     let bucket: BucketUploader?
-    let rivals: RivalWatch?
+    private let watch: RestoreWatch?
     private let fileSystem: any FileSystem
     /// The number of full snapshots to keep; 0 keeps all.
     private let snapshotsKept: Int
@@ -79,10 +83,12 @@ package final class BackupWriter {
     private var snapshot: BackupSnapshotCopier?
     /// Locks the member's files in the directory.
     private var lock: (any File)?
-    /// The time of the log's last mark, in nanoseconds since 1970.
-    private var lastTime: Int64 = 0
+    /// The last entry of this history in the backup, as it was known before the member was last asked.
+    private var endOfHistory: LogIndex = 0
     /// Whether the WAL lacks the entry that follows the newest log in the directory.
     private var hasGap = false
+    private var owesSnapshot: Bool
+    private var lastVerdict: RestoreVerdict?
     /// The history of the log that this process has written. A new chain after a gap belongs to it, too.
     private var lineage: BackupLineage?
     /// Whether a new chain waits for a majority. The catalog is not read again before that.
@@ -98,9 +104,10 @@ package final class BackupWriter {
 
     package init(
         _ member: BackedUpMember, _ directory: BackupDirectory, in fileSystem: any FileSystem, snapshotsKept: Int,
-        bucket: BucketUploader? = nil, rivals: RivalWatch? = nil
+        bucket: BucketUploader? = nil, watch: RestoreWatch? = nil
     ) {
-        (self.bucket, self.rivals) = (bucket, rivals)
+        (self.bucket, self.watch) = (bucket, watch)
+        owesSnapshot = member.isForced
         coverage = BackupCoverage(logsOvertakeSnapshots: bucket != nil)
         self.member = member
         self.directory = directory
@@ -121,26 +128,54 @@ package final class BackupWriter {
         // A clean-up may have removed the file of the lock.
         if let path = lock?.path, try directory.sizeBytes(at: path) == nil { lock.take()?.close() }
         if lock == nil { lock = try bucket == nil ? directory.lock(member.source) : lockSpool() }
-        if bucket != nil { try claimSpool() }
+        if bucket != nil {
+            try claimSpool()
+            try noteEarlierSpools()
+        }
         try completeInterruptedFiles()
         let backup: BackupDirectory = bucket?.view() ?? directory
-        let (position, parts, catalog): (BackupPosition, [BackupCoverage.Part], BackupCatalog?) = try backup.answering {
-            let catalog: BackupCatalog? = hasGap && lineage != nil ? nil : try backup.catalog()
-            guard let catalog, let position = continuation(in: backup, catalog) else {
-                return (try newChain(in: backup, catalog), [], catalog)
+        let reading: BackupReading? = hasGap && lineage != nil ? nil : try backup.reading()
+        let (position, parts): (BackupPosition, [BackupCoverage.Part]) = try backup.answering {
+            guard let catalog = reading?.catalog, let position = continuation(in: backup, among: reading?.histories ?? []) else {
+                return (try newChain(in: backup, among: reading?.histories ?? []), [])
             }
-            let chain: BackupChain? = catalog.chains.first { $0.end.chain == position.chain }
+            let chain: BackupChain? = catalog.chains.first { $0.id == position.chain }
             let files: [(file: BackupFile, time: Int64)] = chain.map { backup.newestFiles(of: $0, catalog) } ?? []
-            return (position, files.map { BackupCoverage.Part(file: $0.file, time: $0.time) }, catalog)
+            return (position, files.map { BackupCoverage.Part(file: $0.file, time: $0.time) })
         }
-        bucket?.continues(chain: position.chain, unindexed: catalog?.unindexed)
-        rivals?.opened(at: position, catalog)
+        try begin(at: position, parts, reading)
+        return coverage.hasSnapshot && !owesSnapshot ? position.snapshot?.mark : nil
+    }
+
+    private func begin(at position: BackupPosition, _ parts: [BackupCoverage.Part], _ reading: BackupReading?) throws {
+        bucket?.continues(chain: position.chain, unindexed: reading?.catalog.unindexed)
+        try watch?.opened(at: position, reading)
+        endOfHistory = 0
         coverage.begin(with: parts)
         lineage = position.lineage
         log = try BackupLogCopier(directory, after: position, wal: member.walDirectory, in: fileSystem)
         hasGap = false
-        lastTime = max(lastTime, position.mark.time)
-        return coverage.hasSnapshot ? position.snapshot?.mark : nil
+    }
+
+    /// Ends the chain under the old key, and begins one of the same history, which needs a full snapshot. No bucket has to answer.
+    /// - Returns: false if that is the present key.
+    package func take(_ key: BackupKey) throws -> Bool {
+        guard !key.isSame(as: directory.key), var copier = log.take() else { return false }
+        abandonSnapshot()
+        finished.append(try copier.log.finish())
+        directory.key = key
+        bucket?.take(key)
+        coverage.lost(keepsCopies: false)
+        hasGap = true
+        try begin(at: newChain(in: directory, among: []), [], nil)
+        return true
+    }
+
+    /// A bucket's own thread does this, because the log must not wait for it.
+    func lookAtDirectory(now: Instant) throws {
+        guard bucket == nil else { return }
+        watch?.wrote(finished, upTo: log?.log.position)
+        try watch?.look(in: directory, now: now)
     }
 
     /// All members ask for the same lock, because each would upload the other's files to its own bucket.
@@ -161,13 +196,21 @@ package final class BackupWriter {
         if noted == own { return }
         let files: [BackupFile] = try directory.files()
         if let earlier = noted.flatMap({ ClusterID($0, radix: 16) }), !files.isEmpty {
-            let folder: String = join(directory.path, "cluster-" + hexadecimal(earlier))
+            let folder: String = join(directory.path, Self.earlierSpoolPrefix + hexadecimal(earlier))
             try fileSystem.createDirectory(folder, mode: 0o700)
             for file in files { try fileSystem.rename(file.path, to: join(folder, file.name.description)) }
             for path in [folder, directory.path] { try fileSystem.syncDirectory(path) }
             earlierSpool = folder
         }
         try fileSystem.replaceContents(of: note, with: Bytes(own))
+    }
+
+    private func noteEarlierSpools() throws {
+        for name in try fileSystem.list(directory.path) where name.hasPrefix(Self.earlierSpoolPrefix) {
+            let earlier = BackupDirectory(join(directory.path, name), fileSystem: fileSystem, key: directory.key)
+            // Files that do not open are no reason to stop the backup.
+            if let ends = try? earlier.lastIndexes() { watch?.note(spooled: ends) }
+        }
     }
 
     /// - Throws: `BackupPostponed` if the bucket lacks a log, so that it does not show yet where the chain ends.
@@ -178,7 +221,7 @@ package final class BackupWriter {
             switch file.name {
             case .partialLog(_, let id, _, _), .partialSnapshot(_, let id, _):
                 sources.insert(BackupSource(clusterID: member.source.clusterID, memberID: id))
-            case .log, .snapshot: break
+            case .log, .snapshot, .abandonment: break
             }
         }
         for source in sources {
@@ -217,15 +260,14 @@ package final class BackupWriter {
 
     private var entries: AppliedEntries { AppliedEntries(fileSystem, walDirectory: member.walDirectory) }
 
-    private func continuation(in backup: BackupDirectory, _ catalog: BackupCatalog) -> BackupPosition? {
-        guard !hasGap, var position = backup.continuation(of: member.source, in: catalog, entry: entries.entry) else { return nil }
+    private func continuation(in backup: BackupDirectory, among histories: [BackupHistory]) -> BackupPosition? {
+        guard !hasGap, var position = backup.continuation(of: member.source, among: histories, entry: entries.entry) else { return nil }
         if let origin = member.history()?.id { position.lineage?.origin = origin }
         return position
     }
 
-    private func newChain(in backup: BackupDirectory, _ catalog: BackupCatalog?) throws -> BackupPosition {
-        // The histories are read first. If one has entries that the member lacks afterwards, it is not the member's.
-        let histories = lineage == nil ? catalog.map(backup.histories) ?? [] : []
+    private func newChain(in backup: BackupDirectory, among histories: [BackupHistory]) throws -> BackupPosition {
+        // The histories were read first. If one has entries that the member lacks afterwards, it is not the member's.
         try backup.requireAnswers()
         awaitsMajority = lineage == nil
         guard let note = member.history(), let current = member.position(), current.isCurrent || lineage != nil else {
@@ -235,8 +277,9 @@ package final class BackupWriter {
         var position = BackupPosition.newChain(member.source, term: current.term, mark: current.mark)
         let chosen = lineage ?? backup.lineage(at: position, note: note, among: histories, entry: entries.entry)
         try backup.requireAnswers()
-        if chosen.isUnrelated(to: histories) { unrelatedHistories = histories.filter { !$0.snapshots.isEmpty }.map(\.name) }
+        if lineage == nil, chosen.isUnrelated(to: histories) { unrelatedHistories = histories.filter { !$0.snapshots.isEmpty }.map(\.name) }
         (position.lineage, position.isBehindGate) = (chosen.anchored(after: entries.recent(upTo: position.index)), current.isBehindGate)
+        position.hasUsersOrLeases = current.hasUsersOrLeases
         return position
     }
 
@@ -248,12 +291,21 @@ package final class BackupWriter {
         guard bucket?.isFull != true, var copier = log.take() else { return nil }
         guard let position = member.position() else { throw BackupInterruption.memberStopped }
         do {
+            // A new mark shows that this cluster has gone on, so that no restore takes a drill for its successor.
+            let verdict: RestoreVerdict? = watch?.verdict
+            if exchange(&lastVerdict, with: verdict) != verdict, verdict?.problem != nil { copier.isMarkUrgent = true }
             let known: Int = finished.count
             let delay: Duration? = bucket.map { $0.hasLogs ? Self.uploadDelays.behind : Self.uploadDelays.usual }
             let isComplete = try copier.copy(upTo: position, isLast: isLast, uploadDelay: delay, finished: &finished)
             coverage.add(logs: finished.dropFirst(known))
             if isComplete { coverage.completed(at: position.mark.time, isInFinishedFiles: !copier.log.hasEntries) }
-            lastTime = max(lastTime, position.mark.time)
+            let lacksEntries = isComplete && endOfHistory > position.mark.index
+            endOfHistory = watch?.endOfHistory ?? 0
+            if lacksEntries || isComplete && watch?.isForked == true, !isLast {
+                finished.append(try copier.log.finish())
+                lineage = nil
+                throw BackupGap(description: "another cluster with a copy of this one's data has written to its history")
+            }
             // The snapshots of a chain with corruption are never trusted again.
             if copier.log.position.isCorrupt, !position.isCorrupt, isComplete, !isLast {
                 finished.append(try copier.log.finish())
@@ -283,8 +335,7 @@ package final class BackupWriter {
         let position = try soundPosition()
         // A restore to the time of the snapshot would lack the newest changes.
         if !position.isCurrent { throw BackupInterruption.notCurrent }
-        // The clock may have been set back, and a restore chooses the snapshot by its time.
-        snapshot = try BackupSnapshotCopier(reader, into: directory, of: member.source, time: max(position.mark.time, lastTime))
+        snapshot = try BackupSnapshotCopier(reader, into: directory, of: member.source, time: position.mark.time)
     }
 
     /// Removes an unfinished snapshot at once, because the member may need its space before the next attempt.
@@ -315,7 +366,7 @@ package final class BackupWriter {
         let result = (copier.mark, copier.sizeBytes)
         let files: [BackupFile] = try copier.publish(in: &copied.log)
         finished += files
-        if let name = files.last?.name { rivals?.wrote(snapshot: name) }
+        owesSnapshot = false
         coverage.published(files, at: result.0)
         log = copied
         if snapshotsKept > 0, bucket == nil {
@@ -330,6 +381,7 @@ package final class BackupWriter {
     /// not be read. A bucket's uploads begin here.
     package func takeChanges() -> (finished: [BackupFile], removed: [String], unreadable: [BackupError]) {
         defer { (finished, removed, unreadable) = ([], [], []) }
+        watch?.wrote(finished, upTo: log?.log.position)
         bucket?.add(finished)
         return (finished, removed, unreadable)
     }

@@ -4,7 +4,7 @@
 // A file leaves the spool only when the bucket has it, so the spool is the queue after a restart.
 
 package import EtcdBackup
-import EtcdBase
+package import EtcdBase
 package import EtcdFileIO
 import Synchronization
 
@@ -30,12 +30,12 @@ package final class BucketUploader: Sendable {
         var needed: [BackupFile] = []
         var checkedUpTo: String = ""
         var lost: BackupFile?
+        var key: BackupKey?
     }
 
     private let store: any ObjectStore
-    private let spool: BackupDirectory
+    private let spoolPath: String
     private let disk: any FileSystem
-    private let key: BackupKey?
     private let source: BackupSource
     /// 0 keeps all.
     private let snapshotsKept: Int
@@ -44,11 +44,23 @@ package final class BucketUploader: Sendable {
     package init(
         _ store: any ObjectStore, spool: String, in disk: any FileSystem, key: BackupKey?, of source: BackupSource, snapshotsKept: Int
     ) {
-        (self.store, self.disk, self.key, self.source, self.snapshotsKept) = (store, disk, key, source, snapshotsKept)
-        self.spool = BackupDirectory(spool, fileSystem: disk, key: key)
+        (self.store, self.disk, self.source, self.snapshotsKept) = (store, disk, source, snapshotsKept)
+        spoolPath = spool
+        take(key)
     }
 
+    private var key: BackupKey? { state.withLock { $0.key } }
+    private var spool: BackupDirectory { BackupDirectory(spoolPath, fileSystem: disk, key: key) }
+
     // MARK: For the writer
+
+    /// The files that wait are uploaded as they are. An index must not show them to a reader whose key does not open them.
+    func take(_ key: BackupKey?) {
+        state.withLock { state in
+            state.key = key
+            state.unindexed = []
+        }
+    }
 
     func add(_ files: [BackupFile]) {
         state.withLock { state in
@@ -94,13 +106,14 @@ package final class BucketUploader: Sendable {
     /// - Returns: false if no log was waiting.
     package func uploadLog() throws -> Bool {
         guard let file = state.withLock({ $0.logs.first }) else { return false }
+        let spool: BackupDirectory = spool
         let ends: LogEnds? = try? spool.ends(of: file)
         let isUploaded: Bool = try move(file)
         state.withLock { state in
             state.logs.removeFirst()
             for position in state.snapshots.indices { state.snapshots[position].after.remove(file.name) }
             if isUploaded { state.missing.remove(file.name) } else { state.vanished = file }
-            if isUploaded, let ends { state.unindexed.append(ends) }
+            if isUploaded, let ends, spool.key?.isSame(as: state.key) != false { state.unindexed.append(ends) }
         }
         return true
     }
@@ -124,10 +137,8 @@ package final class BucketUploader: Sendable {
             try disk.removeTree(file.path)
             return try store.has(name, sizeBytes: file.sizeBytes)
         }
-        let input: any File = try disk.open(file.path, .read)
-        defer { input.close() }
         do {
-            try store.write(name, sizeBytes: file.sizeBytes) { Bytes(try input.read(count: $0.count, at: $0.lowerBound)) }
+            try store.upload(file, from: disk)
         } catch let error as BucketError where error.isRefusal {
             // A bucket may forbid overwriting what an earlier attempt has left. No name has two contents.
             guard (try? store.has(name, sizeBytes: file.sizeBytes)) == true else { throw error }
@@ -156,13 +167,18 @@ package final class BucketUploader: Sendable {
     /// Uploads an index if enough files lack one.
     /// - Returns: whether it did.
     package func uploadIndex() throws -> Bool {
-        let files: [LogEnds] = state.withLock { Array($0.unindexed.prefix(BucketIndex.filesMax)) }
+        let (files, key): ([LogEnds], BackupKey?) = state.withLock { (Array($0.unindexed.prefix(BucketIndex.filesMax)), $0.key) }
         guard files.count == BucketIndex.filesMax else { return false }
         // If the upload fails, the next start of a member finds these files without an index.
         state.withLock { $0.unindexed = Array($0.unindexed.dropFirst(files.count)) }
         let (name, bytes): (String, Bytes) = try BucketIndex.object(of: files, key: key)
         try store.write(name, sizeBytes: UInt64(bytes.count)) { bytes[Int($0.lowerBound)..<Int($0.upperBound)] }
         return true
+    }
+
+    /// Lets the watch look when that is due.
+    package func show(to watch: RestoreWatch, now: Instant) throws(BackupError) {
+        try watch.look(in: BackupDirectory(store, key: key), now: now, hasAllFiles: waitingCount == 0)
     }
 
     /// Looks for the uploaded files of the newest state. `lostFile` tells the result.

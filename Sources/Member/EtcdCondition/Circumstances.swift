@@ -54,6 +54,7 @@ package struct Circumstances: Sendable, Equatable {
         package var wal: String = ""
         package var backup: String = ""
         package var backupKey: String = ""
+        package var spool: String = ""
         /// Whether `backup` is a bucket that needs `--backup-instance-role`.
         package var usesInstanceRole: Bool = false
         package var process: String = "/proc/PID"
@@ -80,6 +81,8 @@ package struct Circumstances: Sendable, Equatable {
     package var paths: Paths = Paths()
     /// The newest revision of the keys.
     package var revision: Int64?
+    /// The histories in the backup that keep a restore from taking the member's.
+    package var rivals: [String] = []
 
     package init(name: String, id: MemberID = 0, peerURLs: [String] = [], others: Others) {
         self.name = name

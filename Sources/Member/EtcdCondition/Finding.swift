@@ -20,6 +20,10 @@ package struct Finding: Sendable, Equatable {
         case twoClusters = "two-clusters"
         /// Another cluster was restored from the backup that this member still writes.
         case historyContinued = "history-continued"
+        /// After a total loss, a restore would ask, or would bring another cluster back.
+        case restoreDiffers = "restore-differs"
+        /// The member encrypts with another key than its file has, or than another writer of its backup uses.
+        case backupKeyDiffers = "backup-key-differs"
         /// `--auto-restore` does not act, and the member waits.
         case restoreBlocked = "restore-blocked"
         case peerURLDiffers = "peer-url-differs"
@@ -72,7 +76,7 @@ package struct Finding: Sendable, Equatable {
                 true
             case .membersDiffer, .passwordsDiffer, .leasesDiffer, .backupFailing, .certificateExpires, .settingsDiffer, .cannotHeal,
                 .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers, .settingMisread, .diskStalled, .diskSlow, .processStarved,
-                .linkDown, .memberLags, .logBlocked, .storeFilling, .certificateRefused:
+                .linkDown, .memberLags, .logBlocked, .storeFilling, .certificateRefused, .restoreDiffers, .backupKeyDiffers:
                 false
             }
         }

@@ -23,14 +23,16 @@ package struct FindingReport: Sendable, Equatable {
     package init(_ finding: Finding) {
         (code, isCritical, cause) = (finding.code.rawValue, finding.code.isCritical, finding.fullCause)
         (remedy, commands, loss) = (finding.remedy.text, finding.remedy.commands, finding.remedy.loss)
-        let hidden: [Finding.Code] = [.linkDown, .backupFailing, .certificateUnusable, .certificateRefused]
+        let hidden: [Finding.Code] = [
+            .linkDown, .backupFailing, .certificateUnusable, .certificateRefused, .restoreDiffers, .backupKeyDiffers,
+        ]
         publicCause = hidden.contains(finding.code) ? finding.cause : finding.fullCause
     }
 
     /// For a finding that a member has named without its remedy, which depends on what only that member knows.
     package init(code: String, cause: String) {
         let known: Finding.Code? = Finding.Code(rawValue: code)
-        let isGeneral: Bool = known == .twoClusters || known?.isCritical == false && known != .peerURLDiffers
+        let isGeneral: Bool = known == .twoClusters || known?.isCritical == false && ![.peerURLDiffers, .restoreDiffers].contains(known)
         self.init(Finding(isGeneral ? known ?? .memberWaiting : .memberWaiting, cause: cause))
         self.code = code
     }

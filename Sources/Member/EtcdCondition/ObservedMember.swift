@@ -24,6 +24,8 @@ package struct ObservedMember: Sendable {
     /// Nil if it is unknown.
     package var hasLeader: Bool?
     package var links: MemberLinks?
+    /// Nil without `--backup-to`, and for earlier releases.
+    package var outlook: RestoreOutlook?
     package var isDamaged: Bool = false
     /// What the member says of itself.
     package var findings: [FindingReport] = []

@@ -17,6 +17,9 @@ package struct Remedy: Sendable, Equatable {
         /// The same, for clusters that share only their backup.
         case chooseHistory
         case inspectBackup
+        case abandonHistories
+        case placeFiles
+        case alignKeys
         case updateMember
         /// Without a leader, nobody can tell the cluster of a new address.
         case moveOneAtATime
@@ -63,6 +66,8 @@ package struct Remedy: Sendable, Equatable {
                 case (.twoClusters, _): .chooseCluster
                 case (.historyContinued, _): .chooseHistory
                 case (.restoreBlocked, _): .inspectBackup
+                case (.restoreDiffers, _): circumstances.rivals.isEmpty ? .placeFiles : .abandonHistories
+                case (.backupKeyDiffers, _): .alignKeys
                 case (.peerURLDiffers, _) where circumstances.isUnreachable: .readLog
                 case (.peerURLDiffers, .tooFew): .moveOneAtATime
                 case (.peerURLDiffers, _): .updateMember
@@ -188,7 +193,15 @@ extension Remedy.Action {
                 + "Keep their data, which may have writes of their own (\(Self.twoClusters))"
         case .chooseHistory:
             "Find out which cluster your clients need, and stop the members of the other. Keep their data, which may have writes of their "
-                + "own. Then give the cluster that stays a new --backup-to (\(Finding.manual)#history-continued)"
+                + "own. Only if this one stays, abandon the other's history (\(Finding.manual)#history-continued)"
+        case .abandonHistories:
+            "If this cluster lacks writes that you need, restore the history that has them. Otherwise stop any other cluster that writes "
+                + "to this backup, and abandon the other histories, which deletes nothing (\(Finding.manual)#restore-differs)"
+        case .placeFiles:
+            "Give all members the same --backup-key-file. If the file is from before a change of the key, move the files of that key "
+                + "elsewhere (\(Finding.manual)#restore-differs)"
+        case .alignKeys:
+            "Write the same valid key to the file of each member that shares this backup, which needs no restart. Then check again"
         case .inspectBackup:
             "Remove the cause, and this member restores the cluster by itself. Or choose a state of the backup, and restore it on one "
                 + "machine (\(Finding.manual)#restore-blocked)"
@@ -252,11 +265,13 @@ extension Remedy.Action {
         case .startVoters: "the writes that only these two members had"
         case .rebuildDatabase, .restoreBackup: "the writes after the backup"
         case .restoreDatabase: "the last writes, which only the log had"
+        case .chooseHistory, .abandonHistories: "no file, but restores then leave the writes of those histories out"
         case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
             .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
             .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime, .correctSetting,
-            .chooseHistory, .inspectBackup, .mendDisk, .giveProcessor, .mendLink, .mendClientPort, .awaitCatchingUp, .unblockLog,
+            .inspectBackup, .placeFiles, .alignKeys, .mendDisk, .giveProcessor, .mendLink, .mendClientPort,
+            .awaitCatchingUp, .unblockLog,
             .mendBackup,
             .mendCertificate:
             nil
@@ -268,7 +283,7 @@ extension Circumstances {
     /// Restores the backup of a member without data into its directories, as a cluster of one.
     package func restoreCommand(token: String) -> String {
         "etcdutl snapshot restore" + backup + flag("data-dir", paths.data) + flag("wal-dir", paths.wal) + clusterOfOne
-            + flag("initial-cluster-token", token)
+            + flag("initial-cluster-token", token) + flag("backup-spool-dir", paths.spool)
     }
 
     private var backupPath: String { paths.backup.isEmpty ? "BACKUP" : paths.backup }
@@ -297,13 +312,17 @@ extension Circumstances {
         case .startMembers: ["etcdctl endpoint health --cluster"]
         case .repairOthers: ["etcdctl endpoint status --cluster -w table"]
         case .compare, .judgeAlarm: ["etcdctl endpoint hashkv --cluster -w table"]
-        case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .correctSetting:
+        case .readLog, .logIn, .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .correctSetting,
+            .alignKeys:
             ["etcdctl check cluster"]
         case .freeSpace:
             ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
                 + (code == .noSpaceAlarm ? ["etcdctl alarm disarm"] : [])
         case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
-        case .chooseHistory, .inspectBackup: ["etcdutl backup list" + argument(backupPath, backupAccess)]
+        case .chooseHistory, .inspectBackup, .abandonHistories, .placeFiles:
+            ["etcdutl backup list" + argument(backupPath, backupAccess)]
+                + (rivals.isEmpty
+                    ? [] : ["etcdutl backup abandon" + argument(backupPath, backupAccess + flag("history", rivals.joined(separator: ",")))])
         case .updateMember: ["etcdctl member update \(id == 0 ? "ID" : hexadecimal(id))" + peers]
         case .compareMembers, .moveOneAtATime: ["etcdctl member list --consistency=s -w table"]
         case .startNewMember, .makePlace: ["etcdctl member list -w table"]

@@ -23,6 +23,8 @@ struct AutomaticRestore {
     private let files: MemberDirectory
     /// The last reading of the backup, and when it will have been silent for long enough.
     private var reading: (survey: BackupSurvey, silentAt: Instant)?
+    /// When the backup last could not be read.
+    private var outage: Instant?
     /// Why the last attempt has failed, and when the next one is due.
     private var failure: (cause: String, until: Instant)?
     /// Whether the backup of the last reading has no key, and an attempt has found nothing else in it to restore.
@@ -42,10 +44,14 @@ struct AutomaticRestore {
         pause.succeeded()
     }
 
+    /// A running cluster may have been unable to write, so silence counts from now.
+    mutating func noteOutage(now: Instant) { outage = now }
+
     /// Nil while a person has to decide, and during the pause after a failure.
     func offer(now: Instant) -> ClusterSearch.Restore? {
         guard let reading, doubt == nil, !isEmpty, failure.map({ now >= $0.until }) ?? true else { return nil }
-        return ClusterSearch.Restore(ends: reading.survey.ends, isSilent: now >= reading.silentAt)
+        let silentAt = max(reading.silentAt, outage.map { $0 + BackupDirectory.silenceOfStoppedWriter } ?? now)
+        return ClusterSearch.Restore(ends: reading.survey.ends, isSilent: now >= silentAt)
     }
 
     /// What keeps the member from restoring a backup that it has read; nil if it only waits.
@@ -83,7 +89,7 @@ struct AutomaticRestore {
         }
         var restore = given
         restore.bump = { RevisionBump.amount(from: $0, above: newest.knownRevision) }
-        restore.history = HistoryNote(continuing: newest.history)
+        restore.history = newest.note
         restore.databaseOptions = settings.databaseOptions
         restore.logOptions = settings.logOptions
         let staged = try restore.stage(.backup(newest.plan, in: backup), .automatic, in: files.layout, SilentHost(files.disk))
@@ -119,6 +125,7 @@ struct AutomaticRestore {
     private mutating func failed(_ error: any Error, now: Instant) {
         let next: Duration = pause.failed()
         let isOfBucket: Bool = if case .bucket? = error as? BackupError { true } else { false }
+        if isOfBucket { noteOutage(now: now) }
         failure = ("\(error)", now + (isOfBucket ? min(next, Self.bucketPauseMax) : next))
     }
 }

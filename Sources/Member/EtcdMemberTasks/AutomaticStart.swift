@@ -17,12 +17,15 @@ import EtcdRestore
 package enum BackupKnowledge: Sendable {
     case none
     case found(String, BackupSurvey)
-    /// No client has written a key. That forbids no founding, but `--auto-restore` first looks for users and leases.
+    /// Nothing shows a client's data. That forbids no founding, but `--auto-restore` first looks for users and leases, which the files of
+    /// earlier releases do not show.
     case unused(BackupSurvey)
     /// The files are there, but do not open, for instance without their key.
     case unreadable(String)
     /// A bucket has not answered yet. That never counts as an empty one.
     case unknown(String)
+    /// It has failed to answer, perhaps also to the writers.
+    case unreachable(String)
 
     /// - Parameter obstacle: what the member says if a client has written to the backed-up cluster.
     package init(_ survey: BackupSurvey, obstacle: String) {
@@ -36,9 +39,9 @@ package protocol StartHost {
     var now: Instant { get }
     /// Of `--initial-cluster`, or of the SRV records as they are now.
     func listedMembers() throws -> [ListedMember]
-    /// Is asked again in each round while the answer is `unknown`. With `--auto-restore`, the host has to keep reading a backup that it
-    /// has found.
-    func earlierBackup() -> BackupKnowledge
+    /// Is asked in each round. The host has to keep reading until it has found a backup, and with `--auto-restore` after that, too.
+    /// - Parameter mayBeOld: false if the member is about to found a cluster.
+    func earlierBackup(mayBeOld: Bool) -> BackupKnowledge
     /// For one attempt to restore it.
     func openBackup() throws -> BackupDirectory
     /// What the flags say about the member.
@@ -314,7 +317,8 @@ package final class AutomaticStart {
     }
 
     private func noteBackup(in search: inout ClusterSearch.Settings, _ host: some StartHost) {
-        let knowledge: BackupKnowledge = host.earlierBackup()
+        let mayFound = search.obstacle == nil && answers.withSearch { $0?.hasFoundNobody == true }
+        let knowledge: BackupKnowledge = host.earlierBackup(mayBeOld: !mayFound)
         var survey: BackupSurvey?
         switch knowledge {
         case .none where hasFoundBackup, .unused where hasFoundBackup:
@@ -322,13 +326,17 @@ package final class AutomaticStart {
         case .unused(let found) where restore != nil && search.wouldFound:
             survey = found
             search.obstacle = "has the backup of a cluster without keys, and has not looked for its users yet"
-        case .none, .unused: (search.obstacle, awaitsBackup) = (nil, false)
+        case .none, .unused: search.obstacle = nil
         case .unknown(let text): search.obstacle = text
+        case .unreachable(let text):
+            search.obstacle = text
+            restore?.noteOutage(now: host.now)
         case .unreadable(let text): (search.obstacle, hasFoundBackup) = (text, true)
         case .found(let text, let found): (search.obstacle, survey, hasFoundBackup) = (text, found, true)
         }
         if hasFoundBackup { awaitsBackup = restore != nil }
         isBackupUnreadable = if case .unreadable = knowledge { true } else { false }
+        if isBackupUnreadable { restore?.noteOutage(now: host.now) }
         restore?.note(survey, now: host.now)
         if restore?.isEmpty == true { (search.obstacle, survey) = (nil, nil) }
         // The command would fail where the member has.

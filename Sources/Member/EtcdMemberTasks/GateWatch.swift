@@ -21,6 +21,8 @@ final class GateWatch {
     private var noted: Gate?
     /// The listed members that have answered as read replicas.
     private var replicas: Set<ListedMember> = []
+    /// The members that have answered that they have no `--backup-to`.
+    private var withoutBackups: Set<MemberID> = []
     private var hasAsked: Bool = false
     private var busyUntil: Instant?
     private var rootIsDueSince: Instant?
@@ -53,6 +55,7 @@ final class GateWatch {
     func review(_ round: StandingRound) {
         guard let host, noted?.holdsCluster == true else { return }
         hasAsked = true
+        withoutBackups = Set(round.answers.values.filter { !$0.writesBackups }.map(\.number))
         for (other, answer) in round.answers where answer.holding == .nothing && answer.traits?.wantsVote == false {
             replicas.insert(other)
         }
@@ -70,8 +73,10 @@ final class GateWatch {
             return
         }
         if membership.voters.count < gate.voters { return wait(shortage(gate, member), host, isFault: member.otherCluster != nil) }
-        if gate.needsBackup, !host.isBackedUp {
-            return wait("the restored cluster serves clients when a member's --backup-to has its first full snapshot", host)
+        let hasWriter = flags.writesBackups || membership.members.contains { $0.id != own.id && !withoutBackups.contains($0.id) }
+        if gate.needsBackup, hasWriter, !host.isBackedUp {
+            return wait(
+                "the restored cluster serves clients when a member's --backup-to has its first full snapshot, or none has that flag", host)
         }
         if givesRoot(member) { return createRoot(host) }
         if gate.needsAuthentication, !member.isAuthEnabled {

@@ -81,8 +81,8 @@ package final class MembershipKeeper {
     /// Whether this member serves no clients yet, because it joins or its cluster is new.
     package var isGateClosed: Bool { gates.gate != nil }
 
-    /// Whether its cluster waits for a first backup.
-    package var awaitsBackup: Bool { gates.gate?.needsBackup == true }
+    /// Whether its cluster has served no client yet.
+    package var isClusterHeld: Bool { gates.gate?.holdsCluster == true }
 
     /// Calls `body` when the member may serve clients.
     package func afterGate(_ body: @escaping () -> Void) {
@@ -113,6 +113,7 @@ package final class MembershipKeeper {
             traits: flags.traits)
         standing.obstacle = newestCopy.map(Standing.obstacle(ofCopy:))
         standing.databaseBytes = member.statistics.sizeBytes
+        standing.writesBackups = flags.writesBackups
         standing.log = member.replica.logStanding
         (standing.heard, standing.gate) = (joins.doorkeeper.traits, gates.gate ?? .ofOpenCluster)
         return standing

@@ -87,6 +87,7 @@ package struct JoinSettings: Sendable {
     package var mayFound: Bool = true
     /// `--auto-restore`.
     package var restoresItself: Bool = false
+    package var writesBackups: Bool = false
     package var isReadReplica: Bool = false
     /// Whether the start had `--force-new-cluster`, with or without an effect.
     package var forcesNewCluster: Bool = false

@@ -35,11 +35,13 @@ package struct Restore {
         try installation.begin()
         didBegin()
         do {
-            let revision = try source.write(to: installation.database, options: databaseOptions, host).revision
+            let (index, revision) = try source.write(to: installation.database, options: databaseOptions, host)
             if case .backup(let plan, _) = source, let wanted = plan.revision, revision != wanted {
                 throw RestoreError("the backup leads to revision \(revision) instead of \(wanted)")
             }
-            return try convert(installation, replayedTo: revision, host.disk)
+            var reached = self
+            if case .backup = source { reached.history?.restored(upTo: index) }
+            return try reached.convert(installation, replayedTo: revision, host.disk)
         } catch {
             try? installation.abandon()
             throw error

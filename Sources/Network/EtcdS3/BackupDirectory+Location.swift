@@ -25,3 +25,11 @@ extension BackupDirectory {
         self.init(S3Store(url, environment: environment, usesInstanceRole: usesInstanceRole), key: key)
     }
 }
+
+extension BackupKey {
+    /// - Returns: nil if the path is empty.
+    package init?(file path: String) throws {
+        if path.isEmpty { return nil }
+        try self.init(contents: POSIXFileSystem().read(path), path: path) { (0..<BackupKey.byteCount).map { _ in .random(in: 0...255) } }
+    }
+}

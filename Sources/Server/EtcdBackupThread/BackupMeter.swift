@@ -22,6 +22,8 @@ package final class BackupMeter: Sendable {
         var waitingFiles = 0
         /// The kinds of work that failed and have not succeeded since, with their last errors.
         var failing: [Work: String] = [:]
+        /// Why the key file cannot be used now.
+        package var keyError: String?
 
         package var isFailing: Bool { !failing.isEmpty }
         package var error: String? { Work.allCases.compactMap { failing[$0] }.first }

@@ -48,8 +48,7 @@ package final class BackupThread: Sendable {
     private let command = BackupCommandProcess()
     private let requests: MemberRequests
     private let bucket: BucketThreads?
-    /// Nil for a directory without `--auto-restore`, where only an operator begins histories.
-    private let rivals: RivalWatch?
+    package let watch: RestoreWatch
 
     /// - Parameter requests: what `member` uses to reach the member's event loop.
     package init(
@@ -57,16 +56,16 @@ package final class BackupThread: Sendable {
         _ disk: BackupDisk, _ logger: ServerLogger
     ) {
         self.requests = requests
-        rivals = disk.bucket != nil || configuration.restoresItself ? RivalWatch(countsSiblings: configuration.restoresItself) : nil
-        bucket = disk.bucket.map { [meter, rivals] store in
+        watch = RestoreWatch(restoresItself: configuration.restoresItself)
+        bucket = disk.bucket.map { [meter, watch] store in
             let uploader: BucketUploader = BucketUploader(
                 store, spool: disk.directory, in: disk.fileSystem, key: key, of: member.source,
                 snapshotsKept: Int(clamping: configuration.snapshotsKept))
-            return BucketThreads(uploader, store, rivals, logger, meter)
+            return BucketThreads(uploader, store, watch, logger, meter)
         }
         startThread(named: "etcd-backup", stackBytes: 1 << 20) { [self] in
             lowerThreadPriority()
-            let work = BackupWork(member, configuration, key, disk, bucket?.uploader, rivals, command, logger, meter)
+            let work = BackupWork(member, configuration, key, disk, bucket?.uploader, watch, command, logger, meter)
             while true {
                 if let deadline = commandDeadline.withLock({ $0 }) {
                     work.finish(by: deadline)
@@ -78,8 +77,6 @@ package final class BackupThread: Sendable {
             }
         }
     }
-
-    package var rival: RivalHistory? { rivals?.rival }
 
     /// Copies what the member has applied by now, and ends the thread. Blocks for some seconds if the disk is slow.
     package func stop() {
@@ -104,6 +101,9 @@ private final class BackupWork: BackupHost {
     /// The directory or the bucket, for the log.
     private let destination: LogField
     private let commands: BackupCommandRunner?
+    private let keyFile: String
+    /// False for a pipe, which can be read only once.
+    private let isKeyInFile: Bool
     private let disk: BackupDisk
     private let logger: ServerLogger
     private let meter: BackupMeter
@@ -114,19 +114,21 @@ private final class BackupWork: BackupHost {
 
     init(
         _ member: BackedUpMember, _ configuration: BackupConfiguration, _ key: BackupKey?, _ disk: BackupDisk,
-        _ bucket: BucketUploader?, _ rivals: RivalWatch?, _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
+        _ bucket: BucketUploader?, _ watch: RestoreWatch, _ command: BackupCommandProcess, _ logger: ServerLogger, _ meter: BackupMeter
     ) {
         let fileSystem = disk.fileSystem
         let directory = BackupDirectory(disk.directory, fileSystem: fileSystem, key: key)
         self.bucket = bucket
         destination = .string("backup-dir", disk.bucket?.url ?? disk.directory)
         let writer = BackupWriter(
-            member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept), bucket: bucket, rivals: rivals)
+            member, directory, in: fileSystem, snapshotsKept: Int(clamping: configuration.snapshotsKept), bucket: bucket, watch: watch)
         driver = BackupDriver(writer, snapshotInterval: configuration.interval.duration)
         commands = configuration.command.map {
             BackupCommandRunner(
                 $0, directory: configuration.directory, member: member.source.memberID, in: fileSystem, command, logger, meter)
         }
+        keyFile = configuration.keyFile
+        isKeyInFile = key != nil && (try? fileSystem.status(configuration.keyFile))?.sizeBytes != 0
         self.disk = disk
         self.logger = logger
         self.meter = meter
@@ -151,6 +153,14 @@ private final class BackupWork: BackupHost {
     var command: (any BackupCopier)? { commands }
     func checkSpace(_ bytes: UInt64) throws { try disk.checkSpace(bytes) }
 
+    func key() -> BackupKey? {
+        guard isKeyInFile else { return nil }
+        let result = Result { try BackupKey(file: keyFile) }
+        let problem: String? = if case .failure(let error) = result { "\(error)" } else { nil }
+        meter.record { $0.keyError = problem }
+        return try? result.get()
+    }
+
     func report(_ notice: BackupNotice) {
         switch notice {
         case .continuesNone(let histories):
@@ -158,6 +168,7 @@ private final class BackupWork: BackupHost {
                 "this cluster continues none of the earlier backups, which are kept; if it has lost its data, restore one of them",
                 [destination, .string("histories", histories.joined(separator: ","))])
         case .commandIsNew: logger.info("the backup command is new, so a full backup follows", [destination])
+        case .keyIsNew: logger.info("the backup key is new, so a full backup follows; keep the old key for the older files", [destination])
         case .copiedLog(let time):
             if let time, bucket == nil { meter.record { $0.completeAt = Double(time) / 1e9 } }
             if failing.removeValue(forKey: .log) != nil { logger.info("backups continue", [destination]) }

@@ -1,4 +1,4 @@
-// The two threads that talk to a bucket: one uploads the log, and one does all that may take long.
+// The threads that talk to a bucket: one uploads the log, one watches what a restore would give, and one does all that may take long.
 
 import EtcdBackup
 import EtcdBackupWriter
@@ -10,7 +10,7 @@ import Synchronization
 
 final class BucketThreads: Sendable {
     private enum Step: Hashable {
-        case log, snapshot, pruning, index, check
+        case log, snapshot, pruning, index, check, look
     }
 
     private static let idlePause: Duration = .milliseconds(100)
@@ -21,7 +21,6 @@ final class BucketThreads: Sendable {
 
     let uploader: BucketUploader
     private let store: S3Store
-    private let rivals: RivalWatch?
     private let logger: ServerLogger
     private let meter: BackupMeter
     /// The steps that failed and have not succeeded since. Only a new cause is logged.
@@ -29,14 +28,25 @@ final class BucketThreads: Sendable {
     private let isStopping: Atomic<Bool> = Atomic(false)
     private let hasEndedUpkeep: Atomic<Bool> = Atomic(false)
 
-    init(_ uploader: BucketUploader, _ store: S3Store, _ rivals: RivalWatch?, _ logger: ServerLogger, _ meter: BackupMeter) {
-        (self.uploader, self.store, self.rivals, self.logger, self.meter) = (uploader, store, rivals, logger, meter)
+    init(_ uploader: BucketUploader, _ store: S3Store, _ watch: RestoreWatch, _ logger: ServerLogger, _ meter: BackupMeter) {
+        (self.uploader, self.store, self.logger, self.meter) = (uploader, store, logger, meter)
         startThread(named: "etcd-upload", stackBytes: 1 << 20) { [self] in
             lowerThreadPriority()
             // Short, so that a write is in the bucket soon after it answers again.
             var schedule: Schedule = Schedule(.milliseconds(500) ... .seconds(3))
             while !isStopping.load(ordering: .acquiring) {
                 if !attempt(.log, &schedule, uploader.uploadLog) { sleepThread(Self.idlePause) }
+            }
+        }
+        startThread(named: "etcd-histories", stackBytes: 1 << 20) { [self] in
+            lowerThreadPriority()
+            var schedule: Schedule = Schedule(.seconds(5) ... .seconds(60))
+            while !isStopping.load(ordering: .acquiring) {
+                attempt(.look, &schedule) {
+                    try uploader.show(to: watch, now: HostClock.now())
+                    return true
+                }
+                sleepThread(.seconds(1))
             }
         }
         startThread(named: "etcd-bucket", stackBytes: 1 << 20) { [self] in
@@ -63,7 +73,6 @@ final class BucketThreads: Sendable {
             attempt(.index, &indexes, uploader.uploadIndex)
             let isChecked: Bool = attempt(.check, &checks) {
                 try uploader.check()
-                try rivals?.look(in: uploader.view())
                 return true
             }
             if isChecked { checks.due = HostClock.now() + Self.checks.interval }
@@ -128,7 +137,7 @@ final class BucketThreads: Sendable {
                 logger.info("backups continue", [.string("backup-dir", store.url)])
             }
             // Without pruning and indexes, all can be restored.
-            let error: String? = failing[.log] ?? failing[.snapshot] ?? failing[.check]
+            let error: String? = failing[.log] ?? failing[.snapshot] ?? failing[.check] ?? failing[.look]
             meter.record { $0.failing[.upload] = error }
         }
     }

@@ -33,14 +33,14 @@ extension MemberHost {
     func startBackups() throws {
         let settings = configuration.backup
         guard settings.isEnabled else { return }
-        let path = settings.keyFile
-        let key = try path.isEmpty ? nil : BackupKey(contents: POSIXFileSystem().read(path), path: path, salt: newSalt)
+        let key = try BackupKey(file: settings.keyFile)
         let (requests, bound) = (MemberRequests(eventLoop), NIOLoopBound(self, eventLoop: eventLoop))
-        let member = BackedUpMember(
+        var member = BackedUpMember(
             source: BackupSource(clusterID: clusterID, memberID: memberID), walDirectory: configuration.effectiveWALDirectory,
             position: { requests.response { bound.value.backupPosition() } },
             readDatabase: { requests.response { bound.value.databaseReader() } },
             history: { requests.response { bound.value.settledHistory() } })
+        member.isForced = configuration.cluster.forceNewCluster
         let reserve = DiskReserve(
             directory: configuration.localBackupDirectory,
             memberDirectories: [configuration.dataDirectory, configuration.effectiveWALDirectory])
@@ -79,7 +79,8 @@ extension MemberHost {
         var position: MemberPosition = MemberPosition(
             mark: mark, term: state.replica.consensus.term(at: mark.index) ?? 0, isCurrent: isCurrent,
             isCorrupt: !condition.allows(.vouch))
-        position.isBehindGate = peerComponents?.keeper?.awaitsBackup == true
+        position.isBehindGate = peerComponents?.keeper?.isClusterHeld == true
+        position.hasUsersOrLeases = state.hasUsersOrLeases
         return position
     }
 
@@ -114,10 +115,4 @@ extension EtcdServer {
         guard let member else { return }
         (try? loop.submit { member.value.backup }.wait())?.stop()
     }
-}
-
-/// Returns random bytes from the system, because each file needs a different salt.
-private func newSalt() -> [UInt8] {
-    var generator = SystemRandomNumberGenerator()
-    return (0..<BackupKey.byteCount).map { _ in .random(in: 0...255, using: &generator) }
 }

@@ -68,6 +68,7 @@ extension Circumstances {
         paths.database = absolute(configuration.layout.database)
         let backup: BackupConfiguration = configuration.backup
         (paths.backup, paths.backupKey) = (backup.bucket?.description ?? absolute(backup.directory), absolute(backup.keyFile))
+        paths.spool = absolute(backup.spoolDirectory)
         paths.usesInstanceRole = backup.usesInstanceRole
         paths.process = "/proc/\(ProcessInfo.processInfo.processIdentifier)"
         isReadReplica = configuration.cluster.isReadReplica

@@ -7,6 +7,7 @@ package import EtcdGoCompatibility
 package struct BackupConfiguration: Sendable, Equatable {
     /// In the data directory. The dot keeps it from counting as the member's data.
     package static let spoolName: String = ".backup-spool"
+    fileprivate static let separateSpoolName: String = "backup-spool"
 
     /// The directory for the backups, or the URL of a bucket. If empty, the member writes none.
     package var directory = ""
@@ -26,6 +27,9 @@ package struct BackupConfiguration: Sendable, Equatable {
     package var usesInstanceRole: Bool = false
     /// `--auto-restore`.
     package var restoresItself: Bool = false
+
+    /// Where the spool is in a `--backup-spool-dir`, and in a data directory.
+    package static func spools(in directory: String) -> [String] { [join(directory, separateSpoolName), join(directory, spoolName)] }
 
     package var isEnabled: Bool { !directory.isEmpty }
     /// Nil for a directory.
@@ -93,7 +97,7 @@ extension ServerConfiguration {
         guard backup.bucket != nil else { return backup.directory }
         // The member empties its spool, so that must never be a directory with backups.
         return backup.spoolDirectory.isEmpty
-            ? join(dataDirectory, BackupConfiguration.spoolName) : join(backup.spoolDirectory, "backup-spool")
+            ? join(dataDirectory, BackupConfiguration.spoolName) : join(backup.spoolDirectory, BackupConfiguration.separateSpoolName)
     }
 }
 

@@ -5,7 +5,7 @@
 // writer begins a log file at this position. Otherwise it begins a new chain (`BackupPosition.newChain`, `lineage`) and a full snapshot. After
 // each finished log file, the writer begins the next one. It publishes each snapshot in the log that continues the snapshot.
 
-import EtcdBase
+package import EtcdBase
 package import EtcdFileIO
 
 package struct BackupDirectory: Sendable {
@@ -20,7 +20,9 @@ package struct BackupDirectory: Sendable {
     /// Or the URL of a bucket.
     package let path: String
     private let place: Place
-    let key: BackupKey?
+    package var key: BackupKey?
+    /// Files that never reached the bucket, and are read as if they had.
+    var spool: (files: [BackupFile], entries: UInt64, disk: any FileSystem)?
     /// Gets the number of bytes whenever a log file, or a part of a snapshot, has been checked.
     private(set) var didCheck: @Sendable (Int) -> Void = { _ in }
 
@@ -166,27 +168,20 @@ package struct BackupDirectory: Sendable {
         try mapped { (disk) throws(FileError) in try disk.remove(file.path) }
     }
 
-    /// Removes files that are no longer needed. The newest full snapshots of this member stay, and so does its log since the oldest
-    /// of these snapshots.
-    ///
-    /// The files of another member of the same history are removed if that member has stopped: its last file must be more than an
-    /// hour older than the oldest snapshot that stays. Files of other histories always stay.
-    /// - Parameters:
-    ///   - count: how many full snapshots are kept, at least 1.
-    ///   - chain: the chain that the member is writing; nil for the one with its latest time.
-    ///   - removed: is called after each removal, so that the caller learns of it even if a later one fails.
-    /// - Returns: the names of the removed files.
-    package func prune(
-        keeping count: Int, of source: BackupSource, chain: BackupDigest? = nil, removed: (BackupFile) -> Void = { _ in }
-    ) throws(BackupError) -> [String] {
-        let catalog = try catalog()
-        guard let current = catalog.chains.last(where: { $0.source == source && (chain == nil || $0.end.chain == chain) }),
-            let history = histories(in: catalog).first(where: { $0.has(current) })
-        else { return [] }
-        let unneeded = catalog.unneeded(keeping: max(1, count), of: current, in: history)
-        try remove(unneeded, removed: removed)
-        for name in catalog.obsoleteIndexes { try bucket?.remove([name]) }
-        return unneeded.map { $0.name.description }
+    /// Notes that the history, up to its present end, continues nothing and is not restored unasked.
+    /// - Returns: the path of the note.
+    package func abandon(_ history: BackupHistory) throws -> String {
+        let name = BackupFileName.abandonment(history: history.id, index: history.lastIndex, time: history.lastTime)
+        let text = Bytes("History \(history.name) is abandoned. Remove this file to take that back.\n")
+        if history.abandonments.contains(where: { $0.name == name }) { return path(name) }
+        guard let bucket else {
+            let file = try createFile(path(name))
+            defer { file.close() }
+            try file.write(text, at: 0)
+            return path(name)
+        }
+        try bucket.store.write(name.description, sizeBytes: UInt64(text.count)) { text[Int($0.lowerBound)..<Int($0.upperBound)] }
+        return path(name)
     }
 
     /// - Parameter removed: is called after each removal.
@@ -213,7 +208,7 @@ package struct BackupDirectory: Sendable {
 
     /// All files of backups in the directory, in the order of their names. Other files are ignored.
     package func files() throws(BackupError) -> [BackupFile] {
-        if let bucket { return try bucket.files() }
+        if let bucket { return try bucket.files(adding: spool?.files ?? []) }
         return try mapped { (disk) throws(FileError) in
             var files: [BackupFile] = []
             for text in try disk.list(path) {
@@ -230,11 +225,11 @@ package struct BackupDirectory: Sendable {
         }
     }
 
-    /// The finished snapshots. In a bucket, this takes one request.
-    package func snapshotNames() throws(BackupError) -> Set<BackupFileName> {
-        let names: [BackupFileName]? = try bucket?.objects(withPrefix: "snapshot-").compactMap { BackupFileName($0.name) }
-        if let names { return Set(names.filter(\.isSnapshot)) }
-        return Set(try files().map(\.name).filter(\.isSnapshot))
+    /// All snapshots and abandonments, and at least some logs after each of these entries. A small bucket takes one request.
+    package func files(near indexes: [LogIndex]) throws(BackupError) -> [BackupFile] {
+        guard let bucket else { return try files() }
+        // An idle time has many files without entries, which come before the next one that has some.
+        return try bucket.files(after: indexes.map { paddedHexadecimal($0 + 1) }.flatMap { ["log-\($0)", "log-\($0)-\($0)"] })
     }
 
     /// - Returns: nil if there is no such file.
@@ -242,14 +237,13 @@ package struct BackupDirectory: Sendable {
         try mapped { (disk) throws(FileError) in try disk.status(path)?.sizeBytes }
     }
 
-    func bytes(at path: String) throws(BackupError) -> Bytes { try mapped { (disk) throws(FileError) in try disk.contents(of: path) } }
-
     func input(_ path: String, isSealed: Bool) throws(BackupError) -> BackupInput {
         let file: any File = try mapped { (disk) throws(FileError) in try disk.open(path, .read) }
         return try BackupInput(BackupBytes(file), isSealed: isSealed, key: key)
     }
 
     func input(_ file: BackupFile) throws(BackupError) -> BackupInput {
+        if let spool, spool.files.contains(file) { return try BackupDirectory(path, fileSystem: spool.disk, key: key).input(file) }
         guard let bucket else { return try input(file.path, isSealed: file.name.isSealed) }
         return try BackupInput(bucket.open(file.object), isSealed: file.name.isSealed, key: key)
     }

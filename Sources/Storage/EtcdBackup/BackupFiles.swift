@@ -1,5 +1,6 @@
 // Writing and reading the files of a backup, which may be encrypted.
 
+import Crypto
 import EtcdBase
 import EtcdFileIO
 
@@ -10,6 +11,9 @@ struct BackupOutput: Sendable {
     private(set) var sizeBytes: UInt64 = 0
     /// The checksum of everything that was written to the file.
     private var checksum = CRC32C()
+    private var hash: SHA256 = SHA256()
+
+    var digest: Bytes { Bytes(Array(hash.finalize())) }
 
     init(_ file: any File, key: BackupKey?) throws(BackupError) {
         self.file = file
@@ -21,6 +25,8 @@ struct BackupOutput: Sendable {
         try mapFileError { () throws(FileError) in try file.write(bytes, at: sizeBytes) }
         sizeBytes += UInt64(bytes.count)
         checksum.update(bytes)
+        // The pointer does not outlive the call.
+        bytes.withUnsafeBytes { hash.update(bufferPointer: $0) }
     }
 
     /// Appends bytes. In an encrypted file, they become a chunk of their own, which can be read without the rest of the file.

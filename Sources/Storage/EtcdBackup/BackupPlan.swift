@@ -166,7 +166,7 @@ extension BackupDirectory {
         var files: [(file: BackupFile, time: Int64)] =
             base.map { ($0, snapshot.mark.time) } + logs.map { ($0.file, max($0.end.mark.time, snapshot.mark.time)) }
         // Later files without entries show for how long the last state has lasted.
-        files[files.count - 1].time = chain.files.filter(\.isFinished).reduce(snapshot.mark.time) { max($0, $1.end.mark.time) }
+        files[files.count - 1].time = chain.lastTime
         return files
     }
 
@@ -290,6 +290,12 @@ extension BackupDirectory {
 
     /// - Returns: nil if all marks are later than `time`.
     private func plan(time: Int64, _ catalog: BackupCatalog) throws(RestoreObstacle) -> RestorePlan? {
+        // Of several states, the earliest is the one that lacks a mistake from after this time.
+        for mark in pairs(around: time, in: catalog.chains).map(\.before) where catalog.isOneHistory {
+            for chain in catalog.chains.reversed() {
+                if let found = try? plan(mark, for: mark.time, chain, catalog), found.mark == mark { return found }
+            }
+        }
         let states = try states(notAfter: time, catalog)
         let plans = states.filter { $0.plan != nil }
         let latest = plans.max { $0.mark.time < $1.mark.time }
@@ -388,8 +394,10 @@ extension BackupDirectory {
 
     /// The last mark of a chain that is not later than `time`.
     private func lastMark(notAfter time: Int64, _ chain: BackupChain) throws(RestoreObstacle) -> BackupMark? {
-        let snapshot = chain.snapshots.last { $0.mark.time <= time }?.mark
-        guard let file = chain.files.last(where: { $0.firstTime.map { $0 <= time } ?? false }) else { return snapshot }
+        if time == .max { return chain.snapshots.isEmpty && chain.files.allSatisfy { $0.firstTime == nil } ? nil : chain.lastMark }
+        let snapshot = chain.snapshots.map(\.mark).filter { $0.time <= time }.max { $0.time < $1.time }
+        let begun = chain.files.reversed().filter { $0.firstTime ?? .max <= time }
+        guard let file = begun.max(by: { $0.firstTime ?? 0 < $1.firstTime ?? 0 }) else { return snapshot }
         var mark: BackupMark? = file.end.mark
         if file.end.mark.time > time, !file.isDamaged {
             do throws(BackupError) {
@@ -400,7 +408,9 @@ extension BackupDirectory {
                 mark?.time = time
             }
         }
-        return [snapshot, mark].compactMap { $0 }.max { ($0.index, $0.time) < ($1.index, $1.time) }
+        return [snapshot, mark].compactMap { $0 }.max {
+            Self.isSameTime($0, $1) ? ($0.index, $0.time) < ($1.index, $1.time) : $0.time < $1.time
+        }
     }
 
     /// The last mark that can be reached from a snapshot.

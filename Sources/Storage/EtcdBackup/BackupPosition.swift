@@ -34,7 +34,7 @@ package struct BackupDigest: Sendable, Hashable, CustomStringConvertible {
 
 /// A time, and what the member had applied by then.
 package struct BackupMark: Sendable, Hashable {
-    /// Nanoseconds since 1970. Never earlier than the time of the previous mark.
+    /// Nanoseconds since 1970. Within a file, times do not go back.
     package var time: Int64
     package var index: LogIndex
     /// The store's revision at `index`.
@@ -78,8 +78,12 @@ package struct BackupPosition: Sendable, Hashable {
     package var lineage: BackupLineage?
     /// Whether the member has found its own data corrupt, now or earlier in the chain.
     package var isCorrupt = false
-    /// Whether the cluster served no client when the file was begun, because it waited for the first full snapshot of its history.
+    /// Whether the cluster had served no client yet when the file was begun.
     package var isBehindGate: Bool = false
+    /// Whether the cluster has had users, roles or leases, which no revision shows.
+    package var hasUsersOrLeases: Bool = false
+    /// The number of the file that begins here, in its chain; 0 in the files of earlier releases.
+    package var sequence: UInt64 = 0
 
     /// The beginning of a new chain, whose first entry follows the one at `mark.index`.
     /// - Parameter mark: the current time, and what the member has applied.
@@ -89,6 +93,6 @@ package struct BackupPosition: Sendable, Hashable {
             withUnsafeBytes(of: number.littleEndian) { hash.update(bufferPointer: $0) }
         }
         let digest = BackupDigest(Bytes(Array(hash.finalize())))
-        return BackupPosition(source: source, chain: digest, digest: digest, index: mark.index, term: term, mark: mark)
+        return BackupPosition(source: source, chain: digest, digest: digest, index: mark.index, term: term, mark: mark, sequence: 1)
     }
 }

@@ -14,23 +14,17 @@ package struct HistoryPlan: Sendable {
     package var corruptPart: CorruptPart?
     /// If the wanted time lies in a pause of the backup in which the revision has changed: the first mark after the pause.
     package var endOfPause: BackupMark?
-    /// If the wanted time is after the last mark: the number of later entries, whose time is unknown.
+    /// Whether the wanted time is after the last mark.
+    package var isBeyondEnd: Bool = false
+    /// Then the number of later entries, whose time is unknown.
     package var unmarkedEntries: UInt64 = 0
-}
-
-/// What the marks of a history say about the revision at a time.
-package enum RevisionAtTime: Sendable, Equatable {
-    /// The last revision before the time. Those of the last second can be missing.
-    case known(Int64)
-    case beforeFirstMark(BackupMark)
-    case inPause(from: BackupMark, to: BackupMark)
-    case afterLastMark(BackupMark)
+    /// Another state to which a clock has given the wanted time.
+    package var contradiction: BackupMark?
+    /// If the newest state is wanted: the number of later entries, to which no snapshot leads.
+    package var unreachableEntries: UInt64 = 0
 }
 
 extension BackupDirectory {
-    /// A running backup marks the second before and after each change. Marks that are further apart enclose a pause.
-    private static let pauseMin: Int64 = 3_000_000_000
-
     /// Finds the files of a history for a restore to `target`, and checks them by reading them.
     /// - Parameter catalog: records each damaged file that is found.
     package func checkedPlan(
@@ -44,26 +38,9 @@ extension BackupDirectory {
         if let member = source?.memberID, !isSound, history.chains.contains(where: { $0.source == source && $0.end.isCorrupt }) {
             found = soundPlan(for: target, like: found.plan, history, &catalog) ?? .init(plan: found.plan, corruptPart: .snapshot(member))
         }
-        if case .time(let time) = target, let mark = found.plan.mark, let next = firstMark(after: time, notBelow: mark.index, history),
-            next.revision > mark.revision, next.time - Self.pauseMin > mark.time
-        {
-            found.endOfPause = next
-        } else if case .time(let time) = target, found.plan.mark != nil,
-            !history.chains.flatMap(\.marks).contains(where: { $0.time > time })
-        {
-            found.unmarkedEntries = history.lastIndex - min(history.lastIndex, found.plan.lastIndex)
-        }
+        if target == .newest { found.unreachableEntries = history.lastServedIndex - min(history.lastServedIndex, found.plan.lastIndex) }
+        if case .time(let time) = target { judge(&found, at: time, in: history) }
         return found
-    }
-
-    package func revision(at time: Int64, in history: BackupHistory) -> RevisionAtTime {
-        let marks: [BackupMark] = marks(around: time, history)
-        guard let before = marks.filter({ $0.time <= time }).max(by: { ($0.revision, $0.time) < ($1.revision, $1.time) }) else {
-            return .beforeFirstMark(marks.min { $0.time < $1.time } ?? history.chains[0].end.mark)
-        }
-        guard let after = firstMark(after: time, notBelow: before.index, history) else { return .afterLastMark(before) }
-        let isPause: Bool = after.revision > before.revision && after.time - Self.pauseMin > before.time
-        return isPause ? .inPause(from: before, to: after) : .known(before.revision)
     }
 
     /// About how many bytes `checkedPlan` reads; 0 if that is unknown.
@@ -134,17 +111,5 @@ extension BackupDirectory {
             added.append(file)
         }
         return added
-    }
-
-    private func firstMark(after time: Int64, notBelow index: LogIndex, _ history: BackupHistory) -> BackupMark? {
-        marks(around: time, history).filter { $0.time > time && $0.index >= index }.min { $0.time < $1.time }
-    }
-
-    /// Includes the last mark before the time and the first one after it, of each chain.
-    private func marks(around time: Int64, _ history: BackupHistory) -> [BackupMark] {
-        history.chains.flatMap { chain -> [BackupMark] in
-            guard let file = chain.files.first(where: { $0.firstTime != nil && $0.end.mark.time > time }) else { return chain.marks }
-            return chain.marks + ((try? contents(of: file.file).marks) ?? [])
-        }
     }
 }

@@ -25,6 +25,7 @@ package struct BackupLogContents: Sendable {
         }
         start = position
         end = position
+        end.sequence += 1
         var hash = EntryHash(previous: position.digest)
         while !isFinished, let record = reader.next() {
             switch record.kind {

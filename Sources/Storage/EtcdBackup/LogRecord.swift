@@ -212,8 +212,9 @@ extension BackupLineage {
         var writer = WireWriter()
         writer.field(1, id)
         if let anchor { writer.explicit(2, encodedPair(anchor.index, anchor.value)) }
-        for predecessor in predecessors { writer.explicit(3, encodedPair(predecessor.index, predecessor.id)) }
+        for predecessor in predecessors { writer.explicit(3, predecessor.encoded) }
         if let origin { writer.field(4, origin) }
+        if let startTime { writer.field(5, startTime) }
         return writer.bytes
     }
 
@@ -226,10 +227,38 @@ extension BackupLineage {
             case 2:
                 let (index, value) = try decodedPair(try reader.bytes(field))
                 if (1...LogFormat.indexMax).contains(index) { anchor = RequestIdentity(index: index, value: value) }
-            case 3:
-                let (index, id) = try decodedPair(try reader.bytes(field))
-                predecessors.append(Predecessor(id: id, index: index))
+            case 3: predecessors.append(try Predecessor(decoding: try reader.bytes(field)))
             case 4: origin = try reader.uint64(field)
+            case 5: startTime = try reader.int64(field)
+            default: try reader.skip(field)
+            }
+        }
+    }
+}
+
+extension BackupLineage.Predecessor {
+    var encoded: Bytes {
+        var writer = WireWriter()
+        writer.field(1, index)
+        writer.field(2, id)
+        if let fork { writer.explicit(3, encodedPair(fork.restored, fork.seen)) }
+        writer.field(4, hadTarget)
+        writer.field(5, time)
+        return writer.bytes
+    }
+
+    init(decoding bytes: Bytes) throws(WireError) {
+        self.init(id: 0, index: 0)
+        var reader = WireReader(bytes)
+        while let field = try reader.next() {
+            switch field.number {
+            case 1: index = try reader.uint64(field)
+            case 2: id = try reader.uint64(field)
+            case 3:
+                let (restored, seen) = try decodedPair(try reader.bytes(field))
+                fork = BackupLineage.Fork(restored: restored, seen: seen)
+            case 4: hadTarget = try reader.bool(field)
+            case 5: time = try reader.int64(field)
             default: try reader.skip(field)
             }
         }
@@ -272,6 +301,8 @@ extension BackupPosition {
         if let lineage { writer.explicit(10, lineage.encoded) }
         writer.field(11, isCorrupt)
         writer.field(12, isBehindGate)
+        writer.field(13, sequence)
+        writer.field(14, hasUsersOrLeases)
     }
 
     /// - Returns: nil if the header is of another version, or has numbers that no member writes.
@@ -296,10 +327,12 @@ extension BackupPosition {
             case 10: lineage = try BackupLineage(decoding: try reader.bytes(field))
             case 11: isCorrupt = try reader.bool(field)
             case 12: isBehindGate = try reader.bool(field)
+            case 13: sequence = try reader.uint64(field)
+            case 14: hasUsersOrLeases = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
-        let isPossible = index <= LogFormat.indexMax && mark.isPossible && snapshot?.mark.isPossible ?? true
+        let isPossible = max(index, sequence) <= LogFormat.indexMax && mark.isPossible && snapshot?.mark.isPossible ?? true
         guard (1...LogFormat.version).contains(version), isPossible else { return nil }
     }
 }

@@ -24,8 +24,6 @@ package struct BackupLogWriter: Sendable {
     package private(set) var position: BackupPosition
     /// The time of the first mark in this file; 0 if there is none.
     private var firstTime: Int64 = 0
-    /// When the first mark was appended to this file. The mark itself has a later time if the clock was set back.
-    private var begun: Int64 = 0
 
     /// - Parameter suffix: is added to the name of the file while it is written.
     init(_ directory: BackupDirectory, after start: BackupPosition, suffix: String = "") throws(BackupError) {
@@ -46,7 +44,7 @@ package struct BackupLogWriter: Sendable {
     /// The index of the entry that has to be appended next.
     package var nextIndex: LogIndex { position.index + 1 }
     package var hasEntries: Bool { position.index > start.index }
-    package var hasMarks: Bool { begun != 0 }
+    package var hasMarks: Bool { firstTime != 0 }
     package var sizeBytes: UInt64 { output.sizeBytes + UInt64(encoder.count) }
 
     /// Whether the file should be finished, because it is large or old enough.
@@ -54,7 +52,7 @@ package struct BackupLogWriter: Sendable {
     package func isDue(at time: Int64) -> Bool {
         if sizeBytes >= Self.sizeBytesMax { return true }
         // The clock may have been set back.
-        return hasEntries && begun > 0 && abs(time - begun) >= Self.ageMax.wholeNanoseconds
+        return hasEntries && hasMarks && abs(time - firstTime) >= Self.ageMax.wholeNanoseconds
     }
 
     /// Appends committed entries. Skips entries that the log already has.
@@ -68,17 +66,13 @@ package struct BackupLogWriter: Sendable {
         }
     }
 
-    /// Records the current time and what the member has applied. If the clock was set back, the time of the last mark is used.
+    /// Records the current time and what the member has applied. If the clock was set back, begin a new file first.
     package mutating func mark(_ mark: BackupMark) throws(BackupError) {
-        position.mark = BackupMark(time: max(mark.time, position.mark.time), index: mark.index, revision: mark.revision)
-        if begun == 0 { (begun, firstTime) = (mark.time, position.mark.time) }
-        let mark = position.mark
+        position.mark = mark
+        if firstTime == 0 { firstTime = mark.time }
         encoder.append(.mark) { mark.encode(into: &$0) }
         if encoder.count >= Self.bufferBytes { try write() }
     }
-
-    /// The next files no longer say that the cluster has served nobody.
-    package mutating func leaveGate() { position.isBehindGate = false }
 
     /// Appends the content of an incomplete file that begins at the same position.
     mutating func append(_ contents: BackupLogContents) throws(BackupError) {
@@ -108,7 +102,8 @@ package struct BackupLogWriter: Sendable {
         try output.finish()
         let name = BackupFileName.log(
             first: start.index + 1, last: position.index, previous: start.digest.description, isSealed: directory.isSealed,
-            tag: hasEntries ? nil : BackupFileName.tag(of: try directory.bytes(at: path)))
+            tag: BackupFileName.tag(of: output.digest, history: start.lineage?.id))
+        position.sequence += 1
         return try directory.publish(path, as: name)
     }
 }

@@ -32,6 +32,8 @@ package struct BackupKey: Sendable {
         key = SymmetricKey(data: bytes)
         self.salt = salt
     }
+
+    package func isSame(as other: BackupKey?) -> Bool { key == other?.key }
 }
 
 /// Decodes base64, and ignores spaces and line feeds. Returns nil for other text.

@@ -67,7 +67,8 @@ package struct BackupSnapshotWriter: ~Copyable {
         let finished = try log.finish()
         var position = log.position
         let snapshot = BackupSnapshot(
-            mark: mark, digest: digest, isSealed: directory.isSealed, tag: cipher.map { BackupFileName.tag(of: $0.header) })
+            mark: mark, digest: digest, isSealed: directory.isSealed,
+            tag: cipher.map { BackupFileName.tag(of: $0.header, history: position.lineage?.id) })
         position.snapshot = snapshot
         // Only finished files are copied, and without writes the next one is finished at the next snapshot.
         log = try directory.beginLog(after: position)

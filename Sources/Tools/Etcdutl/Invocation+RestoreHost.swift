@@ -6,6 +6,7 @@ import EtcdBase
 package import EtcdCommandLineKit
 package import EtcdFileIO
 package import EtcdRestore
+import EtcdS3
 
 extension Invocation: RestoreHost {
     package var disk: any FileSystem { POSIXFileSystem() }
@@ -19,11 +20,7 @@ extension Invocation: RestoreHost {
 
     package func lockShared(_ path: String) throws(BBoltError) -> AnyObject? { try SharedLock(path, LockWait(self)) }
 
-    package func backupKey() throws -> BackupKey? {
-        let path = string(BackupCommands.keyFlag.name)
-        // Reading needs no salt.
-        return path.isEmpty ? nil : try BackupKey(contents: try disk.contents(of: path).array, path: path) { [] }
-    }
+    package func backupKey() throws -> BackupKey? { try BackupKey(file: string(BackupCommands.keyFlag.name)) }
 
     package func handOver(_ path: String, toOwnerOf directories: [String]) {
         // A new volume may still belong to root.

@@ -60,11 +60,10 @@ def test_a_member_whose_backup_another_cluster_continues_reports_it(tmp_path):
         with new:
             back_up(new)
             new.stop()
-        listing = finish(paste(advice(old, "history-continued"), old))
+        command = advice(old, "history-continued")
         assert findings(old) == ["history-continued"]
         [other] = re.findall(r"has the history (\w{16})", finish(paste("etcdctl check cluster", old), 1))[:1]
-        assert other in listing
-        etcdutl("backup", "prune", tmp_path / "backup", f"--history={other}")
+        assert f"abandoned history {other}" in finish(paste(command, old))
         wait_for(lambda: not findings(old), 90)
 
 

@@ -211,17 +211,20 @@ struct BackupWriterTests {
     func rival() throws {
         var log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
         try append(1...4, to: &log)
-        let watch = RivalWatch(countsSiblings: false)
-        let own = BackupWriter(member.backedUp(wal: "wal"), directory, in: disk, snapshotsKept: 0, rivals: watch)
+        let watch = RestoreWatch(restoresItself: false)
+        let own = BackupWriter(member.backedUp(wal: "wal"), directory, in: disk, snapshotsKept: 0, watch: watch)
         _ = try own.open()
-        member.applied(4)
+        try commit(4, to: Database.open("db", fileSystem: disk))
         _ = try own.copyLog()
-        try own.close()
+        try own.beginSnapshot { _ in }
+        while try own.copySnapshot() == nil {}
+        _ = own.takeChanges()
+        try watch.look(in: directory, now: Instant(nanoseconds: 0))
         let ownNames = Set(try directory.files().map(\.name))
 
         let histories = directory.histories(in: try directory.catalog())
         let note = HistoryNote(continuing: try #require(histories.first))
-        let (source, mark) = (BackupSource(clusterID: 9, memberID: 10), BackupMark(time: 100_000_000_000, index: 2, revision: 1000))
+        let (source, mark) = (BackupSource(clusterID: 9, memberID: 10), BackupMark(time: 5_500_000_000, index: 2, revision: 1000))
         var start = BackupPosition.newChain(source, term: 2, mark: mark)
         start.lineage = directory.lineage(at: start, note: note, among: histories) { _ in nil }
         var other = try directory.beginLog(after: start)
@@ -231,12 +234,14 @@ struct BackupWriterTests {
         while try !snapshot.checkNext() {}
         _ = try snapshot.publish(in: &other)
         _ = try other.finish()
-        try watch.look(in: directory)
-        #expect(watch.rival != nil)
+        try watch.look(in: directory, now: Instant(nanoseconds: 0) + .seconds(15))
+        #expect(watch.verdict?.mayBeSplit == true && watch.verdict?.chosen != nil)
+        _ = try own.copyLog()
+        #expect(throws: RestoreDoubt.self, "the idle member shows at once that it goes on") { try directory.reading().choice(for: .newest) }
 
         for file in try directory.files() where !ownNames.contains(file.name) { try disk.remove(file.path) }
-        try watch.look(in: directory)
-        #expect(watch.rival == nil)
+        try watch.look(in: directory, now: Instant(nanoseconds: 0) + .seconds(30))
+        #expect(try #require(watch.verdict).problem == nil)
     }
 
     @Test("a corrupt member gets no full snapshot, even if it finds out during the copy")

@@ -249,7 +249,7 @@ struct DirectoryTests {
         #expect(left.chains.map(\.source).contains(silent) == false, "it has written nothing since")
         #expect(left.chains.map(\.source).contains(idle), "it may only have had nothing to write")
         let kept = try directory.files().filter { try !isFile($0, of: source, directory) }
-        #expect(kept.count == others.count - 5, "the files of a member that writes are its own")
+        #expect(kept.count == others.count - 4, "a member that writes keeps its files, also the snapshot that both have taken")
         #expect(try directory.prune(keeping: 2, of: source).isEmpty)
         for index in 4025...4065 as ClosedRange<LogIndex> {
             var catalog = left

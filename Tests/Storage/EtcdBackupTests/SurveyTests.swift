@@ -1,4 +1,4 @@
-// What may be restored without asking anybody, and which histories are rivals.
+// What may be restored without asking anybody.
 
 import EtcdBackup
 import EtcdBase
@@ -57,9 +57,9 @@ struct SurveyTests {
             var log = try directory.beginLog(after: position)
             try log.append(writer.log(range))
             if hasMarks { try log.mark(writer.mark(range.upperBound)) }
-            if number + 1 == files { log.leaveGate() }
             _ = try log.finish()
             position = log.position
+            if number + 1 == files { position.isBehindGate = false }
         }
     }
 
@@ -115,7 +115,7 @@ struct SurveyTests {
         try Writer(text: "used", clock: 100).run(directory, 5, 40)
         let histories = directory.histories(in: try directory.catalog())
         let used = try #require(histories.first { $0.lastRevision == 40 })
-        #expect(try directory.survey().onlyUsedHistory == used.name)
+        #expect(try directory.survey().onlyUsedHistory == (clock == 0 ? nil : used.name), "only a later one makes etcdutl ask")
         #expect(try outcome() == "40")
     }
 
@@ -169,21 +169,5 @@ struct SurveyTests {
         #expect(try directory.isUnchanged(since: survey))
         try Writer(text: "one").run(directory, 40, 45)
         #expect(try !directory.isUnchanged(since: survey) && directory.newestRestore(after: survey) == nil)
-    }
-
-    @Test func aSuccessorIsARivalOnceItHasASnapshotAndAnAncestorNever() throws {
-        func causes(countsSiblings: Bool) throws -> [ClusterID: String] {
-            let catalog = try directory.catalog()
-            return catalog.chains.reduce(into: [:]) {
-                $0[$1.source.clusterID] = RivalHistory(of: $1.end, in: catalog, countsSiblings: countsSiblings)?.cause
-            }
-        }
-        try Writer(text: "old").run(directory, 5, 40)
-        let note = try note
-        try writeLog(Writer(text: "closed", cluster: 10, clock: 100, revision: 1000, restored: note), 3...5, gateOpensAfter: 1)
-        #expect(try causes(countsSiblings: true).isEmpty)
-        try Writer(text: "new", cluster: 11, clock: 200, revision: 1000, restored: note).run(directory, 2, 8)
-        #expect(try Array(causes(countsSiblings: false).keys) == [9])
-        #expect(try causes(countsSiblings: true).mapValues { $0.contains("the same backup") } == [9: false, 10: true])
     }
 }

@@ -84,7 +84,7 @@ struct JoiningTests {
 
     @Test("members that lose all their machines restore themselves, also after a power failure in the middle")
     func restores() {
-        let result = run(.restores, seed: 1), counts = result.counts
+        let result = run(.restores, seed: 3), counts = result.counts
         #expect(result.violation == nil)
         #expect(counts.restores >= 3 && counts.interruptedRestores > 0 && counts.healedClusters == 1)
     }

@@ -146,7 +146,7 @@ struct BackupRestoreTests {
         #expect(bumps == [1_000_000_000, 2_000_000_000, 3_000_000_000])
     }
 
-    @Test("a restore warns if the backup ended minutes before the wanted time")
+    @Test("a restore warns if the backup ended before the wanted time")
     func olderPlan() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
@@ -154,9 +154,10 @@ struct BackupRestoreTests {
         let directory = BackupDirectory(folder + "/backup", fileSystem: POSIXFileSystem())
         var catalog = try directory.catalog()
         // The backup ends at the tenth second.
-        for (second, isOlder) in [(11, false), (310, false), (311, true)] as [(Int64, Bool)] {
+        for (second, isOlder) in [(9, false), (10, false), (11, true), (311, true)] as [(Int64, Bool)] {
             let target = RestoreTarget.time(second * 1_000_000_000)
-            #expect(try directory.checkedPlan(for: target, &catalog).isOlder(than: target) == isOlder)
+            let history = try directory.reading().choice(for: target)
+            #expect(try directory.checkedPlan(for: target, in: history, &catalog).warnings.isEmpty != isOlder)
         }
     }
 

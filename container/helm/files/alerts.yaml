@@ -73,6 +73,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found one of its members in another cluster. Both may take writes."
           runbook: Documentation/Operations/Runbook.md#two-clusters
+      - alert: EtcdRestoreDiffers
+        expr: etcd_server_finding{job="etcd",code=~"restore-differs|backup-key-differs"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "After a total loss, the backup of {{ $labels.instance }} may not bring this cluster back."
+          runbook: Documentation/Operations/Runbook.md#restore-differs
       - alert: EtcdHistoryContinued
         expr: etcd_server_finding{job="etcd",code="history-continued"} == 1
         labels: {severity: critical}

@@ -112,6 +112,9 @@ package struct ClusterSearch: Sendable {
     /// Whether a member with data has called or answered.
     package var hasHeardOthers: Bool { hasHeardCluster || !witnesses.isEmpty }
 
+    /// Whether the next round may found or restore the cluster.
+    package var hasFoundNobody: Bool { emptyNumbers != nil }
+
     /// This member's answer to the others.
     package var standing: Standing {
         var standing = Standing(

@@ -14,9 +14,11 @@ extension MemberState {
         JoinSituation(membership: membership, connections: connections, isAuthEnabled: isAuthEnabled, now: now)
     }
 
+    package var hasUsersOrLeases: Bool { authRevision > 1 || lessor.leases.count > 0 }
+
     /// Whether the store or the log has something that a client wrote. In doubt, it has.
     package var holdsClientWrite: Bool {
-        if latestRevision > 1 || authRevision > 1 || lessor.leases.count > 0 || replica.hasStoppedApplying { return true }
+        if latestRevision > 1 || hasUsersOrLeases || replica.hasStoppedApplying { return true }
         let window = replica.consensus.window
         // A snapshot is not installed yet.
         if window.first > appliedIndex + 1 { return true }

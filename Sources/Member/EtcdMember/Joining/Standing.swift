@@ -113,6 +113,8 @@ package struct Standing: Sendable, Equatable {
     package var backupEnd: BackupEnd?
     /// Whether the member is going to restore the cluster from its backup, so that nobody else should.
     package var willRestore: Bool = false
+    /// Whether a running member has `--backup-to`. True if it does not tell.
+    package var writesBackups: Bool = true
     /// The gate of its cluster. Of a member without data, only `needsRoot` counts. Nil for Go etcd and earlier releases.
     package var gate: Gate?
     /// The size of the member's database; nil if it does not tell.

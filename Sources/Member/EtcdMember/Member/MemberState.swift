@@ -62,6 +62,7 @@ package final class MemberState {
     package internal(set) var mismatch: Finding?
     /// What only the host can see, such as certificates that end, and the last error in dialing a member. No decision depends on them.
     package var hostFindings: [Finding] = []
+    package var restoreOutlook: RestoreOutlook?
     package var linkErrors: [MemberID: String] = [:]
     /// Nil unless the last answers of other members have named another cluster.
     package var otherCluster: Finding?

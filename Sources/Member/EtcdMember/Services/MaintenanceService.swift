@@ -84,6 +84,7 @@ final class MaintenanceService {
         response.append(status(with: member.findings, inDetail: member.isAdministrator(metadata)))
         response.explicit(FindingReport.learnersMaxField, "\(member.learnersMax)")
         if let origin = member.identity.origin { response.explicit(FindingReport.originField, "\(origin)") }
+        if let outlook = member.restoreOutlook { response.explicit(RestoreOutlook.statusField, Bytes(outlook.json.encoded)) }
         writer.succeed(response.bytes)
     }
 

@@ -6,6 +6,8 @@ package import EtcdBackup
 import EtcdBase
 import EtcdDataDirectory
 package import EtcdFileIO
+import EtcdRaftMessages
+import EtcdWAL
 
 /// Its locks keep the survivors from starting, as long as it exists.
 package struct Recovery {
@@ -35,8 +37,13 @@ package struct Recovery {
     package var tokenSuffix: String { "/\(hexadecimal(newest.summary.clusterID))/\(newest.summary.end.term)/\(newest.summary.end.index)" }
 
     /// Lets the backups of the new cluster continue those of the old one.
-    package func history() throws -> HistoryNote {
-        HistoryNote(continuing: try newest.files.history(), at: newest.summary.end.index)
+    /// - Parameter backup: the member's own; nil if it is unknown.
+    package func history(in backup: BackupReading?) throws -> HistoryNote {
+        let (note, end) = (try newest.files.history(), newest.summary.end.index)
+        guard let backup else { return HistoryNote(continuing: note, at: end) }
+        let log = (try? StoppedLog(newest.files.layout, applied: newest.summary.commit, newest.files.disk))?.contents.entries ?? []
+        let entries = Dictionary(log.map { ($0.index, $0) }) { _, later in later }
+        return backup.note(continuing: note, at: end) { entries[$0] }
     }
 
     /// Compares each pair of the databases that seem sound.

@@ -168,8 +168,10 @@ package struct RecoveryPlan {
     var missing: [ClusterMember] { voters.filter { voter in !survivors.contains { $0.memberID == voter.id } } }
     /// Whether the survivors with sound files are a majority, and could continue without a recovery.
     var hasMajority: Bool { voters.count { voter in survivors.contains { $0.memberID == voter.id && $0.isUsable } } * 2 > voters.count }
-    /// Whether the missing voters are a majority, and could have committed entries that no survivor has.
-    package var mayLoseWrites: Bool { missing.count * 2 > voters.count }
+    /// How many entries the member's backup has beyond the newest log.
+    package var laterEntriesInBackup: UInt64 = 0
+    /// Whether the missing voters are a majority, and could have committed entries that no survivor has, or the backup has some.
+    package var mayLoseWrites: Bool { missing.count * 2 > voters.count || laterEntriesInBackup > 0 }
 
     private func name(_ id: MemberID) -> String {
         let name = members.first { $0.id == id }?.name ?? ""
@@ -187,7 +189,9 @@ package struct RecoveryPlan {
         if unconfirmed > 0 {
             lines.append("kept, but perhaps never acknowledged: the last \(unconfirmed) entries")
         }
-        if hasMajority {
+        if laterEntriesInBackup > 0 {
+            lines.append("lost: \(laterEntriesInBackup) later entries, which the backup has, and any that had not reached it")
+        } else if hasMajority {
             lines.append(
                 "lost: nothing. These members are a majority: starting them is enough, and no new cluster is needed, "
                     + "unless their addresses are gone")
@@ -213,7 +217,7 @@ package struct RecoveryPlan {
             "newest": .string(source.path), "database": .string(survivors[database].path),
             "revision": .signed(revision), "unconfirmedEntries": .unsigned(unconfirmed),
             "missingMembers": .array(missing.map { .unsigned($0.id) }), "hasMajority": .bool(hasMajority),
-            "mayLoseWrites": .bool(mayLoseWrites),
+            "mayLoseWrites": .bool(mayLoseWrites), "laterEntriesInBackup": .unsigned(laterEntriesInBackup),
         ])
     }
 }

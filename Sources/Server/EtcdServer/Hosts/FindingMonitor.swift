@@ -1,8 +1,8 @@
 // Watches the certificates, the settings, the backup and the log outputs, and logs the member's findings. Damage is logged where it is
 // found.
 
-import EtcdBackup
 import EtcdBackupThread
+import EtcdBackupWriter
 import EtcdBase
 import EtcdCondition
 import EtcdMember
@@ -58,9 +58,30 @@ final class FindingMonitor {
     /// Called with every tick, and for each page, whose findings must agree with its figures.
     func tellMember() {
         member.state.linkErrors = member.transport?.dialErrors ?? [:]
-        let rival: Finding? = member.backup?.rival.map { Finding(.historyContinued, cause: $0.cause, Circumstances(member.configuration)) }
+        member.state.restoreOutlook = member.backup.map { backup in
+            let verdict = backup.watch.verdict
+            return RestoreOutlook(
+                own: verdict?.own, chosen: verdict?.chosen, ageSeconds: backup.meter.all.age(now: Date().timeIntervalSince1970),
+                isAutomatic: member.configuration.backup.restoresItself, hasCopies: !member.configuration.backup.commandText.isEmpty)
+        }
         member.state.hostFindings =
-            [rival, backupFinding, stalledCommit].compactMap(\.self) + certificateFindings + blockedOutputs + settingFindings
+            [restoreFinding, keyFinding, backupFinding, stalledCommit].compactMap(\.self) + certificateFindings + blockedOutputs
+            + settingFindings
+    }
+
+    private var restoreFinding: Finding? {
+        guard let verdict = member.backup?.watch.verdict, let problem = verdict.problem else { return nil }
+        var circumstances = Circumstances(member.configuration)
+        circumstances.rivals = verdict.rivals
+        return Finding(verdict.mayBeSplit ? .historyContinued : .restoreDiffers, cause: problem, detail: verdict.detail, circumstances)
+    }
+
+    private var keyFinding: Finding? {
+        if let error = member.backup?.meter.all.keyError {
+            return Finding(.backupKeyDiffers, cause: "its --backup-key-file is not usable, so it keeps the earlier key", detail: error)
+        }
+        guard member.backup?.watch.keysDiffer == true else { return nil }
+        return Finding(.backupKeyDiffers, cause: "another member writes to its backup with another --backup-key-file")
     }
 
     private var backupFinding: Finding? {

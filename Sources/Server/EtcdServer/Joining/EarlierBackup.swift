@@ -15,17 +15,26 @@ final class EarlierBackup: Sendable {
     private static let restFactor: Int = 10
 
     private let settings: BackupConfiguration
+    private let spool: String
     /// Nil until the backup is asked for the first time.
     private let known: Mutex<BackupKnowledge?> = Mutex(nil)
     private let hasEnded: Atomic<Bool> = Atomic(false)
 
-    init(_ settings: BackupConfiguration) { self.settings = settings }
+    init(_ configuration: ServerConfiguration) {
+        settings = configuration.backup
+        spool = configuration.localBackupDirectory
+    }
 
     private var location: String { settings.bucket?.description ?? settings.directory }
 
     /// A bucket is read on another thread, again and again until it answers, because a member that can join must not wait for it.
-    func knowledge() -> BackupKnowledge {
+    func knowledge(mayBeOld: Bool) -> BackupKnowledge {
         guard settings.isEnabled else { return .none }
+        if !mayBeOld {
+            let found: BackupKnowledge = read()
+            known.withLock { $0 = found }
+            return found
+        }
         return known.withLock { known in
             if let known { return known }
             let first: BackupKnowledge =
@@ -39,24 +48,21 @@ final class EarlierBackup: Sendable {
     /// Whether a later reading could tell the member more.
     private func isOpen(_ knowledge: BackupKnowledge) -> Bool {
         switch knowledge {
-        case .none: false
-        case .unknown: true
-        case .found, .unused, .unreadable: settings.restoresItself
+        case .none, .unused, .unknown, .unreachable: true
+        case .found, .unreadable: settings.restoresItself
         }
     }
 
     private func keepReading() {
-        var hasFound: Bool = settings.bucket == nil
         while !hasEnded.load(ordering: .acquiring) {
             let begun: Instant = HostClock.now()
             let found: BackupKnowledge = read()
             known.withLock { $0 = found }
-            if case .unknown = found {
+            if case .unreachable = found {
                 sleepThread(Self.pause)
                 continue
             }
-            guard hasFound || isOpen(found) else { return }
-            hasFound = true
+            guard isOpen(found) else { return }
             sleepThread(Self.pause + (HostClock.now() - begun) * Self.restFactor)
         }
     }
@@ -64,9 +70,9 @@ final class EarlierBackup: Sendable {
     func end() { hasEnded.store(true, ordering: .releasing) }
 
     func open() throws -> BackupDirectory {
-        let path: String = settings.keyFile
-        let key: BackupKey? = try path.isEmpty ? nil : BackupKey(contents: POSIXFileSystem().read(path), path: path, salt: { [] })
-        return try BackupDirectory(location: location, key: key, usesInstanceRole: settings.usesInstanceRole)
+        let key: BackupKey? = try BackupKey(file: settings.keyFile)
+        return try BackupDirectory(location: location, key: key, usesInstanceRole: settings.usesInstanceRole).adding(
+            spool: spool, in: POSIXFileSystem())
     }
 
     /// A backup with a client's write shows that this is no first start. So may one that cannot be read.
@@ -80,9 +86,11 @@ final class EarlierBackup: Sendable {
             + " and start the member again"
         do {
             guard try settings.bucket != nil || POSIXFileSystem().exists(location) else { return .none }
-            return BackupKnowledge(try open().survey(), obstacle: "has a backup of an earlier cluster in \(location); \(advice)")
+            return BackupKnowledge(
+                try open().survey(sharingSpool: settings.restoresItself),
+                obstacle: "has a backup of an earlier cluster in \(location); \(advice)")
         } catch BackupError.bucket(let error) {
-            return .unknown("may have a backup of an earlier cluster, but cannot read its bucket (\(error)); it keeps trying")
+            return .unreachable("may have a backup of an earlier cluster, but cannot read its bucket (\(error)); it keeps trying")
         } catch {
             return .unreadable("may have a backup of an earlier cluster, but cannot read it (\(error)); \(advice)")
         }

@@ -27,7 +27,7 @@ extension EtcdServer {
         let start: AutomaticStart = AutomaticStart(
             settings, flags, MemberDirectory(configuration.layout, POSIXFileSystem()), waiting.answers)
         let host: ServerStartHost<Running> = ServerStartHost(
-            configuration: configuration, logger: logger, backup: EarlierBackup(configuration.backup), run: bootstrap)
+            configuration: configuration, logger: logger, backup: EarlierBackup(configuration), run: bootstrap)
         let client: NIOLoopBound<PeerHTTPClient> = try peerClient(tls)
         defer {
             settings = start.settings
@@ -89,7 +89,7 @@ private struct ServerStartHost<Running>: StartHost {
         return try recorded.listedMembers().map(ListedMember.init)
     }
 
-    func earlierBackup() -> BackupKnowledge { backup.knowledge() }
+    func earlierBackup(mayBeOld: Bool) -> BackupKnowledge { backup.knowledge(mayBeOld: mayBeOld) }
     func openBackup() throws -> BackupDirectory { try backup.open() }
 }
 
@@ -104,6 +104,7 @@ extension JoinSettings {
         (isAutomatic, mayFound) = (cluster.looksAfterMembers, cluster.initialClusterState == .auto)
         (isReadReplica, usesRecords) = (cluster.isReadReplica, !cluster.discovery.srvDomain.isEmpty)
         (forcesNewCluster, restoresItself) = (cluster.forceNewCluster, configuration.backup.restoresItself)
+        writesBackups = configuration.backup.isEnabled
         (listsOthers, trustsPeers) = (configuration.listsOthers, configuration.trustsPeers)
         if cluster.rootPasswordFile.isEmpty { return }
         let password: Result<String, RootPasswordProblem> = Result {

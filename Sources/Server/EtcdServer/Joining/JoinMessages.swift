@@ -69,7 +69,7 @@ extension Standing {
                 "traits": traits?.json ?? .null, "wouldFound": .bool(wouldFound), "obstacle": obstacle.map { .string($0) } ?? .null,
                 "backupRevision": backupRevision.map { .signed($0) } ?? .null, "gate": gate?.json ?? .null,
                 "heard": MemberTraits.json(of: heard), "databaseBytes": databaseBytes.map { .unsigned($0) } ?? .null,
-                "log": log?.json ?? .null, "willRestore": .bool(willRestore),
+                "log": log?.json ?? .null, "willRestore": .bool(willRestore), "writesBackups": .bool(writesBackups),
                 "backupEnd": backupEnd.map { .object(["history": .unsigned($0.history), "index": .unsigned($0.index)]) } ?? .null,
             ]).encoded)
     }
@@ -97,6 +97,7 @@ extension Standing {
         log = LogStanding(json: json["log"])
         (backupRevision, gate) = (json["backupRevision"]?.unsigned.map { Int64(clamping: $0) }, Gate(json: json["gate"]))
         heard = MemberTraits.byMember(json: json["heard"])
+        writesBackups = json["writesBackups"]?.bool != false
         willRestore = json["willRestore"]?.bool == true
         guard let history = json["backupEnd"]?["history"]?.unsigned, let index = json["backupEnd"]?["index"]?.unsigned else { return }
         backupEnd = BackupEnd(history: history, index: index)

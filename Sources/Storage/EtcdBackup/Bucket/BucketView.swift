@@ -30,7 +30,7 @@ final class BucketView: Sendable {
         let bytes: Bytes?
     }
 
-    private let store: any ObjectStore
+    let store: any ObjectStore
     /// Snapshots that are listed although they are not uploaded yet.
     private let awaited: [BackupFile]
     private let state: Mutex<State> = Mutex(State())
@@ -54,7 +54,7 @@ final class BucketView: Sendable {
     // MARK: Listing and deleting
 
     /// In the order of their names.
-    func files() throws(BackupError) -> [BackupFile] {
+    func files(adding spooled: [BackupFile]) throws(BackupError) -> [BackupFile] {
         let objects: [StoredObject] = try objects(withPrefix: "")
         var (files, recent): ([BackupFile], Set<BackupFileName>) = ([], [])
         let url: String = store.url
@@ -62,12 +62,32 @@ final class BucketView: Sendable {
         for object in objects {
             guard let name = BackupFileName(object.name) else { continue }
             files.append(BackupFile(path: "\(url)/\(object.name)", name: name, sizeBytes: object.sizeBytes))
+            if name.isAbandonment { continue }
             if object.age ?? .zero < BackupDirectory.silenceOfStoppedWriter { recent.insert(name) }
             silence = min(silence ?? object.age ?? .zero, object.age ?? .zero)
         }
-        for file in awaited where !files.contains(where: { $0.name == file.name }) { files.append(file) }
+        for file in awaited + spooled where !files.contains(where: { $0.name == file.name }) { files.append(file) }
         state.withLock { ($0.indexes, $0.recent, $0.silence) = (objects.filter { BucketIndex.isName($0.name) }, recent, silence) }
         return files
+    }
+
+    /// The first page of the listing, one after each of these names, and all snapshots.
+    func files(after starts: [String]) throws(BackupError) -> [BackupFile] {
+        let snapshots = "snapshot-"
+        var objects: [StoredObject] = []
+        for start in [""] + starts.sorted() + [snapshots] {
+            let reached = objects.last?.name ?? ""
+            if start < reached, start != snapshots { continue }
+            let listing = try request { () throws(BucketError) in
+                try store.list(prefix: "", after: max(start, reached), pagesMax: start == snapshots ? .max : 1)
+            }
+            objects += listing.objects
+            if listing.isComplete { break }
+        }
+        let url = store.url
+        return objects.compactMap { object in
+            BackupFileName(object.name).map { BackupFile(path: "\(url)/\(object.name)", name: $0, sizeBytes: object.sizeBytes) }
+        }
     }
 
     /// Those of the last listing.

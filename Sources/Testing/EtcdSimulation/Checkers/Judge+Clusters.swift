@@ -93,8 +93,8 @@ extension Judge {
     }
 
     func reviewBackup(of member: SimulatedMember) throws(Violation) {
-        if let rival = member.process?.backup?.rivals.rival, !world.joining.haveClustersMet {
-            throw Violation(checker: "two clusters", text: "there is one cluster, but \(member.name) reports that \(rival.cause)")
+        if let problem = member.process?.backup?.watch.verdict?.problem, !world.joining.haveClustersMet {
+            throw Violation(checker: "two clusters", text: "there is one cluster, but \(member.name) reports that \(problem)")
         }
         guard let claim = member.process?.backup?.claim else { return }
         let count: Int = world.disasters.restores.recent.prefix { SimulatedBackup.epoch + Int64($0.time) < claim }.count

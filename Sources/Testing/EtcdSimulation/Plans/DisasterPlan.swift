@@ -184,7 +184,7 @@ final class DisasterPlan: WorldPart {
         }
         (judge.checkers.histories, restores.inherited, restores.inheritedRevision) = (MemberHistories(), [], 0)
         world.joining.haveClustersMet = true
-        var isKnown: Bool { members.allSatisfy { $0.process?.backup?.rivals.rival != nil } }
+        var isKnown: Bool { members.allSatisfy { $0.process?.backup?.watch.verdict?.mayBeSplit == true } }
         try run(until: now + .milliseconds(120_000)) { isKnown }
         guard isKnown else { throw Violation(checker: "two clusters", text: "not all members report that their history was continued") }
         world.counts.splitsReported += 1

@@ -31,7 +31,7 @@ final class SimulatedBackup: BackupHost {
     private let answers: Answers = Answers()
     private let uploader: BucketUploader
     private var driver: BackupDriver
-    let rivals: RivalWatch = RivalWatch(countsSiblings: true)
+    let watch: RestoreWatch = RestoreWatch(restoresItself: true)
     /// The time of the newest state that the member says can be restored.
     private(set) var claim: Int64?
 
@@ -46,7 +46,7 @@ final class SimulatedBackup: BackupHost {
             history: { [answers] in answers.last.withLock { $0.note } })
         let writer = BackupWriter(
             backedUp, BackupDirectory(Self.spool, fileSystem: member.disk), in: member.disk, snapshotsKept: Self.snapshots.kept,
-            bucket: uploader, rivals: rivals)
+            bucket: uploader, watch: watch)
         driver = BackupDriver(writer, snapshotInterval: Self.snapshots.interval)
         plan()
         upload()
@@ -77,7 +77,8 @@ final class SimulatedBackup: BackupHost {
         let mark: BackupMark = BackupMark(time: Self.epoch + Int64(asked), index: state.appliedIndex, revision: state.view.latestRevision)
         var position: MemberPosition = MemberPosition(
             mark: mark, term: state.replica.consensus.term(at: mark.index) ?? 0, isCurrent: isCurrent)
-        position.isBehindGate = member.process?.keeper?.awaitsBackup == true && world.settings.bug != .forgetGateInBackup
+        position.isBehindGate = member.process?.keeper?.isClusterHeld == true && world.settings.bug != .forgetGateInBackup
+        position.hasUsersOrLeases = state.hasUsersOrLeases
         take(step, at: position, whenDurable: mark.index)
     }
 
@@ -97,6 +98,7 @@ final class SimulatedBackup: BackupHost {
     var now: Instant { world.clock(member) }
     var unixTime: Int64 { Self.epoch + Int64(world.now) }
     var command: (any BackupCopier)? { nil }
+    func key() -> BackupKey? { nil }
     func checkSpace(_ bytes: UInt64) {}
 
     func report(_ notice: BackupNotice) {
@@ -121,7 +123,7 @@ final class SimulatedBackup: BackupHost {
             case 0..<6: _ = try? uploader.uploadLog()
             case 6..<8: _ = try? uploader.uploadSnapshot()
             case 8: try? uploader.prune { _ in world.counts.prunedFiles += 1 }
-            default: try? rivals.look(in: uploader.view())
+            default: try? uploader.show(to: watch, now: now)
             }
             claim = driver.writer.coverage.newest(isCopied: uploader.isUploaded)
             try world.judge.reviewBackup(of: member)

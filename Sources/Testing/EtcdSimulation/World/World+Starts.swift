@@ -26,6 +26,7 @@ extension World {
         (flags.isAutomatic, flags.isReadReplica, flags.trustsPeers) = (isAutomatic, isReplica(member), true)
         flags.forcesNewCluster = member.hasForceFlag || settings.bug == .recoverByForce && !member.lostVoters.isEmpty
         flags.restoresItself = settings.joining == .restores
+        flags.writesBackups = flags.restoresItself
         if settings.setup.hasRootPassword, settings.bug != .forgetRootPassword { flags.rootPassword = { .success("hash") } }
         return flags
     }
@@ -141,16 +142,16 @@ extension World {
 
     func setBucketClock() { bucket.state.withLock { $0.now = now } }
 
-    func openBackup() -> BackupDirectory {
+    func openBackup(for member: SimulatedMember) throws -> BackupDirectory {
         setBucketClock()
-        return BackupDirectory(bucket, key: nil)
+        return try BackupDirectory(bucket, key: nil).adding(spool: SimulatedBackup.spool, in: member.disk)
     }
 
     /// The answer can be some seconds old, as that of the server's thread.
-    func earlierBackup(for member: SimulatedMember) -> BackupKnowledge {
-        if let reading = member.backupReading, now < reading.until { return reading.knowledge }
-        let survey: BackupSurvey? = try? openBackup().survey()
-        let unread: BackupKnowledge = settings.bug == .takeUnreadBucketForEmpty ? .none : .unknown("cannot read its bucket")
+    func earlierBackup(for member: SimulatedMember, mayBeOld: Bool) -> BackupKnowledge {
+        if let reading = member.backupReading, now < reading.until, mayBeOld { return reading.knowledge }
+        let survey: BackupSurvey? = try? openBackup(for: member).survey(sharingSpool: true)
+        let unread: BackupKnowledge = settings.bug == .takeUnreadBucketForEmpty ? .none : .unreachable("cannot read its bucket")
         let knowledge: BackupKnowledge = survey.map { BackupKnowledge($0, obstacle: "has a backup") } ?? unread
         member.backupReading = (knowledge, now + .milliseconds(.random(in: 2000...(survey == nil ? 2000 : 40_000), using: &rng)))
         return knowledge
@@ -209,8 +210,10 @@ private struct SimulatedStart: StartHost {
     var now: Instant { world.clock(member) }
     var circumstances: Circumstances { Circumstances(name: member.name, others: .unknown) }
     func listedMembers() -> [ListedMember] { world.listedMembers }
-    func earlierBackup() -> BackupKnowledge { world.settings.joining == .restores ? world.earlierBackup(for: member) : .none }
-    func openBackup() -> BackupDirectory { world.openBackup() }
+    func earlierBackup(mayBeOld: Bool) -> BackupKnowledge {
+        world.settings.joining == .restores ? world.earlierBackup(for: member, mayBeOld: mayBeOld) : .none
+    }
+    func openBackup() throws -> BackupDirectory { try world.openBackup(for: member) }
     func room() -> DiskRoom? { nil }
     func randomNumber(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range, using: &world.rng) }
     func report(_ notice: StartNotice) { world.checking { () throws(Violation) in try world.handle(notice, of: member) } }

@@ -36,6 +36,7 @@ extension ObservedMember {
             findings += codes.map { FindingReport(code: $0, cause: "its metrics show this finding") }
         } else {
             hasLeader = status.leader != 0
+            outlook = status.extra(RestoreOutlook.statusField).first.flatMap(RestoreOutlook.init(decoding:))
             links = status.extra(MemberLinks.statusField).first.flatMap(MemberLinks.init(decoding:))
         }
         // The status of etcd 3.5 lacks the quota.
@@ -68,7 +69,13 @@ extension ObservedMember {
 extension ClusterDiagnosis {
     private var memberCount: Int { cluster.members.count }
 
-    var text: String {
+    private var outlooks: [(member: String, outlook: RestoreOutlook)] {
+        cluster.members.compactMap { member in member.outlook.map { (member.name, $0) } }.sorted { $0.member < $1.member }
+    }
+
+    var text: String { findingsText + outlooks.map { oneLine("after a total loss, from the backup of \($0): \($1.text)") }.joined() }
+
+    private var findingsText: String {
         guard !entries.isEmpty else { return "\(memberCount) member\(memberCount == 1 ? "" : "s") checked: no findings\n" }
         return entries.map { entry in
             let report: FindingReport = entry.report
@@ -85,7 +92,13 @@ extension ClusterDiagnosis {
             .object(
                 (entry.report.json.members ?? []) + [JSONValue.Member(key: "members", value: .array(entry.members.map(JSONValue.string)))])
         }
-        return .object(["members": .unsigned(UInt64(memberCount)), "findings": .array(findings), "manual": .string(Finding.manual)])
+        let restores: [JSONValue] = outlooks.map {
+            .object([JSONValue.Member(key: "member", value: .string($0))] + ($1.json.members ?? []))
+        }
+        return .object([
+            "members": .unsigned(UInt64(memberCount)), "findings": .array(findings), "totalLoss": .array(restores),
+            "manual": .string(Finding.manual),
+        ])
     }
 }
 

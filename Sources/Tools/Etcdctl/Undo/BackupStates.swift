@@ -174,7 +174,7 @@ extension RevisionAtTime {
     fileprivate var lowerBound: Int64 {
         switch self {
         case .known(let revision): revision
-        case .inPause(let mark, _), .afterLastMark(let mark): mark.revision
+        case .inPause(let mark, _), .clocksDisagree(let mark, _), .afterLastMark(let mark): mark.revision
         case .beforeFirstMark: 0
         }
     }

@@ -55,6 +55,7 @@ struct HistorySearch {
         case .afterLastMark(let last) where last.revision >= cluster.latest: return cluster.latest
         case .afterLastMark(let last): reason = "they end at \(describe(last))"
         case .beforeFirstMark(let first): reason = "this cluster's history there begins at \(describe(first))"
+        case .clocksDisagree(let one, let other): reason = "clocks have given this time to revisions \(one.revision) and \(other.revision)"
         case .inPause(let from, let to): reason = "they pause from \(describe(from)) to \(describe(to))"
         }
         throw CommandExit(

@@ -1,4 +1,4 @@
-// backup list, backup prune, backup verify: show, tidy and check the directory or bucket that members write with --backup-to.
+// backup abandon, list, prune and verify: show, tidy and check the directory or bucket that members write with --backup-to.
 
 import EtcdBackup
 import EtcdBase
@@ -11,7 +11,7 @@ import EtcdServerLog
 enum BackupCommands {
     static let command: Command = {
         var command = Command("backup", "<subcommand>", "Shows and checks the backups that members write with --backup-to")
-        command.commands = [list, prune, verify]
+        command.commands = [abandon, list, prune, verify]
         return command
     }()
 
@@ -54,6 +54,26 @@ enum BackupCommands {
         try findings.requireSuccess()
     }
 
+    private static let abandon: Command = Command(
+        "abandon", "<directory> --history <history>", "Keeps restores from taking a history unasked, and deletes nothing",
+        flags: [keyFlag, roleFlag, Flag("history", nil, .stringList, "", "The histories to abandon, as 'backup list' names them")]
+    ) { call in
+        try exactly(1, call)
+        try withBackup(call.arguments[0], call) { directory in
+            let histories = try BackupReading(directory, directory.catalogOfBackups()).histories
+            let names = call.list("history")
+            for history in try (names.isEmpty ? [""] : names).map({ try HistoryChoice.named($0, among: histories) }) {
+                let path = try directory.abandon(history)
+                if !directory.isBucket { call.handOver(path, toOwnerOf: [directory.path]) }
+                Terminal.out("abandoned \(HistoryChoice.line(history))\n  this holds until the history goes on, or \(path) is removed\n")
+                if try directory.isInUse(history) {
+                    ConsoleLog.warn("a member may still be writing history \(history.name); check that it is not the cluster that you need")
+                }
+            }
+            Terminal.out("now \(HistoryChoice.verdict(try directory.reading()))\n")
+        }
+    }
+
     private static let prune = Command(
         "prune", "<directory> --history <history>", "Removes the files of a history, which members never do by themselves",
         flags: [
@@ -77,7 +97,7 @@ enum BackupCommands {
                 throw failure("a member is writing history \(history.name)\(reason)")
             }
             try directory.requireAnswers()
-            Terminal.out(HistoryChoice.line(history, among: histories) + "\n")
+            Terminal.out(HistoryChoice.line(history) + "\n")
             if call.bool("dry-run") { return Terminal.out(files.map { "would remove \($0.name)\n" }.joined()) }
             try directory.remove(files) { Terminal.out("removed \($0.name)\n") }
         }
@@ -92,7 +112,7 @@ enum BackupCommands {
         var hasEmptyOne: Bool = false
         for other in histories.reversed() where other.name != history.name {
             guard let found = try? BackupRestore.checkedPlan(for: .newest, in: other, directory, &catalog) else { continue }
-            if !history.mayHaveWrites || found.plan.mark?.revision ?? 0 > 1 { return }
+            if !history.mayHaveWrites && (other.isUsed || !history.isUsed) || found.plan.mark?.revision ?? 0 > 1 { return }
             hasEmptyOne = true
         }
         throw failure("history \(history.name) is the only one that can be restored" + (hasEmptyOne ? " and has a client's write" : ""))
@@ -126,105 +146,4 @@ extension BackupDirectory {
 
 func restorableRanges(of chain: BackupChain, _ directory: BackupDirectory) throws(CommandExit) -> [RestorableRange] {
     do throws(RestoreObstacle) { return try directory.restorableRanges(of: chain) } catch { throw failure(error.text) }
-}
-
-/// What `backup list` shows.
-struct BackupOverview {
-    struct Chain {
-        var history: String
-        var source: BackupSource
-        var isCorrupt: Bool
-        var snapshots: [BackupSnapshot]
-        var ranges: [RestorableRange]
-        var lastIndex: LogIndex
-        /// The number of entries after the last mark. A member that lacks a majority cannot tell that they are the newest.
-        var unmarkedEntries: UInt64
-        var logCount: Int
-        var sizeBytes: UInt64
-    }
-
-    let histories: [BackupHistory]
-    let chains: [Chain]
-    let separate: [String]
-    let damaged: [String]
-
-    init(_ directory: BackupDirectory, _ catalog: BackupCatalog) throws {
-        histories = directory.histories(in: catalog)
-        chains = try histories.flatMap { history in history.chains.map { (history.name, $0) } }.map { history, chain in
-            let snapshotBytes = chain.snapshots.compactMap { catalog.snapshotFiles[$0.name]?.sizeBytes }.reduce(0, +)
-            let marked: LogIndex = max(chain.end.mark.index, chain.snapshots.last?.mark.index ?? 0)
-            return Chain(
-                history: history, source: chain.source, isCorrupt: chain.end.isCorrupt, snapshots: chain.snapshots,
-                ranges: try restorableRanges(of: chain, directory), lastIndex: chain.end.index,
-                unmarkedEntries: chain.end.index - min(chain.end.index, marked),
-                logCount: chain.files.count, sizeBytes: chain.files.reduce(snapshotBytes) { $0 + $1.file.sizeBytes })
-        }
-        separate = catalog.separateSnapshots.map(\.name.description)
-        damaged = catalog.damaged.map(\.error.description)
-    }
-
-    var text: String {
-        var lines: [String] = []
-        var unnamed = histories[...]
-        // A member begins a new chain after a gap or a repair, and is named once for all of them.
-        func isSameMember(_ one: Chain, _ other: Chain) -> Bool { one.history == other.history && one.source == other.source }
-        let firsts: [Int] = chains.map { chain in chains.firstIndex { isSameMember($0, chain) } ?? 0 }
-        for position in chains.indices.sorted(by: { (firsts[$0], $0) < (firsts[$1], $1) }) {
-            let chain: Chain = chains[position]
-            if let history = unnamed.first, history.name == chain.history {
-                lines.append(HistoryChoice.line(unnamed.removeFirst(), among: histories))
-            }
-            if firsts[position] == position {
-                let own: [Chain] = chains.filter { isSameMember($0, chain) }
-                lines.append(
-                    "member \(hexadecimal(chain.source.memberID)) of cluster \(hexadecimal(chain.source.clusterID)): "
-                        + "\(humanizedBytes(own.reduce(0) { $0 + $1.sizeBytes })), files of the log: \(own.reduce(0) { $0 + $1.logCount })")
-            }
-            if chain.isCorrupt { lines.append("  the member has found its data corrupt during the next period") }
-            for range in chain.ranges {
-                lines.append(
-                    "  can be restored: \(timeText(range.first.time)) to \(timeText(range.last.time)), "
-                        + "revisions \(range.first.revision) to \(range.last.revision)")
-                if let missing = range.missing {
-                    lines.append("  missing: entries \(missing.lowerBound) to \(missing.upperBound) of the log")
-                }
-            }
-            let unmarked: String = chain.unmarkedEntries > 0 ? ", entries at the end without a time: \(chain.unmarkedEntries)" : ""
-            lines.append("  last entry of the log: \(chain.lastIndex)" + unmarked)
-            for snapshot in chain.snapshots {
-                lines.append(
-                    "  full snapshot: \(timeText(snapshot.mark.time)), revision \(snapshot.mark.revision), \(snapshot.name)")
-            }
-        }
-        lines += separate.map { "full snapshot without a log: \($0)" } + damaged
-        if lines.isEmpty { lines = ["no backups"] }
-        return lines.map { $0 + "\n" }.joined()
-    }
-
-    var json: JSONValue {
-        func mark(_ mark: BackupMark) -> JSONValue {
-            .object(["time": .string(timeText(mark.time)), "index": .unsigned(mark.index), "revision": .signed(mark.revision)])
-        }
-        return .object([
-            "histories": .array(
-                histories.map { history in
-                    .object([
-                        "id": .string(history.name), "continues": .array(histories.filter(history.continues).map { .string($0.name) }),
-                    ])
-                }),
-            "chains": .array(
-                chains.map { chain in
-                    .object([
-                        "clusterID": .unsigned(chain.source.clusterID), "memberID": .unsigned(chain.source.memberID),
-                        "history": .string(chain.history), "corrupt": .bool(chain.isCorrupt),
-                        "snapshots": .array(
-                            chain.snapshots.map { .object(["file": .string($0.name.description), "taken": mark($0.mark)]) }),
-                        "restorable": .array(chain.ranges.map { .object(["from": mark($0.first), "to": mark($0.last)]) }),
-                        "lastIndex": .unsigned(chain.lastIndex), "entriesWithoutTime": .unsigned(chain.unmarkedEntries),
-                        "logFiles": .unsigned(UInt64(chain.logCount)), "sizeBytes": .unsigned(chain.sizeBytes),
-                    ])
-                }),
-            "separateSnapshots": .array(separate.map { .string($0) }), "damaged": .array(damaged.map { .string($0) }),
-        ])
-    }
 }

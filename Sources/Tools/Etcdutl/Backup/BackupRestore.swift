@@ -19,7 +19,7 @@ enum BackupRestore {
         Flag("revision", nil, .int, "0", "With --from: restore the state at this revision"),
         Flag("history", nil, .string, "", "With --from: the history to restore, as 'backup list' names it"),
         Flag("dry-run", nil, .bool, "", "With --from: check the files and say what would be restored, but write nothing"),
-        BackupCommands.keyFlag, BackupCommands.roleFlag,
+        OwnBackup.spoolFlag, BackupCommands.keyFlag, BackupCommands.roleFlag,
     ]
 
     /// Refuses the flags that a restore of a snapshot file cannot obey.
@@ -27,7 +27,9 @@ enum BackupRestore {
         if call.changed.contains("abandon"), call.string("own-backup").isEmpty {
             throw badArguments("--abandon requires --own-backup here: a snapshot file does not name its history")
         }
-        guard let flag = ["at", "revision", "history", "dry-run"].first(where: call.changed.contains) else { return }
+        guard let flag = ["at", "revision", "history", "dry-run", OwnBackup.spoolFlag.name].first(where: call.changed.contains) else {
+            return
+        }
         throw badArguments("--\(flag) requires --from with the directory of a backup: a snapshot file has only one state")
     }
 
@@ -39,10 +41,12 @@ enum BackupRestore {
             return try restoreFile(site)
         }
         let target = try target(call)
-        try BackupCommands.withBackup(location, call, variables: site.bucketVariables) { directory in
-            var catalog = try directory.catalogOfBackups()
-            let histories = directory.histories(in: catalog)
-            let history = try HistoryChoice.one(of: histories, for: target, call)
+        try BackupCommands.withBackup(location, call, variables: site.bucketVariables) { given in
+            let directory = try OwnBackup.addingSpool(to: given, site)
+            let reading = try BackupReading(directory, directory.catalogOfBackups())
+            var catalog = reading.catalog
+            let histories = reading.histories
+            let history = try HistoryChoice.one(of: reading, for: target, call)
             if let history { try NewerHistories.check(history, among: histories, call) }
             let plan: RestorePlan
             var warnings: [String]
@@ -50,30 +54,32 @@ enum BackupRestore {
                 (plan, warnings, _) = try checkedPlan(for: target, in: history, directory, &catalog)
             } catch {
                 let choice: String = histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""
-                throw failure(error.text(in: history) + choice)
+                let key: String = catalog.keyError == nil ? "" : ". Other files of the backup need another --backup-key-file"
+                throw failure(error.text(in: history) + key + choice)
             }
-            if target == .newest, !call.changed.contains("history"), let doubt = catalog.doubt(about: plan) {
-                throw failure("\(doubt). Restore this file in place of --from, or choose with --history:\n" + HistoryChoice.list(histories))
-            }
+            if let history { warnings += Self.warnings(about: plan, in: history, reading) }
             try directory.requireAnswers()
-            for (_, error) in catalog.damaged {
+            let unopened = Set(catalog.filesOfOtherKey)
+            for (file, error) in catalog.damaged where !unopened.contains(file) {
                 ConsoleLog.warn("ignoring a damaged file of the backup", ["error": .text("\(error)")])
             }
-            if let history { Terminal.out(HistoryChoice.line(history, among: histories) + "\n") }
+            if let history { Terminal.out(HistoryChoice.line(history) + "\n") }
             Terminal.out(plan.text)
-            if plan.isOlder(than: target) {
-                ConsoleLog.warn("nothing was backed up between the restored moment and --at", ["at": .text(call.string("at"))])
-            }
+            let note = history.map { HistoryNote(continuing: $0, among: histories, to: target) }
+            let own = OwnBackup(site, source: reading)
             if case .time(let time) = target, TypedTime.isRelative(call.string("at")), site.settings == nil || site.restoresOthers {
                 warnings.append("all members need the same moment: restore the others with --at=\(WallTime(unixNanoseconds: time))")
             }
-            let (revision, known) = (plan.revision ?? plan.mark?.revision ?? 0, histories.map(\.lastRevision).max() ?? 0)
+            let (revision, known) = (
+                plan.revision ?? plan.mark?.revision ?? 0, max(reading.lastRevision, site.restoresOthers ? 0 : own.lastRevision)
+            )
             let bump =
                 call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : RevisionBump.amount(from: revision, above: known)
             if bump < RevisionBump.distance(from: revision, to: known) {
                 warnings.append("with this --bump-revision, revisions up to \(known) are used again, and clients can miss changes")
             }
             for warning in warnings { ConsoleLog.warn(warning) }
+            own.warnOfOmissions(by: note)
             // Members that differ in their history or their revision must refuse each other, too.
             var state = plan.state
             if let history, histories.count > 1 { state += " history \(history.name)" }
@@ -84,9 +90,25 @@ enum BackupRestore {
                 let reached = plan.revision.map { "revision \($0)" } ?? "this state"
                 return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
             }
-            let done = try restore.run(.backup(plan, in: directory), history: history.map(HistoryNote.init(continuing:)))
+            let done = try restore.run(.backup(plan, in: directory), history: note)
             Terminal.out("restored: revision \(done.revision), raised by \(bump)\n" + done.nextSteps)
         }
+    }
+
+    private static func warnings(about plan: RestorePlan, in history: BackupHistory, _ reading: BackupReading) -> [String] {
+        var warnings: [String] = []
+        if let file = reading.strayFiles(beside: history).first {
+            warnings.append("ignoring a file that may have a newer state: \(file.cause)")
+        } else if let error = reading.catalog.keyError {
+            warnings.append("ignoring older files, number: \(reading.catalog.filesOfOtherKey.count): \(error)")
+        }
+        let changes = AccessChanges(after: plan, in: history, reading.backup)
+        guard changes.count > 0 else { return warnings }
+        let remedy = changes.time.map { "--at=\(timeText($0)) in place of --revision has them, and the same keys" }
+        return warnings + [
+            "changes of authentication, users or roles before the next revision are left out, number: \(changes.count). "
+                + (remedy ?? "The next write came in the same second, so make them again before clients connect")
+        ]
     }
 
     /// Advice cannot know which kind of backup the operator has, so its command takes both.
@@ -148,6 +170,17 @@ extension HistoryPlan {
             warnings.append(
                 "the backup's last known time is \(timeText(last.time)) (revision \(last.revision)), and \(unmarkedEntries) later "
                     + "entries have none: they are left out, although they may be from before --at. Without --at, they are restored")
+        } else if let last = plan.mark, isBeyondEnd {
+            warnings.append(
+                "nothing was backed up between the restored moment and --at: any writes after \(timeText(last.time)) are missing")
+        }
+        if let other = contradiction {
+            warnings.append(
+                "the members' clocks disagree, or one was set: revision \(other.revision) has the time \(timeText(other.time)), "
+                    + "and --revision chooses a state without a clock")
+        }
+        if unreachableEntries > 0 {
+            warnings.append("\(unreachableEntries) later entries of the backup are left out, because no full snapshot leads to them")
         }
         return warnings
     }
@@ -158,15 +191,6 @@ extension RestorePlan {
     fileprivate var state: String {
         if let revision { return " revision \(revision)" }
         return lastIndex == 0 ? " \(snapshot.name)" : " entry \(lastIndex)"
-    }
-
-    /// The longest time between two marks of a running member is a minute. This leaves room for a slow one.
-    private static let markDistanceMax: Int64 = 300_000_000_000
-
-    /// Whether the backup ends, or pauses, so long before the wanted time that it may lack changes.
-    func isOlder(than target: RestoreTarget) -> Bool {
-        guard case .time(let time) = target, let mark else { return false }
-        return mark.time < time - Self.markDistanceMax
     }
 
     var text: String {

@@ -22,38 +22,47 @@ struct BackupVerification {
         scratch: String = "/tmp"
     ) throws {
         let catalog = try directory.catalogOfBackups()
-        let histories = directory.histories(in: catalog)
+        let reading = try BackupReading(directory, catalog)
+        let histories = reading.histories
         let tips = try name.map { [try HistoryChoice.named($0, among: histories)] } ?? histories.candidates(for: .newest)
         let gaps: CheckFinding = try Self.gaps(directory, catalog)
-        var findings: [CheckFinding] = []
-        if tips.count > 1 {
-            findings.append(
-                .failed(
-                    "histories",
-                    "a restore needs --history, because none of these continues the others: " + tips.map(\.name).joined(separator: ", "),
-                    repair: "see 'etcdutl backup list', and name one with --history, or remove the others with 'etcdutl backup prune'"))
-        }
+        var findings: [CheckFinding] = name == nil && !histories.isEmpty ? [Self.choice(reading, among: tips)].compactMap(\.self) : []
         var times: [Int64] = []
-        var restored: [BackupFile] = []
+        var replaced: Set<BackupFile> = []
         for history in tips.isEmpty ? [nil] : tips.map(Optional.some) {
             let label = tips.count > 1 ? "history \(history?.name ?? ""): " : ""
-            let newest = Self.newest(history, label: label, isChosen: name != nil, directory, catalog, scratch: scratch, host)
+            let newest = Self.newest(history, label: label, directory, catalog, scratch: scratch, host)
             findings += newest.findings
             guard let plan = newest.plan, let time = plan.mark?.time else { continue }
             times.append(time)
-            restored.append(plan.snapshot)
+            if let history { replaced.formUnion(Self.replaced(by: history, reading)) }
         }
         if let ageLimit { findings.append(Self.age(of: times.max(), ageLimit)) }
-        let replaced: Set<BackupFile> = Self.replaced(by: restored, catalog)
         self.findings = [Self.snapshots(directory, catalog, replaced), Self.logs(directory, catalog, replaced), gaps] + findings
     }
 
-    /// The files that no readable chain knows, and that end before a snapshot that restores. If the key does not open them, they are
-    /// from before a change of the key, and the newest state does not need them.
-    private static func replaced(by restored: [BackupFile], _ catalog: BackupCatalog) -> Set<BackupFile> {
-        guard let index = restored.map(\.name.lastIndex).max() else { return [] }
-        let unknown: Set<BackupFile> = Set(catalog.separateSnapshots + catalog.damaged.map(\.file))
-        return unknown.subtracting(catalog.chains.flatMap(\.files).map(\.file)).filter { $0.name.lastIndex <= index }
+    /// Nil if both a restore and `--auto-restore` know what to take.
+    private static func choice(_ reading: BackupReading, among tips: [BackupHistory]) -> CheckFinding? {
+        let several = "see 'etcdutl backup list', and name one with --history, or give the others up with 'etcdutl backup abandon'"
+        if tips.count > 1, !tips[0].isAbandoned {
+            let names = tips.map(\.name).joined(separator: ", ")
+            return .failed("histories", "a restore needs --history, because none of these continues the others: " + names, repair: several)
+        }
+        let stray = "use the file's key, or copy its log back. If it is older, move it to another directory"
+        do throws(RestoreDoubt) {
+            let file = reading.strayFiles(beside: try reading.choice(for: .newest)).first
+            return file.map { .warned("histories", "--auto-restore would wait, because a file may be newer: \($0.cause)", repair: stray) }
+        } catch {
+            return .failed("histories", "\(error)", repair: tips.contains(where: \.isAbandoned) ? "name it with --history" : stray)
+        }
+    }
+
+    /// The files that no readable chain knows, and that have no later entries of a history that restores. If the key does not open them,
+    /// they are from before a change of the key.
+    private static func replaced(by history: BackupHistory, _ reading: BackupReading) -> Set<BackupFile> {
+        let catalog = reading.catalog
+        let later = reading.strayFiles(beside: history).filter(\.isLikelyNewer).map(\.file)
+        return Set(catalog.separateSnapshots + catalog.damaged.map(\.file)).subtracting(catalog.chains.flatMap(\.files).map(\.file) + later)
     }
 
     private typealias Problem = (file: BackupFile, error: BackupError)
@@ -117,7 +126,7 @@ struct BackupVerification {
     /// A log can be complete and yet useless, because there is no full snapshot before it, or because it cannot be applied.
     /// - Returns: the findings, and the plan if the state can be restored.
     private static func newest(
-        _ history: BackupHistory?, label: String, isChosen: Bool, _ directory: BackupDirectory, _ catalog: BackupCatalog, scratch: String,
+        _ history: BackupHistory?, label: String, _ directory: BackupDirectory, _ catalog: BackupCatalog, scratch: String,
         _ host: any RestoreHost
     ) -> (findings: [CheckFinding], plan: RestorePlan?) {
         var catalog = catalog
@@ -126,11 +135,9 @@ struct BackupVerification {
         do throws(RestoreObstacle) {
             let found = try BackupRestore.checkedPlan(for: .newest, in: history, directory, &catalog)
             plan = found.plan
-            if !isChosen, let doubt = catalog.doubt(about: plan) {
-                findings.append(.failed("histories", doubt, repair: "copy its log back, move it away, or name a history with --history"))
-            }
             let (text, repair) = (
-                label + found.warnings.joined(), "follow the member's finding, and let a sound one write backups: etcdctl check cluster"
+                label + found.warnings.joined(separator: "; "),
+                "follow the member's finding, and let a sound one write backups: etcdctl check cluster"
             )
             if case .snapshot = found.corruptPart {
                 findings.append(.failed("members", text, repair: repair))

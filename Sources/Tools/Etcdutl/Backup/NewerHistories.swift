@@ -20,7 +20,7 @@ enum NewerHistories {
             let catalog: BackupCatalog = try directory.catalog()
             if let error = catalog.keyError { throw error }
             let histories: [BackupHistory] = directory.histories(in: catalog)
-            guard let remedy = objection(to: histories.newer(than: nil), among: histories, site.call) else { return }
+            guard let remedy = objection(to: histories.newer(than: nil), site.call) else { return }
             throw failure("\(directory.path) has the backups of a cluster. If this restore is left from earlier, clear it. " + remedy)
         }
     }
@@ -28,7 +28,7 @@ enum NewerHistories {
     static func check(_ chosen: BackupHistory, among histories: [BackupHistory], _ call: Invocation) throws(CommandExit) {
         // With --own-backup, the successors are there.
         guard call.changed.contains("abandon"), call.string("own-backup").isEmpty,
-            let remedy = objection(to: histories.newer(than: chosen), among: histories, call)
+            let remedy = objection(to: histories.newer(than: chosen), call)
         else { return }
         throw failure(
             "history \(chosen.name) was restored before, and its cluster went on. If --at, --revision or --history is left from that "
@@ -36,8 +36,8 @@ enum NewerHistories {
     }
 
     /// The name is good for one restore only, because that restore begins a newer history.
-    private static func objection(to newer: [BackupHistory], among histories: [BackupHistory], _ call: Invocation) -> String? {
+    private static func objection(to newer: [BackupHistory], _ call: Invocation) -> String? {
         guard let newest = newer.last, !newest.isNamed(call.string("abandon")) else { return nil }
-        return "To give up the writes of these histories, set --abandon=\(newest.name):\n" + HistoryChoice.list(newer, among: histories)
+        return "To give up the writes of these histories, set --abandon=\(newest.name):\n" + HistoryChoice.list(newer)
     }
 }

@@ -48,13 +48,18 @@ enum RecoverCommand {
         }
         let replaced: DataDirectory? = directories.first { $0 == own && call.disk.isSameFile($0.path, call.string("data-dir")) }
         let recovery = try exitOnError { try Recovery(directories.map { try data(in: $0, isReplaced: $0 == replaced, call) }, call) }
-        let plan = recovery.plan
+        let backup = OwnBackup(site)
+        let note = history(of: recovery, in: backup.reading)
+        var plan = recovery.plan
+        plan.laterEntriesInBackup = backup.omissions(by: note).compactMap(\.laterEntries).max() ?? 0
         Terminal.out(try text(plan, format))
         if plan.mayLoseWrites, bump == 0 {
             ConsoleLog.warn(
                 "revisions go back if the lost members had later writes, and clients that have seen those then miss changes; "
                     + "--bump-revision=\(RevisionBump.usual) --mark-compacted prevents that", ["revision": .number(plan.revision)])
         }
+        backup.warnOfOmissions(by: note)
+        backup.warnOfRepeatedRevisions(after: plan.revision, bump: bump)
         if call.bool("dry-run") { return }
         if let replaced, site.restoresOthers {
             throw failure(
@@ -64,7 +69,7 @@ enum RecoverCommand {
         }
         defer { withExtendedLifetime(recovery) {} }
         let restore = try SnapshotRestore(site, source: recovery.state.databasePath, bump: bump, state: recovery.tokenSuffix)
-        let done = try restore.run(.survivors(recovery.state), history: history(of: recovery), replaced == nil ? .intoVacancy : .replacing)
+        let done = try restore.run(.survivors(recovery.state), history: note, replaced == nil ? .intoVacancy : .replacing)
         if case .simple = format { Terminal.out(done.nextSteps) } else { Terminal.error(done.nextSteps) }
     }
 
@@ -75,9 +80,9 @@ enum RecoverCommand {
         throw failure("a recovery of \(directory.path) has set only a part of its data aside. Repeat that command, without --dry-run")
     }
 
-    private static func history(of recovery: Recovery) -> HistoryNote? {
+    private static func history(of recovery: Recovery, in backup: BackupReading?) -> HistoryNote? {
         do {
-            return try recovery.history()
+            return try recovery.history(in: backup)
         } catch {
             ConsoleLog.warn("the backups of the new cluster will not continue those of the old one", ["error": .text("\(error)")])
             return nil

@@ -82,6 +82,14 @@ struct SnapshotRestore {
 
     /// Restores the file, or the object in a bucket.
     func run() throws -> Outcome {
+        let own = OwnBackup(site)
+        let outcome = try restoreFile()
+        own.warnOfOmissions(by: nil)
+        own.warnOfRepeatedRevisions(after: outcome.revision, bump: bump)
+        return outcome
+    }
+
+    private func restoreFile() throws -> Outcome {
         guard let (location, name) = Self.object(source) else {
             return try run(.file(source, requiresHash: !site.call.bool("skip-hash-check")))
         }

@@ -25,14 +25,26 @@ extension Entry {
 
 /// What the header of a log file says about its history.
 package struct BackupLineage: Sendable, Hashable {
-    /// A history that is continued, and its last entry at that time.
+    /// A history that this one comes from.
     struct Predecessor: Sendable, Hashable {
         var id: UInt64
+        /// Its last entry and time in this backup when the successor began.
         var index: LogIndex
+        var time: Int64 = 0
+        /// Nil if an earlier release has restored it.
+        var fork: Fork?
+        /// Whether the operator has asked for a time or a revision.
+        var hadTarget: Bool = false
+    }
+
+    struct Fork: Sendable, Hashable {
+        /// The last entry that was restored, and the last one that the source of the restore had.
+        var restored: LogIndex
+        var seen: LogIndex
     }
 
     /// More predecessors would not fit into the part of a file that is read for its header.
-    static let predecessorsMax = 100
+    static let predecessorsMax = 60
 
     package var id: UInt64
     /// The last request before the chain. It identifies the log as long as the chain has no request of its own.
@@ -41,6 +53,8 @@ package struct BackupLineage: Sendable, Hashable {
     /// The identifier that follows from the first request. Several histories have the same if a cluster went on from an earlier copy of
     /// its files, or with `--force-new-cluster` on a member that was behind.
     package var origin: UInt64?
+    /// The time of the history's first mark; nil if an earlier release has begun it.
+    var startTime: Int64?
 
     /// The lineage of a chain that begins after these entries.
     package func anchored(after entries: [Entry]) -> BackupLineage {
@@ -65,14 +79,14 @@ extension BackupDirectory {
     /// - Parameter entry: returns an entry of the member's log; nil if the log lacks it.
     /// - Returns: nil if the member has to begin a new chain, because its log does not have the last entry of the backup.
     package func continuation(of source: BackupSource, entry: (LogIndex) -> Entry?) throws(BackupError) -> BackupPosition? {
-        continuation(of: source, in: try catalog(), entry: entry)
+        continuation(of: source, among: try reading().histories, entry: entry)
     }
 
-    package func continuation(of source: BackupSource, in catalog: BackupCatalog, entry: (LogIndex) -> Entry?) -> BackupPosition? {
+    package func continuation(of source: BackupSource, among histories: [BackupHistory], entry: (LogIndex) -> Entry?) -> BackupPosition? {
         var seen: Set<UInt64> = []
         // Only the last chain of each history can be continued.
-        let chains = catalog.chains.filter { $0.source == source }.reversed().sorted { $0.end.index > $1.end.index }
-        for chain in chains where seen.insert(chain.historyID).inserted {
+        let chains = histories.flatMap(\.chains).filter { $0.source == source }.reversed().sorted { $0.end.index > $1.end.index }
+        for chain in chains where seen.insert(chain.historyID).inserted && !chain.isForked {
             if let file = chain.lastWithEntries {
                 guard let last = try? contents(of: file.file).entries.last, entry(last.index) == last else { continue }
             } else {
@@ -96,34 +110,30 @@ extension BackupDirectory {
         at start: BackupPosition, note: HistoryNote, among histories: [BackupHistory], entry: (LogIndex) -> Entry?
     ) -> BackupLineage {
         let relatives = note.id.map(histories.descending) ?? []
-        for history in histories {
+        // After a fork, the log can have all of a shorter branch, too.
+        for history in histories.sorted(by: { $0.lastIndex > $1.lastIndex }) {
             let evidence = history.chains.map { self.evidence(for: $0, at: start, entry) }
             guard !evidence.contains(.different), evidence.contains(.same) || relatives.map(\.id) == [history.id] else { continue }
-            return BackupLineage(id: history.id, predecessors: history.predecessors.suffix(BackupLineage.predecessorsMax), origin: note.id)
+            let predecessors = history.predecessors.isEmpty ? histories.predecessors(from: note) : history.predecessors
+            return BackupLineage(
+                id: history.id, predecessors: predecessors.suffix(BackupLineage.predecessorsMax), origin: note.id,
+                startTime: history.startTime)
         }
-        var predecessors: [BackupLineage.Predecessor] = []
-        if var continued = note.continued {
-            let relatives = histories.descending(from: continued.id)
-            if let parent = histories.first(where: { $0.ids.contains(continued.id) }) ?? (relatives.count == 1 ? relatives[0] : nil) {
-                // The old cluster may have run until just before the start of this one.
-                continued = .init(id: parent.id, index: max(continued.index, parent.lastIndex))
-                // The earlier ancestors stay known if the parent's files are removed.
-                predecessors = parent.predecessors
-            }
-            predecessors.append(continued)
-        }
-        let id = (relatives.isEmpty ? note.id : nil) ?? start.chain.number
-        return BackupLineage(id: id, predecessors: predecessors.suffix(BackupLineage.predecessorsMax), origin: note.id)
+        // Members that leave a history together must agree on the new one, also if they have no further request to compare.
+        let last = entry(start.index)?.fingerprint?.value ?? start.term
+        let derived = note.id.map { relatives.isEmpty ? $0 : BackupFileName.tag(of: encodedPair($0 ^ start.index, last)) }
+        let id = derived.flatMap { histories.known(as: $0) == nil ? $0 : nil } ?? start.chain.number
+        return BackupLineage(id: id, predecessors: histories.predecessors(from: note), origin: note.id, startTime: start.mark.time)
     }
 
     private func evidence(for chain: BackupChain, at start: BackupPosition, _ entry: (LogIndex) -> Entry?) -> LogEvidence {
         // The member has all that its cluster has committed.
-        guard chain.source.clusterID == start.source.clusterID, chain.end.index <= start.index else { return .different }
+        guard chain.source.clusterID == start.source.clusterID, chain.lastIndex <= start.index else { return .different }
         guard let request = lastRequest(of: chain), let own = entry(request.index) else { return .unknown }
         return own.fingerprint == request ? .same : .different
     }
 
-    private func lastRequest(of chain: BackupChain) -> RequestIdentity? {
+    func lastRequest(of chain: BackupChain) -> RequestIdentity? {
         for file in chain.files.reversed() where !file.indexes.isEmpty {
             guard let entries = try? contents(of: file.file).entries else { continue }
             // Another member may have added entries since the catalog was read.
@@ -132,5 +142,38 @@ extension BackupDirectory {
             }
         }
         return chain.end.lineage?.anchor
+    }
+}
+
+extension [BackupHistory] {
+    /// The history of this backup that a note means. A recovery may know only its origin.
+    func named(by record: BackupLineage.Predecessor) -> BackupHistory? {
+        let relatives = descending(from: record.id)
+        return known(as: record.id) ?? (relatives.count == 1 ? relatives[0] : nil)
+    }
+
+    /// What a successor of `parent` notes of the earlier ancestors, so that they stay known if the parent's files are removed.
+    func inheritance(from parent: BackupHistory) -> [BackupLineage.Predecessor] {
+        var seen: Set<UInt64> = []
+        return parent.predecessors.filter { seen.insert($0.id).inserted }.map { record in
+            guard let ancestor = known(as: record.id), parent.continues(ancestor) else { return record }
+            let fork = BackupLineage.Fork(
+                restored: record.fork?.restored ?? record.index, seen: Swift.max(record.index, ancestor.lastIndex))
+            return .init(id: record.id, index: fork.seen, time: ancestor.lastTime, fork: fork)
+        }
+    }
+
+    /// Adds to a note how far its histories have got in this backup.
+    fileprivate func predecessors(from note: HistoryNote) -> [BackupLineage.Predecessor] {
+        let inherited = note.continued.last.flatMap(named).map(inheritance) ?? []
+        let noted = note.continued.filter { record in !inherited.contains { $0.id == record.id } }.map { given in
+            guard let history = named(by: given) else { return given }
+            var record = given
+            record.id = history.id
+            record.index = Swift.max(record.index, history.lastIndex)
+            record.time = history.lastTime
+            return record
+        }
+        return (noted.dropLast() + inherited + noted.suffix(1)).suffix(BackupLineage.predecessorsMax)
     }
 }

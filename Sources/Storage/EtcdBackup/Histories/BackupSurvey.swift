@@ -10,19 +10,8 @@ package struct BackupEnd: Sendable, Equatable {
     package init(history: UInt64, index: LogIndex) { (self.history, self.index) = (history, index) }
 }
 
-/// Why a person has to decide what to restore.
-package struct RestoreDoubt: Error, Sendable, CustomStringConvertible {
-    package let description: String
-    package let obstacle: RestoreObstacle.Reason?
-
-    package init(_ description: String, obstacle: RestoreObstacle.Reason? = nil) {
-        self.description = description
-        self.obstacle = obstacle
-    }
-}
-
 package struct BackupSurvey: Sendable {
-    /// Whether a client has written a key, or a file that cannot be read may say so.
+    /// Whether a client has made a key, a user or a lease, or a file that cannot be read may say so.
     package let isOfUsedCluster: Bool
     package let hasHistory: Bool, hasSnapshot: Bool
     /// The newest one; nil if a file cannot be read.
@@ -42,26 +31,32 @@ package struct BackupSurvey: Sendable {
 /// The restore of the newest state, with files that have been checked.
 package struct NewestRestore: Sendable {
     package let history: BackupHistory
+    package let note: HistoryNote
     package let plan: RestorePlan
     /// The highest revision of all histories.
     package let knownRevision: Int64
 }
 
 extension BackupDirectory {
-    package func survey() throws -> BackupSurvey {
-        try answering {
-            let catalog: BackupCatalog = try catalog()
-            let histories: [BackupHistory] = histories(in: catalog)
+    /// - Parameter sharingSpool: whether to upload the spooled files first. If the bucket refuses them, they still count in `newest`, so
+    ///   that no other member restores less.
+    package func survey(sharingSpool: Bool = false) throws -> BackupSurvey {
+        if sharingSpool { try? uploadSpooledFiles() }
+        return try answering {
+            let reading: BackupReading = try reading()
+            let (catalog, histories) = (reading.catalog, reading.histories)
             // A snapshot can have the first write before any mark of the log has it.
             let revision: Int64? = histories.map(\.lastRevision).max()
             let candidates: [BackupHistory] = histories.candidates(for: .newest)
-            let used: [BackupHistory] = candidates.filter(\.mayHaveWrites)
-            let newest: Result<BackupHistory, RestoreDoubt> = Result { () throws(RestoreDoubt) in try choice(among: histories, catalog) }
+            let used: [BackupHistory] = candidates.filter { $0.mayHaveWrites || $0.isUsed }
+            let newest = Result { () throws(RestoreDoubt) in try reading.choice(for: .newest, isUnattended: true) }
             return BackupSurvey(
-                isOfUsedCluster: revision ?? 0 > 1 || !catalog.damaged.isEmpty || catalog.chains.isEmpty && !catalog.snapshotFiles.isEmpty,
+                isOfUsedCluster: histories.contains(where: \.isUsed) || !catalog.damaged.isEmpty
+                    || catalog.chains.isEmpty && !catalog.snapshotFiles.isEmpty,
                 hasHistory: !histories.isEmpty, hasSnapshot: !catalog.snapshotFiles.isEmpty,
                 revision: catalog.damaged.isEmpty ? revision : nil,
-                onlyUsedHistory: candidates.count > 1 && used.count == 1 && catalog.separateSnapshots.isEmpty ? used[0].name : nil,
+                onlyUsedHistory: candidates.count > 1 && used.count == 1 && !used[0].isAbandoned && catalog.separateSnapshots.isEmpty
+                    ? used[0].name : nil,
                 newest: newest.map { BackupEnd(history: $0.id, index: $0.lastServedIndex) },
                 ends: Dictionary(histories.filter { !$0.isBlank }.flatMap { one in one.ids.map { ($0, one.lastServedIndex) } }) {
                     max($0, $1)
@@ -77,10 +72,10 @@ extension BackupDirectory {
     /// - Throws: `RestoreDoubt` wherever `etcdutl snapshot restore --from` would fail or ask, or would leave out anything newer.
     package func newestRestore(after survey: BackupSurvey) throws -> NewestRestore? {
         try answering {
-            var catalog: BackupCatalog = try catalog()
+            let reading: BackupReading = try reading()
+            var catalog: BackupCatalog = reading.catalog
             guard catalog.listingHash == survey.listingHash else { return nil }
-            let histories: [BackupHistory] = histories(in: catalog)
-            let history: BackupHistory = try choice(among: histories, catalog)
+            let history: BackupHistory = try reading.choice(for: .newest, isUnattended: true)
             let found: HistoryPlan
             do throws(RestoreObstacle) {
                 found = try checkedPlan(for: .newest, in: history, &catalog)
@@ -94,36 +89,10 @@ extension BackupDirectory {
             if history.hasNewerState(than: found.plan, catalog) {
                 throw RestoreDoubt("entries \(found.plan.lastIndex + 1) to \(history.lastServedIndex) of the log cannot be restored")
             }
-            if let doubt = catalog.doubt(about: found.plan) { throw RestoreDoubt(doubt) }
-            return NewestRestore(history: history, plan: found.plan, knownRevision: histories.map(\.lastRevision).max() ?? 0)
+            return NewestRestore(
+                history: history, note: HistoryNote(continuing: history, among: reading.histories), plan: found.plan,
+                knownRevision: reading.lastRevision)
         }
-    }
-
-    private func choice(among histories: [BackupHistory], _ catalog: BackupCatalog) throws(RestoreDoubt) -> BackupHistory {
-        // A cluster may have been founded and given up before its first write, since such a backup forbids no founding.
-        let candidates: [BackupHistory] = histories.candidates(for: .newest)
-        let used: [BackupHistory] = candidates.filter { $0.lastRevision > 1 }
-        // Without keys, the last one may still have users and leases.
-        let chosen: BackupHistory? = used.first ?? candidates.last
-        if chosen == nil, let error = catalog.keyError { throw RestoreDoubt(error.description) }
-        if used.count > 1 { throw RestoreDoubt("several histories could be meant: " + used.map(\.name).joined(separator: ", ")) }
-        if let cause = unplacedFile(beside: chosen, catalog) { throw RestoreDoubt("a file may have a newer state: \(cause)") }
-        guard let history = chosen else { throw RestoreDoubt("the backup has no log") }
-        return history
-    }
-
-    /// A file that belongs to no known history may be of a later one, for instance with another key. Its name does not tell, because each
-    /// restore begins a new log. Only the bucket's clock can show that the history went on after it.
-    /// - Returns: what is wrong with such a file.
-    private func unplacedFile(beside history: BackupHistory?, _ catalog: BackupCatalog) -> String? {
-        let placed: Set<BackupFileName> = Set(catalog.chains.flatMap { $0.files.filter(\.isDamaged).map(\.file.name) })
-        let unplaced: [(name: BackupFileName, cause: String)] =
-            catalog.damaged.filter { !placed.contains($0.file.name) }.map { ($0.file.name, $0.error.description) }
-            + catalog.separateSnapshots.map { ($0.name, "\($0.path) has no log") }
-        guard !unplaced.isEmpty, let history, let objects = try? bucket?.objects(withPrefix: "") else { return unplaced.first?.cause }
-        let ages: [String: Duration] = Dictionary(objects.compactMap { one in one.age.map { (one.name, $0) } }) { min($0, $1) }
-        let newest: Duration? = history.chains.compactMap { $0.files.last.flatMap { ages[$0.file.name.description] } }.min()
-        return unplaced.first { file in newest.map { ages[file.name.description] ?? .zero <= $0 } ?? true }?.cause
     }
 }
 
