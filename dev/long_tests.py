@@ -164,6 +164,7 @@ def main() -> None:
         Part("simulate-joining", 1, simulations("--joining random ", options.simulations)),
         Part("simulate-mistakes", 1, simulations("--joining mistakes ", options.simulations)),
         Part("simulate-restores", 1, simulations("--joining restores ", options.simulations)),
+        Part("simulate-sites", 1, simulations("--sites ", options.simulations)),
         Part("simulate-partial", 1, simulations("--scenario partialFailures ", options.simulations)),
         Part("simulate-harm", 2, simulations("--joining harm ", options.simulations)),
         Part("simulate", 2, simulations("", options.simulations)),

@@ -17,7 +17,7 @@ struct Series {
 
     /// Runs all series, and prints what each has found. Returns whether all have passed.
     static func runSuite() -> Bool {
-        let all = faults + joining + plantedBugs
+        let all = faults + joining + [sites] + plantedBugs
         var failed = 0
         for series in all {
             var findings = Findings()

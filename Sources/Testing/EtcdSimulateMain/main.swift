@@ -12,6 +12,7 @@ var bug: PlantedBug?
 var scenario: Scenario?
 var damage: DatabaseDamage?
 var joining: JoiningPlan?
+var drawsSites: Bool = false
 var trace: (@Sendable (String) -> Void)?
 var arguments = CommandLine.arguments.dropFirst()
 
@@ -57,10 +58,11 @@ while let flag = arguments.popFirst() {
             exit(2)
         }
         joining = named
+    case "--sites": drawsSites = true
     case "--trace": trace = { print($0) }
     default:
         print("usage: simulate --seed N [--seeds COUNT] [--members 3|5|7] [--time SECONDS] [--bug NAME] [--scenario NAME]")
-        print("                [--damage NAME] [--joining PLAN] [--trace]")
+        print("                [--damage NAME] [--joining PLAN] [--sites] [--trace]")
         exit(2)
     }
 }
@@ -70,6 +72,14 @@ func processorSeconds() -> Double {
     var time = timespec()
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time)
     return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
+}
+
+if drawsSites {
+    let (problems, tallies) = Series.runSites(first..<first + seeds, trace: trace)
+    for problem in problems { print(problem) }
+    print(SiteLife.Tally.allCases.map { "\($0) \(tallies[$0] ?? 0)" }.joined(separator: " "))
+    print("\(seeds - UInt64(problems.count)) of \(seeds) seeds ran clean")
+    exit(problems.isEmpty ? 0 : 1)
 }
 
 var failures: [UInt64] = []

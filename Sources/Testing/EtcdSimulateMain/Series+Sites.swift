@@ -1,0 +1,28 @@
+// The lives of sites: see `SiteLife`.
+
+import EtcdSimulation
+
+extension Series {
+    static var sites: Series {
+        Series("a restore gives what the operator expects, and the cluster knows beforehand") { findings in
+            let (problems, tallies) = runSites(1..<121)
+            for problem in problems { findings.expect(false, problem) }
+            for tally in SiteLife.Tally.allCases {
+                findings.expect((tallies[tally] == nil) == (tally == .cloneInSeparateBackup), "\(tallies[tally] ?? 0) times \(tally)")
+            }
+        }
+    }
+
+    static func runSites(_ seeds: Range<UInt64>, trace: (@Sendable (String) -> Void)? = nil) -> (
+        problems: [String], tallies: [SiteLife.Tally: Int]
+    ) {
+        var problems: [String] = []
+        var tallies: [SiteLife.Tally: Int] = [:]
+        for seed in seeds {
+            let life = SiteLife(seed: seed, trace: trace)
+            if let problem = life.run() { problems.append("seed \(seed) FAILED: \(problem)") }
+            tallies.merge(life.tallies, uniquingKeysWith: +)
+        }
+        return (problems, tallies)
+    }
+}
