@@ -26,6 +26,8 @@ package final class RestoreWatch: Sendable {
         var members: Set<MemberID> = []
         var endOfHistory: LogIndex = 0
         var isForked: Bool = false
+        /// The highest number of a finished file in the member's chain.
+        var lastSequence: UInt64 = 0
         var endsOfOthers: [LogIndex] = []
         var hasOtherKey: Bool = false
         var memory: BackupCatalog.Memory = .init()
@@ -152,6 +154,8 @@ package final class RestoreWatch: Sendable {
                 state.keysDiffer = false
             }
             state.known = known
+            // Somebody else has finished the file that the member is still writing.
+            if known.lastSequence >= state.own?.sequence ?? .max { state.known.isForked = true }
             guard isComplete else { return }
             state.isOutdated = false
             state.written.subtract(last.written)
@@ -167,6 +171,7 @@ package final class RestoreWatch: Sendable {
         known.members = Set(history.chains.map(\.source.memberID))
         known.endOfHistory = history.lastIndex
         known.isForked = history.chains.contains { $0.id == own.chain && $0.isForked }
+        known.lastSequence = history.chains.first { $0.id == own.chain }?.files.last(where: \.isFinished)?.start.sequence ?? 0
         known.endsOfOthers = reading.histories.filter { $0.id != history.id }.suffix(Self.watchedHistoriesMax).map(\.lastIndex)
         // The member leaves a forked chain, and does not know its branch before. The other two cases end by themselves, too.
         if known.isForked || history.snapshots.isEmpty || history.ancestors.contains(where: { $0.doubt == .neverOpened }) { return known }

@@ -3,9 +3,12 @@
 import EtcdSimulation
 
 extension Series {
+    /// Lives with rare forks and clocks.
+    private static let rareSeeds: [UInt64] = [334, 363, 373, 659, 729, 765, 1899]
+
     static var sites: Series {
         Series("a restore gives what the operator expects, and the cluster knows beforehand") { findings in
-            let (problems, tallies) = runSites(1..<121)
+            let (problems, tallies) = runSites(Array(1...120) + rareSeeds)
             for problem in problems { findings.expect(false, problem) }
             for tally in SiteLife.Tally.allCases {
                 findings.expect((tallies[tally] == nil) == (tally == .cloneInSeparateBackup), "\(tallies[tally] ?? 0) times \(tally)")
@@ -13,7 +16,7 @@ extension Series {
         }
     }
 
-    static func runSites(_ seeds: Range<UInt64>, trace: (@Sendable (String) -> Void)? = nil) -> (
+    static func runSites(_ seeds: some Sequence<UInt64>, trace: (@Sendable (String) -> Void)? = nil) -> (
         problems: [String], tallies: [SiteLife.Tally: Int]
     ) {
         var problems: [String] = []
