@@ -109,6 +109,8 @@ def test_a_replaced_key_takes_effect_and_an_invalid_one_does_not(tmp_path):
         key.rename(old)
         key.write_text("no key")
         wait_for(lambda: findings(member) == ["backup-key-differs"])
+        [command] = check(member)["findings"][0]["commands"]
+        assert "is not a key file" in finish(paste(command, member), 7)
         back_up(member, k="second")
         key.write_bytes(base64.b64encode(b"2" * 32))
         wait_for(lambda: snapshots_saved(member) == 2)
@@ -120,6 +122,19 @@ def test_a_replaced_key_takes_effect_and_an_invalid_one_does_not(tmp_path):
     stale = [f"--from={backup}", f"--backup-key-file={old}"]
     assert "may have a newer state" in tool("etcdutl", "snapshot", "restore", *stale, "--dry-run").stderr
     assert restored_keys(tmp_path, *stale, "--revision=3") == {b"k": b"second"}
+
+
+def test_a_file_of_unknown_age_is_a_finding_until_it_is_moved_away(tmp_path):
+    stray = tmp_path / f"backup/snapshot-{1:016x}-{1:016x}.db"
+    with writer(tmp_path, AUTO, "--auto-restore") as member:
+        back_up(member, k="v")
+        shutil.copy(next(stray.parent.glob("*.db")), stray)
+        wait_for(lambda: findings(member) == ["restore-differs"])
+        [finding] = check(member)["findings"]
+        assert stray.name in finding["cause"] and stray.name in finish(paste(" && ".join(finding["commands"]), member))
+        assert "--auto-restore would wait" in etcdutl("backup", "verify", stray.parent)
+        stray.rename(tmp_path / "elsewhere")
+        wait_for(lambda: not findings(member))
 
 
 def test_writers_with_different_keys_both_report_it(tmp_path):
