@@ -18,8 +18,10 @@ extension BackupDirectory {
         keeping count: Int, of source: BackupSource, chain: BackupDigest? = nil, removed: (BackupFile) -> Void = { _ in }
     ) throws(BackupError) -> [String] {
         let catalog = try catalog()
-        guard let current = catalog.chains.last(where: { $0.source == source && (chain == nil || $0.end.chain == chain) }),
-            let history = histories(in: catalog).first(where: { $0.has(current) })
+        guard let listed = catalog.chains.last(where: { $0.source == source && (chain == nil || $0.end.chain == chain) }),
+            let history = histories(in: catalog).first(where: { $0.has(listed) }),
+            // Only the history's copy knows of a fork with another member's chain.
+            let current = history.chains.first(where: listed.isSame)
         else { return [] }
         let unneeded = catalog.unneeded(keeping: max(1, count), of: current, in: history)
         try remove(unneeded, removed: removed)

@@ -4,7 +4,7 @@ import EtcdSimulation
 
 extension Series {
     /// Lives with rare forks and clocks.
-    private static let rareSeeds: [UInt64] = [334, 363, 373, 659, 729, 765, 1899]
+    private static let rareSeeds: [UInt64] = [334, 363, 373, 659, 729, 765, 1899, 5390, 990_017_269]
 
     static var sites: Series {
         Series("a restore gives what the operator expects, and the cluster knows beforehand") { findings in

@@ -114,7 +114,8 @@ extension BackupDirectory {
         for history in histories.sorted(by: { $0.lastIndex > $1.lastIndex }) {
             let evidence = history.chains.map { self.evidence(for: $0, at: start, entry) }
             guard !evidence.contains(.different), evidence.contains(.same) || relatives.map(\.id) == [history.id] else { continue }
-            let predecessors = history.predecessors.isEmpty ? histories.predecessors(from: note) : history.predecessors
+            let earlier = history.predecessors.isEmpty ? histories.predecessors(from: note) : history.predecessors
+            let predecessors = history.adoptedBranches.filter { !earlier.contains($0) } + earlier
             return BackupLineage(
                 id: history.id, predecessors: predecessors.suffix(BackupLineage.predecessorsMax), origin: note.id,
                 startTime: history.startTime)
@@ -142,6 +143,19 @@ extension BackupDirectory {
             }
         }
         return chain.end.lineage?.anchor
+    }
+}
+
+extension BackupHistory {
+    /// The forked chains that only a comparison places here. They are never pruned, so they outlast that proof, and need a record.
+    fileprivate var adoptedBranches: [BackupLineage.Predecessor] {
+        let forked = chains.filter(\.isForked)
+        let name = id
+        if forked.contains(where: { $0.hasGivenName(name) }) { return [] }
+        return forked.map { chain in
+            let end = chain.lastIndex
+            return .init(id: chain.branch ?? chain.id.number, index: end, time: chain.lastTime, fork: .init(restored: end, seen: end))
+        }
     }
 }
 
