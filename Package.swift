@@ -119,7 +119,7 @@ let modules: [Target] = [
         [
             "CEtcdZlib", "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO",
             "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdCondition",
-            "EtcdDataDirectory", "EtcdReplica", crypto,
+            "EtcdDataDirectory", "EtcdReplica", crypto, "EtcdAdmission",
         ]),
     module(
         "EtcdMember", in: "Member",
@@ -185,7 +185,7 @@ let modules: [Target] = [
         "EtcdS3", in: "Network",
         [
             "EtcdBase", "EtcdGoCompatibility", "EtcdThreads", "EtcdFileIO", "EtcdBackup", "EtcdHTTPClient", "EtcdCertificates",
-            "EtcdServerConfiguration", nioCore, nioPosix, nioHTTP1, nioSSL, crypto,
+            "EtcdServerConfiguration", nioCore, nioPosix, nioHTTP1, nioSSL, crypto, "EtcdAdmission",
         ]),
     module(
         "EtcdBackupThread", in: "Server",
@@ -249,7 +249,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBackup",
             "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdServerLog",
             "EtcdServerConfiguration", "EtcdCommandLineKit", "EtcdCertificates", "EtcdTransportSecurity", protobuf, crypto, "EtcdCondition",
-            "EtcdS3", "EtcdDataDirectory", "EtcdRestore", "EtcdThreads",
+            "EtcdS3", "EtcdDataDirectory", "EtcdRestore", "EtcdThreads", "EtcdAdmission",
         ]),
     module(
         "EtcdProgram", in: "Tools",
@@ -374,7 +374,9 @@ let modules: [Target] = [
     tests(
         "EtcdServerConfigurationTests", in: "Server",
         ["EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdServerConfiguration", "EtcdAdmission"]),
-    tests("EtcdS3Tests", in: "Network", ["EtcdBase", "EtcdGoCompatibility", "EtcdBackup", "EtcdHTTPClient", "EtcdS3", nioHTTP1]),
+    tests(
+        "EtcdS3Tests", in: "Network",
+        ["EtcdBase", "EtcdGoCompatibility", "EtcdBackup", "EtcdHTTPClient", "EtcdS3", nioHTTP1, "EtcdAdmission"]),
     tests(
         "EtcdServerTests", in: "Server",
         [
@@ -433,7 +435,7 @@ let fuzzing: [Target] =
                 "EtcdBackend", "EtcdHTTP2", "EtcdServerConfiguration",
                 "EtcdServiceLookup", "EtcdCommandLineKit", "EtcdSimulatedDisk", "EtcdAuth", "EtcdCredentials", "EtcdTransportSecurity",
                 "EtcdGRPCClient", "EtcdBackup", "EtcdPeerTransport", "Etcdctl", "EtcdMVCC", "EtcdServerLog", "EtcdHTTPClient",
-                nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
+                "EtcdS3", "EtcdRestore", nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ],
             path: "Fuzz", swiftSettings: strict)
     ]

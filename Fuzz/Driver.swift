@@ -14,6 +14,7 @@ private let targets: [String: Target] = [
     "revocation-lists": fuzzRevocationLists, "client-frames": fuzzClientFrames, "trace-context": fuzzTraceContext,
     "backup-logs": fuzzBackupLogs, "sealed-backups": fuzzSealedBackups, "posted-snapshots": fuzzPostedSnapshots, "times": fuzzTimes,
     "metrics-pages": fuzzMetricsPages, "key-index": fuzzKeyIndex, "access-logs": fuzzAccessLogs, "client-limits": fuzzClientLimits,
+    "xml": fuzzXML, "aws-files": fuzzAWSFiles, "environment-files": fuzzEnvironmentFiles, "archives": fuzzArchives,
 ]
 
 private let chosen: Target = {

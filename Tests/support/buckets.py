@@ -28,6 +28,15 @@ BUCKET, KEY_ID, SECRET = "backups", "test-key", "test/secret+of=the-server"
 URL = f"s3://{BUCKET}/etcd"
 
 
+def self_signed(folder):
+    """The certificate and the key of 127.0.0.1 and bucket.test."""
+    files = (folder / "server.crt", folder / "server.key")
+    subprocess.run([
+        "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bucket",
+        "-addext", "subjectAltName=IP:127.0.0.1,DNS:bucket.test", "-out", files[0], "-keyout", files[1]], check=True, capture_output=True)
+    return files
+
+
 class Server:
     """`rclone serve s3` or SeaweedFS, with one empty bucket."""
 
@@ -114,7 +123,7 @@ class Request:
     def is_signed_with(self, secret):
         """Lets botocore encode the path and the query anew, and sign them."""
         names = self.headers["authorization"].split("SignedHeaders=")[1].split(",")[0].split(";")
-        path = urllib.parse.quote(urllib.parse.unquote(self.target.split("?")[0]), safe="/~")
+        path = urllib.parse.quote(urllib.parse.unquote(urllib.parse.urlsplit(self.target).path), safe="/~")
         request = botocore.awsrequest.AWSRequest(
             self.method, f"http://{self.headers['host']}{path}", {name: self.headers[name] for name in names}, self.body, self.query)
         request.context["timestamp"] = self.headers["x-amz-date"]
@@ -161,7 +170,7 @@ class StandIn:
                         self.end_headers()
                         self.wfile.write(response.body[:response.cut])
 
-            do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = handle_request
+            do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = do_CONNECT = handle_request
 
         class Listener(http.server.ThreadingHTTPServer):
             request_queue_size = 128

@@ -116,11 +116,13 @@ package struct BackupDriver {
     private mutating func failed(_ step: BackupPlanner.Step, _ error: any Error, _ host: some BackupHost) {
         if error is BackupPostponed { return planner.postponed(now: host.now) }
         planner.failed(step, now: host.now)
-        let isOfBucket = if case .bucket? = error as? BackupError { true } else { false }
-        if isOfBucket { planner.bucketFailed(now: host.now) }
+        let cause: BucketError? = if case .bucket(let cause)? = error as? BackupError { cause } else { nil }
+        // Each attempt lists the whole bucket before it is refused.
+        if cause?.scope == .passing { planner.bucketFailed(now: host.now) }
         writer.abandonSnapshot()
         guard let gap = error as? BackupGap else {
-            return host.report(.failed(error, isOfLog: step == .open || step == .copyLog, isOfBucket: isOfBucket))
+            if !(error is BackupInterruption), (try? writer.makeRoom()) == true { planner.repaired() }
+            return host.report(.failed(error, isOfLog: step == .open || step == .copyLog, isOfBucket: cause != nil))
         }
         if gap.followsRepair { planner.repaired() }
         host.report(.gap(gap))

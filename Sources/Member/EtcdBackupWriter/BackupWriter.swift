@@ -88,6 +88,7 @@ package final class BackupWriter {
     /// Whether the WAL lacks the entry that follows the newest log in the directory.
     private var hasGap = false
     private var owesSnapshot: Bool
+    private var hasPruned: Bool = false
     private var lastVerdict: RestoreVerdict?
     /// The history of the log that this process has written. A new chain after a gap belongs to it, too.
     private var lineage: BackupLineage?
@@ -148,7 +149,7 @@ package final class BackupWriter {
     }
 
     private func begin(at position: BackupPosition, _ parts: [BackupCoverage.Part], _ reading: BackupReading?) throws {
-        bucket?.continues(chain: position.chain, unindexed: reading?.catalog.unindexed)
+        bucket?.continues(at: position, unindexed: reading?.catalog.unindexed)
         try watch?.opened(at: position, reading)
         endOfHistory = 0
         coverage.begin(with: parts)
@@ -373,8 +374,25 @@ package final class BackupWriter {
             _ = try directory.prune(keeping: snapshotsKept, of: member.source, chain: copied.log.position.chain) {
                 removed.append($0.name.description)
             }
+            hasPruned = true
         }
         return result
+    }
+
+    /// A full directory gets no snapshot, so a lower `--backup-keep` would never apply.
+    /// - Returns: whether a file was removed.
+    func makeRoom() throws -> Bool {
+        guard snapshotsKept > 0, bucket == nil, lock != nil, !hasPruned else { return false }
+        // As for a new chain, the histories are read before the member is asked.
+        let reading = try directory.reading()
+        guard let note = member.history(), let current = member.position(), current.isCurrent, !current.isCorrupt else { return false }
+        let position = BackupPosition.newChain(member.source, term: current.term, mark: current.mark)
+        let own = lineage ?? directory.lineage(at: position, note: note, among: reading.histories, entry: entries.entry)
+        let hasRemoved = try reading.makeRoom(keeping: snapshotsKept, of: member.source, history: own.id) {
+            removed.append($0.name.description)
+        }
+        hasPruned = true
+        return hasRemoved
     }
 
     /// The files that were finished since the last call, the names of those that were removed, and the reasons why unfinished ones could

@@ -25,7 +25,16 @@ package final class BucketUploader: Sendable {
         var vanished: BackupFile?
         var unindexed: [LogEnds] = []
         var chain: BackupDigest?
+        var history: UInt64?
         var isPruningDue: Bool = false
+        var mayBeFull: Bool = false
+        /// Whether this process has applied `--backup-keep`.
+        var hasPruned: Bool = false
+        /// Their last upload has failed, but may have arrived.
+        var doubtful: Set<BackupFileName> = []
+        var lastLog: BackupFileName?
+        /// The last snapshot, until the bucket has let the member read it.
+        var unread: BackupFile?
         /// The files of the newest state.
         var needed: [BackupFile] = []
         var checkedUpTo: String = ""
@@ -83,9 +92,9 @@ package final class BucketUploader: Sendable {
     package func view() -> BackupDirectory { BackupDirectory(store, key: key, awaited: state.withLock { $0.snapshots.map(\.file) }) }
 
     /// - Parameter unindexed: of a catalog that was read while no log was waiting.
-    func continues(chain: BackupDigest, unindexed: [LogEnds]?) {
+    func continues(at position: BackupPosition, unindexed: [LogEnds]?) {
         state.withLock { state in
-            (state.chain, state.needed) = (chain, [])
+            (state.chain, state.history, state.needed) = (position.chain, position.lineage?.id, [])
             if let unindexed { state.unindexed = unindexed }
         }
     }
@@ -113,6 +122,7 @@ package final class BucketUploader: Sendable {
             state.logs.removeFirst()
             for position in state.snapshots.indices { state.snapshots[position].after.remove(file.name) }
             if isUploaded { state.missing.remove(file.name) } else { state.vanished = file }
+            if isUploaded { state.lastLog = file.name }
             if isUploaded, let ends, spool.key?.isSame(as: state.key) != false { state.unindexed.append(ends) }
         }
         return true
@@ -125,6 +135,7 @@ package final class BucketUploader: Sendable {
         state.withLock { state in
             state.snapshots.removeFirst()
             if isUploaded { state.missing.remove(file.name) } else { state.vanished = file }
+            if isUploaded { state.unread = file }
             if isUploaded, snapshotsKept > 0 { state.isPruningDue = true }
         }
         return isUploaded ? file : nil
@@ -137,12 +148,7 @@ package final class BucketUploader: Sendable {
             try disk.removeTree(file.path)
             return try store.has(name, sizeBytes: file.sizeBytes)
         }
-        do {
-            try store.upload(file, from: disk)
-        } catch let error as BucketError where error.isRefusal {
-            // A bucket may forbid overwriting what an earlier attempt has left. No name has two contents.
-            guard (try? store.has(name, sizeBytes: file.sizeBytes)) == true else { throw error }
-        }
+        try upload(file)
         if file.name.isSnapshot, try !store.has(name, sizeBytes: file.sizeBytes) {
             throw BucketError("\(store.url) has accepted \(name), but does not list it with its size")
         }
@@ -150,16 +156,43 @@ package final class BucketUploader: Sendable {
         return true
     }
 
-    /// Removes what `--backup-keep` gives up, once after each snapshot. It sees only what the bucket lists, and nothing of the spool.
+    private func upload(_ file: BackupFile) throws {
+        func hasArrived(trustsName: Bool) -> Bool { (try? store.hasCopy(of: file, from: disk, trustsName: trustsName)) == true }
+        if state.withLock({ $0.doubtful.remove(file.name) }) != nil, hasArrived(trustsName: false) { return }
+        do {
+            try store.upload(file, from: disk)
+        } catch let error as BucketError {
+            // A bucket may forbid overwriting what an earlier attempt has left. One that does not answer is asked later.
+            if error.scope != .passing, hasArrived(trustsName: error.isRefusal) { return }
+            // The writer names its history only when the logs of the last process are uploaded.
+            let history = state.withLock { $0.history } ?? (file.name.isSnapshot ? nil : try? spool.contents(of: file).start.lineage?.id)
+            state.withLock { state in
+                if error.scope == .passing { state.doubtful.insert(file.name) }
+                state.history = state.history ?? history
+                // Servers have no common way to say that they are full.
+                state.mayBeFull = true
+            }
+            throw error
+        }
+    }
+
+    /// Removes what `--backup-keep` gives up, after each snapshot, and once if uploads fail before the first. It sees only what the bucket
+    /// lists, and nothing of the spool.
     /// - Parameter removed: is called for each file.
     package func prune(removed: (BackupFile) -> Void) throws(BackupError) {
-        guard let chain = state.withLock({ $0.isPruningDue ? $0.chain : nil }) else { return }
+        let (chain, history) = state.withLock { ($0.isPruningDue ? $0.chain : nil, $0.mayBeFull && !$0.hasPruned ? $0.history : nil) }
+        guard snapshotsKept > 0, chain != nil || history != nil else { return }
         do throws(BackupError) {
-            _ = try BackupDirectory(store, key: key).prune(keeping: snapshotsKept, of: source, chain: chain, removed: removed)
-            state.withLock { $0.isPruningDue = false }
+            let backup = BackupDirectory(store, key: key)
+            if let chain {
+                _ = try backup.prune(keeping: snapshotsKept, of: source, chain: chain, removed: removed)
+            } else if let history {
+                _ = try backup.reading().makeRoom(keeping: snapshotsKept, of: source, history: history, removed: removed)
+            }
+            state.withLock { ($0.isPruningDue, $0.hasPruned) = (false, true) }
         } catch {
             // Another attempt would get the same answer.
-            if case .bucket(let cause) = error, cause.isRefusal { state.withLock { $0.isPruningDue = false } }
+            if case .bucket(let cause) = error, cause.isRefusal { state.withLock { ($0.isPruningDue, $0.hasPruned) = (false, true) } }
             throw error
         }
     }
@@ -182,12 +215,21 @@ package final class BucketUploader: Sendable {
     }
 
     /// Looks for the uploaded files of the newest state. `lostFile` tells the result.
+    /// - Throws: also if the member cannot read what it writes.
     package func check() throws(BucketError) {
+        if let name = state.withLock({ $0.lastLog }), let refusal = try store.refusal(toRead: name.description) { throw refusal }
+        if let file = state.withLock({ $0.unread }), let refusal = try store.refusal(toRead: file.name.description) {
+            if refusal.scope == .object { state.withLock { $0.lost = file } }
+            throw refusal
+        }
+        state.withLock { $0.unread = nil }
         let (uploaded, cursor): ([BackupFile], String) = state.withLock { state in
             (state.needed.filter { !state.missing.contains($0.name) }, state.checkedUpTo)
         }
         for file in uploaded where file.name.isSnapshot {
-            if try !store.has(file.name.description, sizeBytes: file.sizeBytes) { return state.withLock { $0.lost = file } }
+            guard try store.has(file.name.description, sizeBytes: file.sizeBytes), try !isWithheld(file) else {
+                return state.withLock { $0.lost = file }
+            }
         }
         let logs: [(name: String, file: BackupFile)] = uploaded.filter { !$0.name.isSnapshot }.map { ($0.name.description, $0) }
             .filter { $0.name > cursor }.sorted { $0.name < $1.name }
@@ -195,7 +237,16 @@ package final class BucketUploader: Sendable {
         let listing: ObjectListing = try store.list(prefix: "log-", after: String(first.name.dropLast()), pagesMax: Self.checkedPagesMax)
         let sizes: [String: UInt64] = Dictionary(listing.objects.map { ($0.name, $0.sizeBytes) }) { first, _ in first }
         let end: String? = listing.isComplete ? nil : listing.objects.last?.name ?? ""
-        let lost: BackupFile? = logs.first { $0.name <= end ?? $0.name && sizes[$0.name] != $0.file.sizeBytes }?.file
+        var lost: BackupFile? = logs.first { $0.name <= end ?? $0.name && sizes[$0.name] != $0.file.sizeBytes }?.file
+        let archived = Set(listing.objects.filter(\.mayBeArchived).map(\.name))
+        if lost == nil, let file = logs.last(where: { archived.contains($0.name) })?.file, try isWithheld(file) { lost = file }
         state.withLock { ($0.checkedUpTo, $0.lost) = (end ?? "", lost ?? $0.lost) }
+    }
+
+    /// - Throws: if the member may lack the right to read at all, which no new snapshot would mend.
+    private func isWithheld(_ file: BackupFile) throws(BucketError) -> Bool {
+        guard let refusal = try store.refusal(toRead: file.name.description) else { return false }
+        if refusal.scope == .permission, state.withLock({ $0.lastLog }) == nil { throw refusal }
+        return true
     }
 }

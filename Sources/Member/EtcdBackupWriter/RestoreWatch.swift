@@ -10,6 +10,8 @@ package final class RestoreWatch: Sendable {
     /// A reason that lasts, such as another cluster that keeps writing, gets a reading each minute for so many files.
     private static let filesPerMinute: Int = 7000
     private static let restMax: Duration = .seconds(600)
+    /// No name shows a clone that continues the chain of a stopped member, while the locks keep its other members out.
+    private static let comparisonInterval: Duration = .seconds(120)
     /// Ten minutes of writes to a bucket.
     private static let digestsMax: Int = 120
     /// Each may cost a request in each look.
@@ -18,9 +20,9 @@ package final class RestoreWatch: Sendable {
     /// What the last reading has found.
     private struct Knowledge {
         var verdict: RestoreVerdict?
-        /// The hashes of the logs with their sizes, and the names of all other files.
+        /// The hashes of the logs with their sizes, and all other files.
         var logs: Set<Int> = []
-        var landmarks: Set<BackupFileName> = []
+        var landmarks: Set<BackupFile> = []
         /// Of this history.
         var ids: Set<UInt64> = []
         var members: Set<MemberID> = []
@@ -43,6 +45,7 @@ package final class RestoreWatch: Sendable {
         /// Whether the member has written something that changes the verdict.
         var isOutdated: Bool = false
         var nextLook: Instant?
+        var readAt: Instant = Instant(nanoseconds: 0)
         var restsUntil: Instant = Instant(nanoseconds: 0)
         /// At the last look: the member's last entry, and that of the others.
         var lastIndexes: (own: LogIndex, others: LogIndex) = (0, 0)
@@ -96,13 +99,16 @@ package final class RestoreWatch: Sendable {
         let last = state.withLock { state in
             if state.nextLook == nil {
                 state.nextLook = now + interval
+                state.readAt = now
                 if state.known.hasOtherKey { state.otherKeyAt = now }
             }
             return state
         }
         let isOutdated = last.isOutdated && hasAllFiles
         guard let own = last.own, isOutdated || now >= last.nextLook ?? now else { return }
-        if isOutdated ? true : try hasReason(backup.files(near: [last.lastIndexes.own] + last.known.endsOfOthers), now: now) {
+        let isComparisonDue = isCheap && last.known.members.count > 1 && now >= last.readAt + Self.comparisonInterval
+        let ends = [last.lastIndexes.own] + last.known.endsOfOthers
+        if isOutdated || isComparisonDue ? true : try hasReason(backup.files(near: ends), now: now) {
             try read(backup, as: own, after: last, isComplete: hasAllFiles, now: now)
         }
         state.withLock { $0.nextLook = now + interval }
@@ -115,7 +121,7 @@ package final class RestoreWatch: Sendable {
             // Another member is ahead for a second, and not until the next look.
             let isBehind = state.lastIndexes.others > index
             state.lastIndexes = (index, added.filter { known.ids.contains(where: $0.isTagged) }.map(\.lastIndex).max() ?? 0)
-            if Set(files.map(\.name).filter { $0.isSnapshot || $0.isAbandonment }) != known.landmarks { return true }
+            if Set(files.filter { $0.name.isSnapshot || $0.name.isAbandonment }) != known.landmarks { return true }
             let isSettled = known.verdict != nil && known.verdict?.problem == nil && state.otherKeyAt == nil
             let hasStranger = added.contains { name in
                 switch name {
@@ -154,6 +160,7 @@ package final class RestoreWatch: Sendable {
                 state.keysDiffer = false
             }
             state.known = known
+            state.readAt = now
             // Somebody else has finished the file that the member is still writing.
             if known.lastSequence >= state.own?.sequence ?? .max { state.known.isForked = true }
             guard isComplete else { return }
@@ -165,7 +172,7 @@ package final class RestoreWatch: Sendable {
     private func knowledge(of own: BackupPosition, _ reading: BackupReading) throws(BackupError) -> Knowledge {
         let catalog = reading.catalog
         var known = Knowledge(logs: Set(catalog.logs.map(\.hashValue)), hasOtherKey: catalog.keyError != nil, memory: .init(catalog))
-        known.landmarks = Set(catalog.snapshotFiles.keys).union(catalog.abandonments.map(\.name))
+        known.landmarks = Set(catalog.snapshotFiles.values).union(catalog.abandonments)
         guard let history = reading.histories.first(where: { $0.chains.contains { $0.id == own.chain } }) else { return known }
         known.ids = history.ids
         known.members = Set(history.chains.map(\.source.memberID))

@@ -57,6 +57,9 @@ package struct Circumstances: Sendable, Equatable {
         package var spool: String = ""
         /// Whether `backup` is a bucket that needs `--backup-instance-role`.
         package var usesInstanceRole: Bool = false
+        /// The further flags that reading the bucket needs, and those for writing to it.
+        package var bucketFlags: [String: String] = [:]
+        package var uploadFlags: [String: String] = [:]
         package var process: String = "/proc/PID"
 
         package init() {}

@@ -289,8 +289,10 @@ extension Circumstances {
     private var backupPath: String { paths.backup.isEmpty ? "BACKUP" : paths.backup }
     private var backup: String { flag("from", backupPath) + backupAccess }
     private var backupAccess: String {
-        flag("backup-key-file", paths.backupKey) + (paths.usesInstanceRole ? " --backup-instance-role" : "")
+        flag("backup-key-file", paths.backupKey) + (paths.usesInstanceRole ? " --backup-instance-role" : "") + flags(paths.bucketFlags)
     }
+
+    private func flags(_ values: [String: String]) -> String { values.sorted(by: <).map(flag).joined() }
 
     private var clusterOfOne: String {
         let urls: [String] = peerURLs.isEmpty ? ["URL"] : peerURLs
@@ -322,7 +324,11 @@ extension Circumstances {
         case .chooseHistory, .inspectBackup, .abandonHistories, .placeFiles:
             ["etcdutl backup list" + argument(backupPath, backupAccess)]
                 + (rivals.isEmpty
-                    ? [] : ["etcdutl backup abandon" + argument(backupPath, backupAccess + flag("history", rivals.joined(separator: ",")))])
+                    ? []
+                    : [
+                        "etcdutl backup abandon"
+                            + argument(backupPath, backupAccess + flags(paths.uploadFlags) + flag("history", rivals.joined(separator: ",")))
+                    ])
         case .updateMember: ["etcdctl member update \(id == 0 ? "ID" : hexadecimal(id))" + peers]
         case .compareMembers, .moveOneAtATime: ["etcdctl member list --consistency=s -w table"]
         case .startNewMember, .makePlace: ["etcdctl member list -w table"]

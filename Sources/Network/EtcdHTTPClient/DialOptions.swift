@@ -10,6 +10,8 @@ package struct DialOptions {
     package var keepAlive: KeepAlive?
     /// The local address of the connections; nil for the system's choice.
     package var localAddress: SocketAddress?
+    /// Gets all connections. Those with TLS go through a tunnel.
+    package var proxy: HTTPProxy?
 
     package init(
         timeout: TimeAmount = .seconds(5), tls: PeerTLS? = nil, keepAlive: KeepAlive? = nil, localAddress: SocketAddress? = nil

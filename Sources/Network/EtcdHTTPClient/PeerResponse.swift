@@ -14,6 +14,9 @@ package struct PeerResponse: Sendable {
         self.body = body
     }
 
+    /// Some servers send a range with status 200.
+    package var isRange: Bool { [200, 206].contains(status) && headers.contains(name: "Content-Range") }
+
     /// An error message as Go's `http.Error` sends it.
     package static func text(_ status: Int, _ text: String, headers: HTTPHeaders = [:]) -> PeerResponse {
         var headers = headers

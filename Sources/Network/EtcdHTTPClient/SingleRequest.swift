@@ -1,13 +1,13 @@
-// One request to any server, for callers that keep no client: the tools, the proxy and the client of S3.
+// One request to any server, for callers that keep no client: the tools and the proxy. A `ConnectionPool` takes it, too.
 
 package import EtcdBase
 package import NIOCore
 package import NIOHTTP1
 
 package struct SingleRequest: Sendable {
-    private let method: String
-    private let server: PeerURL
-    private let path: String
+    let method: String
+    let server: PeerURL
+    var path: String
     package var headers: HTTPHeaders = [:]
     package var body: Bytes = Bytes()
 

@@ -17,9 +17,12 @@ package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConverti
     package let description: String
     /// Whether the peer's machine has answered that nothing listens at the address.
     package private(set) var isRefusal: Bool = false
+    /// With which a proxy has refused a tunnel.
+    package private(set) var proxyStatus: Int?
 
-    package init(_ description: String) {
+    package init(_ description: String, proxyStatus: Int? = nil) {
         self.description = description
+        self.proxyStatus = proxyStatus
     }
 
     /// The description names the cause, so it alone tells errors apart.
@@ -41,7 +44,7 @@ package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConverti
 
     private static func text(_ error: any Error) -> String {
         switch error as? ChannelError {
-        case .connectTimeout?: "dial tcp: i/o timeout"
+        case .connectTimeout?: dialTimeout.description
         case .eof?, .inputClosed?: eof.description
         case .ioOnClosedChannel?, .alreadyClosed?, .outputClosed?: "use of closed network connection"
         default: "\(error)"
@@ -51,6 +54,7 @@ package struct PeerRequestError: Error, Sendable, Hashable, CustomStringConverti
     package static let eof = PeerRequestError("EOF")
     package static let unexpectedEnd = PeerRequestError("unexpected EOF")
     package static let timeout = PeerRequestError("i/o timeout")
+    package static let dialTimeout: PeerRequestError = PeerRequestError("dial tcp: i/o timeout")
     package static let handshakeTimeout = PeerRequestError("net/http: TLS handshake timeout")
     package static let stopped = PeerRequestError("stopped")
 }
@@ -83,6 +87,8 @@ package final class StreamingRequest: ChannelInboundHandler {
     package private(set) var channel: (any Channel)?
     /// Ends a TLS handshake that takes too long; nil when no handshake is under way.
     private var handshakeTimer: Scheduled<Void>?
+    /// Whether the connection stays open after `requestEnded`, for the observer's next request.
+    var isPersistent: Bool = false
 
     private init(_ url: PeerURL, _ loop: any EventLoop, _ observer: any StreamingRequestObserver) {
         self.url = url
@@ -104,6 +110,8 @@ package final class StreamingRequest: ChannelInboundHandler {
 
     private func connect(_ dialOptions: DialOptions) {
         let tls = dialOptions.tls
+        let proxy = dialOptions.proxy
+        let dialed = proxy?.server ?? url
         if url.isSecure && tls == nil {
             return fail(PeerRequestError("no TLS is set up for \(url)"))
         }
@@ -117,6 +125,7 @@ package final class StreamingRequest: ChannelInboundHandler {
                     let (request, tls) = bound.value
                     let pipeline = channel.pipeline.syncOperations
                     if request.url.isSecure, let tls {
+                        if let proxy { try pipeline.addHandler(ProxyTunnel(proxy, to: request.url)) }
                         for handler in try tls.client(request.url.hostName) { try pipeline.addHandler(handler) }
                     }
                     try pipeline.addHTTPClientHandlers()
@@ -130,7 +139,7 @@ package final class StreamingRequest: ChannelInboundHandler {
             if let address = dialOptions.localAddress { bootstrap = bootstrap.bind(to: address) }
         }
         let connected =
-            switch url.address {
+            switch dialed.address {
             case .network(let host, let port):
                 // An address needs no look-up.
                 if let address = try? SocketAddress(ipAddress: host, port: port) {
@@ -147,7 +156,7 @@ package final class StreamingRequest: ChannelInboundHandler {
                 self.channel = channel
                 guard self.url.isSecure else { return self.connected() }
                 self.handshakeTimer = self.loop.assumeIsolated().scheduleTask(in: dialOptions.timeout) { self.fail(.handshakeTimeout) }
-            case .failure(let error): self.fail(Self.dialError(error, self.url))
+            case .failure(let error): self.fail(Self.dialError(error, dialed))
             }
         }
     }
@@ -226,6 +235,7 @@ package final class StreamingRequest: ChannelInboundHandler {
         switch unwrapInboundIn(data) {
         case .head(let head): if head.status.code >= 200 { observer?.request(self, receivedHead: head) }
         case .body(let body): observer?.request(self, receivedBody: body)
+        case .end where isPersistent: observer?.requestEnded(self)
         case .end: finish { $0.requestEnded(self) }
         }
     }

@@ -32,24 +32,29 @@ struct CredentialSearch {
 
     let settings: AWSSettings
     let usesInstanceRole: Bool
+    let route: Route
+    /// For each request.
+    let patience: Patience
     let host: any AWSHost
 
     func find() throws(BucketError) -> AWSCredentials {
-        let (variables, profile): ([String: String], [String: String]) = (settings.variables, settings.profile)
+        let (variables, profile): ([String: String], [String: String]) = (settings.variables, settings.profile.mapValues(\.text))
         if variables["AWS_ACCESS_KEY_ID"] != nil || variables["AWS_SECRET_ACCESS_KEY"] != nil {
             return try AWSCredentials(
                 keyID: variables["AWS_ACCESS_KEY_ID"], secret: variables["AWS_SECRET_ACCESS_KEY"], token: variables["AWS_SESSION_TOKEN"],
                 source: "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
         }
-        if let path = variables["AWS_WEB_IDENTITY_TOKEN_FILE"] ?? profile["web_identity_token_file"] { return try webIdentity(path) }
-        if let key = ["role_arn", "credential_process", "sso_session", "sso_start_url"].first(where: { profile[$0] != nil }) {
+        if let path = settings["web_identity_token_file"] { return try webIdentity(path) }
+        for key in ["role_arn", "sso_session", "sso_start_url"] + (settings.hasSharedKeys ? [] : ["login_session", "credential_process"]) {
+            guard let setting = settings.profile[key] else { continue }
             throw BucketError(
-                "the profile \(settings.profileName) has \(key), which is not supported; for a single command, run "
+                "the profile \(settings.profileName) has \(key) in \(setting.place), which is not supported; for a single command, run "
                     + "eval \"$(aws configure export-credentials --format env)\" first")
         }
         if profile["aws_access_key_id"] != nil || profile["aws_secret_access_key"] != nil {
             return try AWSCredentials(
-                keyID: profile["aws_access_key_id"], secret: profile["aws_secret_access_key"], token: profile["aws_session_token"],
+                keyID: profile["aws_access_key_id"], secret: profile["aws_secret_access_key"],
+                token: profile["aws_session_token"] ?? profile["aws_security_token"],
                 source: "the profile \(settings.profileName)")
         }
         if let address = try containerAgent() { return try container(address) }
@@ -57,32 +62,51 @@ struct CredentialSearch {
         let files: String = ["AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE"].compactMap { variables[$0] }.joined(separator: " or ")
         throw BucketError(
             "no credentials" + (files.isEmpty ? "" : " (found no keys for the profile \(settings.profileName) in \(files))")
-                + ": set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, or use the instance's role with "
-                + "--backup-instance-role" + (settings.endpoint == nil ? ". A server other than AWS also needs AWS_ENDPOINT_URL" : ""))
+                + ": set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, or AWS_PROFILE for a profile in "
+                + "~/.aws, or use the instance's role with --backup-instance-role"
+                + (settings.endpoint == nil ? ". A server other than AWS also needs AWS_ENDPOINT_URL" : ""))
     }
 
     /// The file is read each time, because the kubelet replaces it.
     private func token(in path: String) throws(BucketError) -> String {
-        guard let bytes = try host.file(path) else { throw BucketError("the token file \(path) does not exist") }
+        guard let bytes = try host.file(path, mayBeClosed: false) else { throw BucketError("the token file \(path) does not exist") }
         return String(decoding: bytes.array, as: UTF8.self).trimmingWhiteSpace
     }
 
-    /// - Parameter secret: is removed from the server's text.
-    private func body(of request: HTTPRequest, from source: String, secret: String = "") throws(BucketError) -> Bytes {
-        switch try host.send([request], authorities: settings.authorities)[0] {
-        case .success(let response) where response.status == 200: return response.body
-        case .success(let response):
-            throw BucketError("\(source) gives no credentials: \(ServerComplaint(response).text(without: [secret]))")
-        case .failure(let error): throw BucketError("\(source) gives no credentials: \(error)")
+    /// - Parameters:
+    ///   - secret: is removed from the server's text.
+    ///   - isDistant: false for a service of this machine, which no proxy can reach or may see.
+    private func body(of given: HTTPRequest, from source: String, secret: String = "", isDistant: Bool = false) throws(BucketError) -> Bytes
+    {
+        var (request, patience, route) = (given, patience, route)
+        if !isDistant { route.proxy = nil }
+        while true {
+            request.silence = patience.silence(sending: 0)
+            let begun = host.instant
+            let cause: String
+            var complaint: ServerComplaint?
+            switch try host.send([request], over: route)[0] {
+            case .success(let response) where response.status == 200: return response.body
+            case .success(let response):
+                let received = ServerComplaint(response)
+                cause = received.text(without: [secret])
+                complaint = received
+            case .failure(let error): cause = isDistant ? error.advice : error.description
+            }
+            let mayPass = complaint?.refusal.scope ?? .passing == .passing
+            guard mayPass, let pause = patience.failed(after: host.instant - begun, asked: complaint?.retryAfter) else {
+                throw BucketError("\(source) gives no credentials: \(cause)")
+            }
+            host.pause(upTo: pause)
         }
     }
 
     private func webIdentity(_ path: String) throws(BucketError) -> AWSCredentials {
-        guard let role = settings.variables["AWS_ROLE_ARN"] ?? settings.profile["role_arn"] else {
+        guard let role = settings["role_arn"] else {
             throw BucketError("AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN")
         }
-        let chosen: WebAddress? = try AWSSettings.endpoint(of: "STS", settings.variables, settings.profile)
-        guard let address = chosen ?? WebAddress("https://" + AWSSettings.address(of: "sts", in: settings.region)) else {
+        let chosen: WebAddress? = try settings.endpoint(of: "sts")
+        guard let address = chosen ?? WebAddress("https://" + settings.host(of: "sts", in: settings.region)) else {
             throw BucketError("the region \(settings.region) has no address")
         }
         let token: String = try token(in: path)
@@ -91,9 +115,9 @@ struct CredentialSearch {
         request.body = Bytes(
             Signature.query([
                 "Action": "AssumeRoleWithWebIdentity", "Version": "2011-06-15", "RoleArn": role, "WebIdentityToken": token,
-                "RoleSessionName": settings.variables["AWS_ROLE_SESSION_NAME"] ?? settings.profile["role_session_name"] ?? "etcd",
+                "RoleSessionName": settings["role_session_name"] ?? "etcd",
             ]))
-        let answer: XMLElement? = XMLElement(parsing: try body(of: request, from: "STS", secret: token))
+        let answer: XMLElement? = XMLElement(parsing: try body(of: request, from: "STS", secret: token, isDistant: true))
         let found: XMLElement? = answer?["AssumeRoleWithWebIdentityResult"]?["Credentials"]
         func text(_ name: String) -> String? { found?[name]?.text.trimmingWhiteSpace }
         return try AWSCredentials(
@@ -129,11 +153,12 @@ struct CredentialSearch {
         if settings.variables["AWS_EC2_METADATA_DISABLED"]?.lowercased() == "true" {
             throw BucketError("AWS_EC2_METADATA_DISABLED forbids --backup-instance-role")
         }
-        guard let address = WebAddress(settings.variables["AWS_EC2_METADATA_SERVICE_ENDPOINT"] ?? "http://169.254.169.254") else {
+        let usual = settings["ec2_metadata_service_endpoint_mode"]?.lowercased() == "ipv6" ? "[fd00:ec2::254]" : "169.254.169.254"
+        guard let address = WebAddress(settings["ec2_metadata_service_endpoint"] ?? "http://" + usual) else {
             throw BucketError("AWS_EC2_METADATA_SERVICE_ENDPOINT is no URL")
         }
         var opening: HTTPRequest = HTTPRequest("PUT", address, path: "/latest/api/token")
-        opening.headers.add(name: "X-aws-ec2-metadata-token-ttl-seconds", value: "60")
+        opening.headers.add(name: "X-aws-ec2-metadata-token-ttl-seconds", value: "600")
         let session: String = String(decoding: try body(of: opening, from: source).array, as: UTF8.self).trimmingWhiteSpace
         func get(_ path: String) throws(BucketError) -> Bytes {
             var request: HTTPRequest = HTTPRequest("GET", address, path: path)

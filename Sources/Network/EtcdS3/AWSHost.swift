@@ -1,5 +1,6 @@
 // All that the client of S3 needs from outside: requests, files and time. Tests put their own in place.
 
+import EtcdAdmission
 import EtcdBackup
 import EtcdBase
 import EtcdCertificates
@@ -42,8 +43,8 @@ struct HTTPRequest: Sendable {
     var query: String = ""
     var headers: HTTPHeaders
     var body: Bytes = Bytes()
-    /// For the whole request.
-    var timeout: Duration = .seconds(5)
+    /// For so long, no byte may move.
+    var silence: Duration = .zero
 
     init(_ method: String, _ address: WebAddress, path: String? = nil) {
         (self.method, server, headers) = (method, address.server, ["Host": address.host])
@@ -53,11 +54,13 @@ struct HTTPRequest: Sendable {
 
 protocol AWSHost: Sendable {
     var now: WallTime { get }
+    /// For durations, because the other clock can be set.
+    var instant: Instant { get }
     /// Sends the requests side by side, and waits for all.
-    /// - Parameter authorities: a file with the trusted certificates; nil for those of the system.
-    func send(_ requests: [HTTPRequest], authorities: String?) throws(BucketError) -> [Result<PeerResponse, PeerRequestError>]
+    func send(_ requests: [HTTPRequest], over route: Route) throws(BucketError) -> [Result<PeerResponse, PeerRequestError>]
+    /// - Parameter mayBeClosed: whether a file that cannot be opened counts as missing.
     /// - Returns: nil if there is no such file.
-    func file(_ path: String) throws(BucketError) -> Bytes?
+    func file(_ path: String, mayBeClosed: Bool) throws(BucketError) -> Bytes?
     /// Sleeps for a random time between the half of `duration` and all of it, so that clients do not return together.
     func pause(upTo duration: Duration)
 }
@@ -65,29 +68,40 @@ protocol AWSHost: Sendable {
 struct SystemHost: AWSHost {
     /// Not the member's, whose clients would wait for the encryption of a snapshot.
     private static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+    /// Linux's EFBIG.
+    private static let tooLarge: Int32 = 27
 
+    private let pool: NIOLoopBoundBox<ConnectionPool?> = .makeEmptyBox(eventLoop: loop)
+
+    var instant: Instant { HostClock.now() }
     var now: WallTime { WallTime(unixNanoseconds: HostClock.unixOffset + Int64(clamping: HostClock.now().nanoseconds)) }
 
     func pause(upTo duration: Duration) { sleepThread(duration * Double.random(in: 0.5...1)) }
 
-    func file(_ path: String) throws(BucketError) -> Bytes? {
+    func file(_ path: String, mayBeClosed: Bool) throws(BucketError) -> Bytes? {
         do throws(FileError) {
             let disk: POSIXFileSystem = POSIXFileSystem()
-            return try disk.exists(path) ? Bytes(disk.read(path)) : nil
+            return try disk.exists(path) ? Bytes(disk.read(path, bytesMax: Limits.settingsFileBytes)) : nil
         } catch {
+            if mayBeClosed, error.number != Self.tooLarge { return nil }
             throw BucketError(error.description)
         }
     }
 
-    func send(_ requests: [HTTPRequest], authorities: String?) throws(BucketError) -> [Result<PeerResponse, PeerRequestError>] {
-        let tls: ClientTLSContext? = try requests.contains(where: \.server.isSecure) ? TrustedServers.context(authorities) : nil
+    func send(_ requests: [HTTPRequest], over route: Route) throws(BucketError) -> [Result<PeerResponse, PeerRequestError>] {
+        let tls: ClientTLSContext? = try requests.contains(where: \.server.isSecure) ? TrustedServers.context(route.authorities) : nil
         let responses: [EventLoopFuture<PeerResponse>] = requests.map { request in
             let path: String = request.path + (request.query.isEmpty ? "" : "?" + request.query)
             var single: SingleRequest = SingleRequest(request.method, request.server, path: path)
             (single.headers, single.body) = (request.headers, request.body)
             single.headers.add(name: "User-Agent", value: "swift-etcd")
-            return single.send(on: Self.loop, timeout: TimeAmount(request.timeout)) { name in
-                try tls.map { [try $0.handler(host: name)] } ?? []
+            return Self.loop.flatSubmit { [single] in
+                var options = DialOptions(timeout: TimeAmount(request.silence))
+                options.tls = tls.map { tls in PeerTLS(client: { [try tls.handler(host: $0)] }, server: { _ in }) }
+                options.proxy = route.proxy
+                let shared = pool.value ?? ConnectionPool(on: Self.loop, responseBytesMax: Limits.bucketResponseBytes)
+                pool.value = shared
+                return shared.send(single, options)
             }
         }
         return responses.map { response in

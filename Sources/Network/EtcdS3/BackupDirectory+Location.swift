@@ -10,7 +10,8 @@ extension BackupDirectory {
     ///   - location: a path, or the URL of a bucket.
     ///   - variables: take the place of those of this process.
     package init(
-        location: String, key: BackupKey?, usesInstanceRole: Bool, variables: [String: String] = [:]
+        location: String, key: BackupKey?, access: BucketAccess, variables: [String: String] = [:],
+        warn: @escaping S3Store.Warning = { _, _ in }
     ) throws(BucketURL.Problem) {
         guard let url = try BucketURL(location) else {
             self.init(location, fileSystem: POSIXFileSystem(), key: key)
@@ -22,7 +23,7 @@ extension BackupDirectory {
         where variables[given] != nil {
             environment[dependent] = variables[dependent]
         }
-        self.init(S3Store(url, environment: environment, usesInstanceRole: usesInstanceRole), key: key)
+        self.init(S3Store(url, environment: environment, access: access, warn: warn), key: key)
     }
 }
 

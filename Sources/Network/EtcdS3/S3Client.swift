@@ -19,24 +19,28 @@ struct S3Call: Sendable {
     var root: String?
     /// The code of an error that is an answer, such as `NoSuchKey`.
     var absence: String?
-    /// The time that the server may need, beside that for the bytes.
-    var patience: Duration = .seconds(10)
+    /// For how much longer than usual the server may be silent.
+    var extraSilence: Duration = .zero
+
+    var createsObject: Bool { method == "PUT" && query.isEmpty || method == "POST" && query["uploads"] != nil }
+    /// Whether giving up would waste earlier requests.
+    var isMidway: Bool { range != nil || query["continuation-token"] != nil || query["partNumber"] != nil }
 }
 
 struct S3Reply: Sendable {
-    let response: PeerResponse
+    var response: PeerResponse
     let document: XMLElement?
 }
 
 final class S3Client: Sendable {
-    /// With pauses that double from `firstPause` on, a request is given up after about five seconds of errors.
-    private static let attemptsMax: Int = 6
-    /// Nor does a third attempt begin after this time, as with a server that accepts connections and never responds.
-    private static let patienceMax: Duration = .seconds(55)
-    private static let firstPause: Duration = .milliseconds(200)
-    private static let pauseMax: Duration = .seconds(20)
-    /// A request may take as long as its bytes need at this rate.
-    private static let bytesPerSecondMin: Int = 64 << 10
+    /// Nil if the call got its `absence`. The error is a refusal.
+    typealias Answer = Result<S3Reply?, BucketError>
+
+    /// A cut response with fewer bytes is no progress.
+    private static let progressBytesMin: Int = 1 << 10
+    /// The user hears of a failure if the next attempt is so far away, or the last one took so long.
+    private static let noticeableDelay: Duration = .seconds(5)
+    private static let encryptionHeader: String = "x-amz-server-side-encryption"
     /// Files are read again after this time, and credentials renewed so long before their end.
     private static let renewal: Int64 = 300_000_000_000
     /// The shortest time between two searches that are not due, so that a missing permission does not flood STS.
@@ -44,128 +48,207 @@ final class S3Client: Sendable {
 
     private struct Session {
         let settings: AWSSettings
+        let route: Route
         let credentials: AWSCredentials
+        let searchTime: Duration
         /// By the server's clock.
         let foundAt: Int64
         var renewAt: Int64
+
+        func isSame(as other: Session?) -> Bool { credentials == other?.credentials && route == other?.route }
     }
 
     private struct Lessons {
         var region: String?
         var skew: Int64 = 0
+        /// How long the last answer has taken, by the method and the root of its call.
+        var delays: [[String?]: Duration] = [:]
+        var ignoresEncryption: Bool = false
     }
 
     let url: BucketURL
     private let environment: [String: String]
-    private let usesInstanceRole: Bool
+    private let access: BucketAccess
+    private let warn: S3Store.Warning
     private let host: any AWSHost
     /// Is locked during a search, so that threads share its result.
     private let session: Mutex<Session?> = Mutex(nil)
     private let lessons: Mutex<Lessons> = Mutex(Lessons())
     let isStopped: Atomic<Bool> = Atomic(false)
 
-    init(_ url: BucketURL, environment: [String: String], usesInstanceRole: Bool, host: any AWSHost) {
-        (self.url, self.environment, self.usesInstanceRole, self.host) = (url, environment, usesInstanceRole, host)
+    init(_ url: BucketURL, environment: [String: String], access: BucketAccess, host: any AWSHost, warn: @escaping S3Store.Warning) {
+        (self.url, self.environment, self.access, self.host, self.warn) = (url, environment, access, host, warn)
     }
 
     private var now: WallTime { WallTime(unixNanoseconds: host.now.unixNanoseconds &+ lessons.withLock { $0.skew }) }
 
-    /// - Parameter refused: credentials that the server has not accepted.
-    private func currentSession(replacing refused: AWSCredentials?) throws(BucketError) -> Session {
+    /// - Parameter refused: one that the server or the proxy has not accepted.
+    private func currentSession(replacing refused: Session?) throws(BucketError) -> Session {
         try session.withLock { (session) throws(BucketError) in
             let time: Int64 = now.unixNanoseconds
             if let session, (session.foundAt..<session.renewAt).contains(time),
-                session.credentials != refused || time - session.foundAt < Self.searchPause
+                !session.isSame(as: refused) || time - session.foundAt < Self.searchPause
             {
                 return session
             }
+            // An early renewal may fail. The old credentials serve until the next one.
+            let end = session?.credentials.expiry?.unixNanoseconds ?? time
+            let fallback = time < end && session?.isSame(as: refused) == false ? session : nil
             do throws(BucketError) {
-                let settings: AWSSettings = try AWSSettings(environment, host)
-                let found: AWSCredentials = try CredentialSearch(settings: settings, usesInstanceRole: usesInstanceRole, host: host).find()
-                let lifetime: Int64? = found.expiry.map { max(0, $0.unixNanoseconds &- time) }
-                let wait: Int64 = lifetime.map { max($0 / 2, $0 - Self.renewal) } ?? Self.renewal
-                let new: Session = Session(settings: settings, credentials: found, foundAt: time, renewAt: time &+ wait)
+                let new = try newSession(after: session, isEarly: fallback != nil)
                 session = new
                 return new
             } catch {
-                // An early renewal may fail. The old credentials serve until the next one.
-                guard var old = session, let end = old.credentials.expiry?.unixNanoseconds, time < end, old.credentials != refused else {
-                    throw error
-                }
-                old.renewAt = max(old.foundAt, min(end, time + Self.searchPause))
+                guard var old = fallback else { throw BucketError(error.cause, request: url.description) }
+                old.renewAt = max(old.foundAt, min(end, now.unixNanoseconds + Self.searchPause))
                 session = old
                 return old
             }
         }
     }
 
-    func send(_ call: S3Call) throws(BucketError) -> S3Reply? { try send([call])[0] }
+    private func newSession(after last: Session?, isEarly: Bool) throws(BucketError) -> Session {
+        let begun = host.instant
+        let settings = try AWSSettings(environment, host)
+        let route = try Route(settings, access, host)
+        let usual = last?.searchTime
+        let patience =
+            isEarly ? Patience(attemptsMax: 1, usual: usual) : Patience(chosen: settings.attemptsMax, isMidway: false, usual: usual)
+        let search = CredentialSearch(
+            settings: settings, usesInstanceRole: access.usesInstanceRole, route: route, patience: patience, host: host)
+        let found = try search.find()
+        let time = now.unixNanoseconds
+        let lifetime = found.expiry.map { max(0, $0.unixNanoseconds &- time) }
+        let wait = lifetime.map { max($0 / 2, $0 - Self.renewal) } ?? Self.renewal
+        return Session(
+            settings: settings, route: route, credentials: found, searchTime: host.instant - begun, foundAt: time, renewAt: time &+ wait)
+    }
 
-    /// Sends the calls side by side.
-    /// - Returns: nil for each call that gets its `absence`.
-    func send(_ calls: [S3Call]) throws(BucketError) -> [S3Reply?] {
-        var (replies, open): ([S3Reply?], [Int]) = (calls.map { _ in nil }, Array(calls.indices))
-        var refused: (credentials: AWSCredentials, error: BucketError)?
-        var (attempt, backoff): (Int, RetryPause) = (0, RetryPause(Self.firstPause...Self.pauseMax))
-        let begun: Int64 = host.now.unixNanoseconds
-        while let first = open.first {
-            attempt += 1
-            if isStopped.load(ordering: .acquiring) { throw failure(of: calls[first], "the member stops") }
-            let session: Session
-            do throws(BucketError) { session = try currentSession(replacing: refused?.credentials) } catch {
-                throw BucketError(error.cause, request: url.description)
-            }
-            if let refused = refused.take(), refused.credentials == session.credentials { throw refused.error }
-            let region: String = lessons.withLock { $0.region } ?? session.settings.region
-            let requests: [HTTPRequest] = try open.map { (position) throws(BucketError) in try request(calls[position], session, region) }
-            let results: [Result<PeerResponse, PeerRequestError>] = try host.send(requests, authorities: session.settings.authorities)
-            let signedAt: WallTime = now
-            let isLast: Bool =
-                attempt == Self.attemptsMax || attempt > 1 && .nanoseconds(host.now.unixNanoseconds - begun) >= Self.patienceMax
-            let address: WebAddress? = session.settings.address(of: url.bucket, in: region)
-            var (failed, pause): ([Int], Duration?) = ([], nil)
-            for (position, result) in zip(open, results) {
-                let error: BucketError
-                switch Self.outcome(of: calls[position], result) {
-                case .reply(let reply):
-                    replies[position] = reply
-                    continue
-                case .broken(let cause):
-                    (error, pause) = (failure(of: calls[position], at: address, cause), pause ?? .zero)
-                case .complaint(let complaint):
-                    let text: String = complaint.text(without: [session.credentials.secret, session.credentials.token ?? ""])
-                    error = failure(of: calls[position], at: address, text, isRefusal: complaint.isRefusal)
-                    switch complaint.cure(signedRegion: region, now: signedAt) {
-                    case .wait: pause = max(pause ?? .zero, complaint.retryAfter ?? .zero)
-                    case .region(let other): lessons.withLock { $0.region = other }
-                    case .clock(let skew): lessons.withLock { $0.skew = signedAt.unixNanoseconds &+ skew &- host.now.unixNanoseconds }
-                    case .newCredentials: refused = (session.credentials, error)
-                    case nil: throw error
-                    }
-                }
-                if isLast { throw error }
-                failed.append(position)
-            }
-            open = failed
-            if let pause { host.pause(upTo: min(Self.pauseMax, max(backoff.failed(), pause * 2))) }
+    func send(_ call: S3Call) throws(BucketError) -> S3Reply? {
+        let reply = try send([call])[0].get()
+        if call.method == "PUT", call.createsObject, !access.encryption.isEmpty, reply?.response.headers[Self.encryptionHeader] == [],
+            !lessons.withLock({ exchange(&$0.ignoresEncryption, with: true) })
+        {
+            warn("the bucket does not confirm --backup-sse, and may store the backup unencrypted", failure(of: call, "no such header"))
         }
-        return replies
+        return reply
     }
 
-    func failure(of call: S3Call, at address: WebAddress? = nil, _ cause: String, isRefusal: Bool = false) -> BucketError {
-        let (object, server): (String, String) = (call.name.map { "/" + $0 } ?? "", address.map { " at \($0.host)\($0.path)" } ?? "")
-        return BucketError(cause, request: "\(call.method) \(url)\(object)\(server)", isRefusal: isRefusal)
+    /// A call, and what its attempts have brought.
+    private struct Transfer {
+        var call: S3Call
+        /// The beginning of the range, from responses that were cut.
+        var received: [UInt8] = []
+        var isAnswered: Bool = false
+        var answer: Answer = .success(nil) { didSet { isAnswered = true } }
     }
 
-    private func request(_ call: S3Call, _ session: Session, _ region: String) throws(BucketError) -> HTTPRequest {
+    private struct Setback {
+        let error: BucketError
+        /// False if its cause is mended.
+        var needsPause: Bool = true
+        var retryAfter: Duration?
+    }
+
+    /// Sends calls of one kind side by side.
+    func send(_ calls: [S3Call]) throws(BucketError) -> [Answer] {
+        guard let first = calls.first else { return [] }
+        let kind = [first.method, first.root]
+        var transfers = calls.map { Transfer(call: $0) }
+        var session = try currentSession(replacing: nil)
+        let usual = lessons.withLock { $0.delays.removeValue(forKey: kind) }
+        var patience = Patience(chosen: session.settings.attemptsMax, isMidway: first.isMidway, usual: usual)
+        // Each of the region, the clock and the credentials may need a correction.
+        var corrections = 3
+        while true {
+            if isStopped.load(ordering: .acquiring) { throw failure(of: first, "the member stops") }
+            let begun = host.instant
+            let setbacks = try attempt(&transfers, session, &patience)
+            let time = host.instant - begun
+            guard let setback = setbacks.first(where: \.needsPause) ?? setbacks.first else {
+                lessons.withLock { $0.delays[kind] = time }
+                return transfers.map(\.answer)
+            }
+            if setback.needsPause || corrections == 0 {
+                guard let pause = patience.failed(after: time, asked: setbacks.compactMap(\.retryAfter).max()) else { throw setback.error }
+                if max(pause, time) >= Self.noticeableDelay { warn("a request to the bucket is repeated", setback.error) }
+                host.pause(upTo: pause)
+            } else {
+                corrections -= 1
+            }
+            session = try currentSession(replacing: nil)
+        }
+    }
+
+    /// - Returns: a setback for each transfer that needs another attempt.
+    private func attempt(_ transfers: inout [Transfer], _ session: Session, _ patience: inout Patience) throws(BucketError) -> [Setback] {
+        let region = lessons.withLock { $0.region } ?? session.settings.region
         guard let address = session.settings.address(of: url.bucket, in: region) else {
-            throw failure(of: call, "the bucket has no address")
+            throw failure(of: transfers[0].call, "the bucket has no address")
         }
+        let server = address.host + address.path + (session.route.proxy.map { " through \($0.server)" } ?? "")
+        let open = transfers.indices.filter { !transfers[$0].isAnswered }
+        let requests = open.map { request(transfers[$0].call, to: address, session, region, patience) }
+        let results = try host.send(requests, over: session.route)
+        let signedAt = now
+        var setbacks: [Setback] = []
+        for (position, result) in zip(open, results) {
+            let call = transfers[position].call
+            switch Self.outcome(of: call, result) {
+            case .reply(var reply):
+                let received = transfers[position].received
+                if !received.isEmpty, let rest = reply?.response.body { reply?.response.body = Bytes(received + rest.array) }
+                transfers[position].answer = .success(reply)
+                patience.advanced()
+            case .part(let bytes):
+                transfers[position].received += bytes.array
+                transfers[position].call.range = call.range?.dropFirst(bytes.count)
+                if bytes.count >= Self.progressBytesMin { patience.advanced() }
+                setbacks.append(Setback(error: failure(of: call, at: server, "the response was cut off")))
+            case .broken(let cause): setbacks.append(Setback(error: failure(of: call, at: server, cause)))
+            case .complaint(let complaint):
+                let text = complaint.text(without: [session.credentials.secret, session.credentials.token ?? ""])
+                let advice = complaint.advice(for: call, in: url)
+                let error = failure(of: call, at: server, advice.isEmpty ? text : "\(text); \(advice)", scope: complaint.refusal.scope)
+                let cure = complaint.cure(signedRegion: region, now: signedAt)
+                if try apply(cure, to: session, signedAt: signedAt) {
+                    setbacks.append(Setback(error: error, needsPause: cure == .wait, retryAfter: complaint.retryAfter))
+                } else {
+                    guard error.isRefusal else { throw error }
+                    transfers[position].answer = .failure(error)
+                }
+            }
+        }
+        return setbacks
+    }
+
+    /// - Returns: whether another attempt can get another answer.
+    private func apply(_ cure: ServerComplaint.Cure?, to session: Session, signedAt: WallTime) throws(BucketError) -> Bool {
+        switch cure {
+        case .wait: break
+        case .region(let other): lessons.withLock { $0.region = other }
+        case .clock(let skew): lessons.withLock { $0.skew = signedAt.unixNanoseconds &+ skew &- host.now.unixNanoseconds }
+        case .newCredentials: return try !currentSession(replacing: session).isSame(as: session)
+        case nil: return false
+        }
+        return true
+    }
+
+    func failure(of call: S3Call, at server: String? = nil, _ cause: String, scope: BucketError.Scope = .passing) -> BucketError {
+        let object = call.name.map { "/" + $0 } ?? ""
+        return BucketError(cause, request: "\(call.method) \(url)\(object)" + (server.map { " at " + $0 } ?? ""), scope: scope)
+    }
+
+    private func request(_ call: S3Call, to address: WebAddress, _ session: Session, _ region: String, _ patience: Patience) -> HTTPRequest
+    {
         let key: String =
             call.name.map { "/" + Signature.encoded(url.prefix + $0, keepsSlashes: true) } ?? (address.path.isEmpty ? "/" : "")
         var request: HTTPRequest = HTTPRequest(call.method, address, path: address.path + key)
         (request.query, request.body) = (Signature.query(call.query), call.body)
-        request.timeout = call.patience + .seconds((call.body.count + (call.range?.count ?? 0)) / Self.bytesPerSecondMin)
+        request.silence = patience.silence(sending: call.body.count) + call.extraSilence
+        for (suffix, value) in [("", access.encryption), ("-aws-kms-key-id", access.kmsKey)] where call.createsObject && !value.isEmpty {
+            request.headers.add(name: Self.encryptionHeader + suffix, value: value)
+        }
         if let range = call.range { request.headers.add(name: "Range", value: "bytes=\(range.lowerBound)-\(range.upperBound - 1)") }
         if call.method == "PUT" {
             // Buckets with Object Lock ask for it, and some servers check nothing else.
@@ -178,6 +261,8 @@ final class S3Client: Sendable {
 
     private enum Outcome {
         case reply(S3Reply?)
+        /// The beginning of a range.
+        case part(Bytes)
         case complaint(ServerComplaint)
         /// The connection has failed, or the response is not what was asked for.
         case broken(String)
@@ -187,7 +272,8 @@ final class S3Client: Sendable {
         let response: PeerResponse
         switch result {
         case .success(let received): response = received
-        case .failure(let error): return .broken(tlsFailureText(error.description) ?? error.description)
+        case .failure(let error) where error.proxyStatus == 407: response = PeerResponse(status: 407)
+        case .failure(let error): return .broken(error.advice)
         }
         guard (200..<300).contains(response.status) else {
             let complaint: ServerComplaint = ServerComplaint(response)
@@ -196,6 +282,7 @@ final class S3Client: Sendable {
         if let range = call.range {
             let start: String = "bytes \(range.lowerBound)-"
             let isAtStart: Bool = response.headers.first(name: "Content-Range")?.hasPrefix(start) ?? (range.lowerBound == 0)
+            if isAtStart, response.isRange, response.body.count < range.count { return .part(response.body) }
             guard isAtStart, response.body.count == range.count else { return .broken("the response has other bytes than were asked for") }
             return .reply(S3Reply(response: response, document: nil))
         }
@@ -204,7 +291,7 @@ final class S3Client: Sendable {
         // The page of a proxy or of a console must count neither as an empty listing nor as an upload.
         guard call.root.map({ document?.name.hasPrefix($0) == true }) ?? (call.method != "PUT" || response.headers.contains(name: "ETag"))
         else {
-            return .broken("the response is not one of S3; check AWS_ENDPOINT_URL")
+            return .broken("the response is not one of S3, or beyond the limits for XML; check AWS_ENDPOINT_URL")
         }
         return .reply(S3Reply(response: response, document: document))
     }

@@ -1,5 +1,6 @@
 // The objects of a backup in a bucket of AWS, or of any server that speaks its protocol.
 
+import EtcdAdmission
 package import EtcdBackup
 package import EtcdBase
 import EtcdGoCompatibility
@@ -8,6 +9,11 @@ import NIOHTTP1
 import Synchronization
 
 package final class S3Store: ObjectStore {
+    /// Gets what the user should know although the call goes on.
+    package typealias Warning = @Sendable (_ message: String, _ cause: BucketError) -> Void
+
+    private static let archiveClasses: [String?] = ["GLACIER", "DEEP_ARCHIVE"]
+    private static let foldersMax: Int = 5
     /// S3 takes no more parts, so those of a very large object are larger than `ObjectRange.bytesMax`.
     private static let partsMax: UInt64 = 10_000
     /// More than any server stores. Sums of larger sizes could overflow.
@@ -19,8 +25,8 @@ package final class S3Store: ObjectStore {
     private let stopsLargeUploads: Atomic<Bool> = Atomic(false)
 
     /// Reads no file and sends no request, so mistakes in the settings show at the first call.
-    package convenience init(_ url: BucketURL, environment: [String: String], usesInstanceRole: Bool) {
-        self.init(S3Client(url, environment: environment, usesInstanceRole: usesInstanceRole, host: SystemHost()))
+    package convenience init(_ url: BucketURL, environment: [String: String], access: BucketAccess, warn: @escaping Warning) {
+        self.init(S3Client(url, environment: environment, access: access, host: SystemHost(), warn: warn))
     }
 
     init(_ client: S3Client) { self.client = client }
@@ -39,50 +45,72 @@ package final class S3Store: ObjectStore {
         return String(decoding: key.utf8.dropFirst(client.url.prefix.utf8.count), as: UTF8.self)
     }
 
-    private static func age(of element: XMLElement?, _ reply: S3Reply?) -> Duration? {
-        guard let time = element.flatMap({ WallTime($0.text) }), let now = reply?.response.date else { return nil }
+    private static func age(of element: XMLElement?, at now: WallTime?) -> Duration? {
+        guard let time = element.flatMap({ WallTime($0.text) }), let now else { return nil }
         return .nanoseconds(now.unixNanoseconds &- time.unixNanoseconds)
     }
 
     package func list(prefix: String, after start: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
-        var call: S3Call = S3Call(method: "GET", root: "ListBucket", patience: .seconds(30))
+        var call: S3Call = S3Call(method: "GET", root: "ListBucket")
         call.query = ["list-type": "2", "delimiter": "/", "prefix": client.url.prefix + prefix]
         if !start.isEmpty { call.query["start-after"] = client.url.prefix + start }
-        var (objects, tokens): ([StoredObject], Set<String>) = ([], [])
+        var listing = ObjectListing(objects: [], isComplete: false)
+        // Of the tokens and the pages so far. The server chooses their sizes.
+        var hashes: (tokens: Set<Int>, pages: Set<Int>) = ([], [])
+        var emptyPages = 0
         while true {
-            let reply: S3Reply? = try client.send(call)
-            for entry in reply?.document?.all("Contents") ?? [] {
-                guard let name = name(ofKey: entry["Key"]?.text), let size = entry["Size"].flatMap({ UInt64($0.text) }),
-                    size <= Self.objectBytesMax
-                else {
-                    throw client.failure(of: call, "the listing has an entry without a valid size, or with another prefix")
-                }
-                objects.append(StoredObject(name: name, sizeBytes: size, age: Self.age(of: entry["LastModified"], reply)))
+            let reply = try client.send(call)
+            let objects = try objects(in: reply, to: call)
+            let folders = reply?.document?.all("CommonPrefixes").compactMap { name(ofKey: $0["Prefix"]?.text) } ?? []
+            // An empty page says nothing of the objects after it.
+            if let last = objects.last?.name ?? folders.last, hashes.pages.insert(last.hashValue).inserted {
+                listing.objects += objects
+                listing.folders += folders.prefix(Self.foldersMax - listing.folders.count)
+                emptyPages = 0
+            } else {
+                emptyPages += 1
             }
-            let isComplete: Bool = reply?.document?["IsTruncated"]?.text != "true"
-            if isComplete || tokens.count + 1 >= pagesMax {
-                return ObjectListing(objects: objects.sorted { $0.name < $1.name }, isComplete: isComplete)
+            listing.isComplete = reply?.document?["IsTruncated"]?.text != "true"
+            if listing.isComplete || hashes.pages.count >= pagesMax && !listing.objects.isEmpty { break }
+            guard let token = reply?.document?["NextContinuationToken"]?.text, hashes.tokens.insert(token.hashValue).inserted else {
+                throw client.failure(of: call, "the server cannot continue a listing, as ListObjectsV2 asks", scope: .setup)
             }
-            guard let token = reply?.document?["NextContinuationToken"]?.text, tokens.insert(token).inserted else {
-                throw client.failure(of: call, "the server cannot continue a listing, as ListObjectsV2 asks")
+            for (count, limit, what) in [
+                (listing.objects.count, Limits.listedObjects, "objects"), (hashes.tokens.count, Limits.listedPages, "pages"),
+                (emptyPages, Limits.emptyListedPages, "pages without a new object"),
+            ] where count >= limit {
+                throw client.failure(of: call, "the listing has not ended after \(limit) \(what)", scope: .setup)
             }
             (call.query["continuation-token"], call.query["start-after"]) = (token, nil)
         }
+        listing.objects.sort { $0.name < $1.name }
+        return listing
     }
 
-    package func read(_ ranges: [ObjectRange]) throws(BucketError) -> [Bytes?] {
-        try client.send(ranges.map { S3Call(method: "GET", name: $0.name, range: $0.bytes, absence: "NoSuchKey") }).map {
-            $0?.response.body
+    private func objects(in reply: S3Reply?, to call: S3Call) throws(BucketError) -> [StoredObject] {
+        let now = reply?.response.date
+        return try (reply?.document?.all("Contents") ?? []).map { (entry) throws(BucketError) in
+            guard let name = name(ofKey: entry["Key"]?.text), let size = entry["Size"].flatMap({ UInt64($0.text) }),
+                size <= Self.objectBytesMax
+            else { throw client.failure(of: call, "the listing has an entry without a valid size, or with another prefix") }
+            var object = StoredObject(name: name, sizeBytes: size, age: Self.age(of: entry["LastModified"], at: now))
+            object.mayBeArchived = Self.archiveClasses.contains(entry["StorageClass"]?.text)
+            return object
         }
     }
 
+    package func read(_ ranges: [ObjectRange]) throws(BucketError) -> [ObjectPart] {
+        let answers = try client.send(ranges.map { S3Call(method: "GET", name: $0.name, range: $0.bytes, absence: "NoSuchKey") })
+        return answers.map { $0.map { $0?.response.body } }
+    }
+
     package func remove(_ names: [String]) throws(BucketError) {
-        _ = try client.send(names.map { S3Call(method: "DELETE", name: $0, absence: "NoSuchKey") })
+        for answer in try client.send(names.map { S3Call(method: "DELETE", name: $0, absence: "NoSuchKey") }) { _ = try answer.get() }
     }
 
     package func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) throws {
         if sizeBytes <= ObjectRange.bytesMax {
-            _ = try client.send(S3Call(method: "PUT", name: name, body: content(0..<sizeBytes), patience: .seconds(5)))
+            _ = try client.send(S3Call(method: "PUT", name: name, body: content(0..<sizeBytes)))
             return
         }
         let opening: S3Call = S3Call(method: "POST", name: name, query: ["uploads": ""], root: "InitiateMultipartUpload")
@@ -114,7 +142,7 @@ package final class S3Store: ObjectStore {
         var call: S3Call = S3Call(method: "POST", name: name, query: ["uploadId": id], root: "CompleteMultipartUpload")
         call.body = Bytes("<CompleteMultipartUpload xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">\(parts)</CompleteMultipartUpload>")
         // Joining the parts can take minutes. If its response was lost, the upload is gone and the object is there.
-        (call.patience, call.absence) = (.seconds(30) + .seconds(sizeBytes >> 23), "NoSuchUpload")
+        (call.extraSilence, call.absence) = (.seconds(20) + .seconds(sizeBytes >> 23), "NoSuchUpload")
         if try client.send(call) == nil, try !has(name, sizeBytes: sizeBytes) { throw client.failure(of: call, "the upload was aborted") }
     }
 
@@ -130,7 +158,7 @@ package final class S3Store: ObjectStore {
             S3Call(method: "GET", query: query, root: "ListMultipartUploads", absence: "NoSuchUpload"))
         for upload in reply?.document?.all("Upload") ?? [] {
             guard let name = name(ofKey: upload["Key"]?.text), isOwn(name), let id = upload["UploadId"]?.text,
-                let age = Self.age(of: upload["Initiated"], reply), age > Self.abandonedAfter
+                let age = Self.age(of: upload["Initiated"], at: reply?.response.date), age > Self.abandonedAfter
             else { continue }
             try abort(name, id: id)
         }

@@ -1,5 +1,6 @@
 // What an error response of S3 means, and what may mend it.
 
+import EtcdBackup
 import EtcdBase
 import EtcdGoCompatibility
 import EtcdHTTPClient
@@ -16,7 +17,6 @@ struct ServerComplaint: Sendable {
 
     /// S3 accepts a quarter of an hour, and other servers five minutes.
     private static let skewMax: Int64 = 4 * 60 * 1_000_000_000
-    private static let passingCodes: Set<String> = ["InternalError", "SlowDown", "RequestTimeout", "OperationAborted", "IncompleteBody"]
     private static let textMax: Int = 300
 
     let status: Int
@@ -25,11 +25,17 @@ struct ServerComplaint: Sendable {
     private let region: String?
     private let date: WallTime?
     let retryAfter: Duration?
+    /// Whether Intelligent-Tiering has archived the object.
+    private let isTiered: Bool
 
     init(_ response: PeerResponse) {
         let root: XMLElement? = XMLElement(parsing: response.body)
         let error: XMLElement? = root?.name == "Error" ? root : root?["Error"]
-        (status, code, message) = (response.status, error?["Code"]?.text ?? "", error?["Message"]?.text ?? "")
+        (status, code) = (response.status, error?["Code"]?.text ?? "")
+        // The path and the query of a redirect can have secrets.
+        let target = response.headers.first(name: "Location").flatMap { WebAddress($0) }.map { "moved to \($0.server)" }
+        message = error?["Message"]?.text ?? target ?? ""
+        isTiered = error?["AccessTier"] != nil
         region = (response.headers.first(name: "x-amz-bucket-region") ?? error?["Region"]?.text).flatMap {
             AWSSettings.isRegion($0) ? $0 : nil
         }
@@ -37,9 +43,16 @@ struct ServerComplaint: Sendable {
         retryAfter = response.headers.first(name: "Retry-After").flatMap { UInt16($0) }.map { .seconds($0) }
     }
 
-    /// Whether the request itself is forbidden, and not only its credentials are wrong.
-    var isRefusal: Bool {
-        [405, 409, 412].contains(status) && !Self.passingCodes.contains(code) || status == 403 && ["AccessDenied", ""].contains(code)
+    var refusal: Refusal { Refusal(status: status, code: code) }
+
+    /// The likely cause, or how to get the object back; empty if the server's words are enough.
+    func advice(for call: S3Call, in url: BucketURL) -> String {
+        if refusal.scope == .permission {
+            return (code.isEmpty ? "a proxy may have refused; otherwise " : "") + "this needs " + call.permission
+        }
+        guard code == Refusal.archived, let name = call.name else { return refusal.hint }
+        return "\(refusal.hint). To get it back, which can take hours, run `aws s3api restore-object "
+            + "--bucket=\(url.bucket.shellWord) --key=\((url.prefix + name).shellWord) --restore-request \(isTiered ? "'{}'" : "Days=7")`"
     }
 
     /// - Parameters:
@@ -48,9 +61,11 @@ struct ServerComplaint: Sendable {
     /// - Returns: nil if another attempt would get the same answer.
     func cure(signedRegion: String, now: WallTime) -> Cure? {
         if let region, region != signedRegion, [301, 307, 400, 403].contains(status) { return .region(region) }
-        if [408, 429, 500, 502, 503, 504].contains(status) || Self.passingCodes.contains(code) || status == 200 { return .wait }
-        guard [400, 401, 403].contains(status) else { return nil }
-        if let skew = date.map({ $0.unixNanoseconds &- now.unixNanoseconds }), skew.magnitude > Self.skewMax { return .clock(skew) }
+        if refusal.scope == .passing { return .wait }
+        guard [400, 401, 403, 407].contains(status), refusal.scope != .object else { return nil }
+        if let skew = date.map({ $0.unixNanoseconds &- now.unixNanoseconds }), skew.magnitude > Self.skewMax, status != 407 {
+            return .clock(skew)
+        }
         return .newCredentials
     }
 

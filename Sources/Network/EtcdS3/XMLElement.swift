@@ -1,10 +1,12 @@
 // Reads the XML in the responses of S3 and STS, which has only elements and text. Foundation's parser would need libxml2 in the image.
 
-import EtcdBase
+import EtcdAdmission
+package import EtcdBase
 
-struct XMLElement: Sendable, Equatable {
-    /// S3 nests four levels.
-    private static let depthMax: Int = 16
+package struct XMLElement: Sendable, Equatable {
+    /// As in `#x0010FFFF;`.
+    private static let entityBytesMax: Int = 11
+    private static let entities: [String: Unicode.Scalar] = ["lt": "<", "gt": ">", "amp": "&", "quot": "\"", "apos": "'"]
 
     /// Without the prefix of a namespace.
     let name: String
@@ -17,9 +19,10 @@ struct XMLElement: Sendable, Equatable {
     private init(name: String) { self.name = name }
 
     /// - Returns: nil unless the bytes have a whole element. So a cut response is never taken for a shorter one.
-    init?(parsing bytes: Bytes) {
+    package init?(parsing bytes: Bytes) {
         var rest: ArraySlice<UInt8> = bytes.array[...]
         var open: [XMLElement] = []
+        var count = 0
         while let start = rest.firstIndex(of: UInt8(ascii: "<")), let end = rest[start...].firstIndex(of: UInt8(ascii: ">")) {
             if !open.isEmpty { open[open.count - 1].text += Self.unescaped(rest[..<start]) }
             let tag: ArraySlice<UInt8> = rest[start + 1..<end]
@@ -27,9 +30,11 @@ struct XMLElement: Sendable, Equatable {
             if tag.first == UInt8(ascii: "?") || tag.first == UInt8(ascii: "!") { continue }
             let isEnd: Bool = tag.first == UInt8(ascii: "/")
             let qualified: ArraySlice<UInt8> = tag.dropFirst(isEnd ? 1 : 0).prefix { $0 > 0x20 && $0 != UInt8(ascii: "/") }
-            let name: String = String(decoding: qualified.split(separator: UInt8(ascii: ":")).last ?? [], as: UTF8.self)
+            let local = qualified.lastIndex(of: UInt8(ascii: ":")).map { qualified[($0 + 1)...] } ?? qualified
+            let name: String = String(decoding: local, as: UTF8.self)
             if !isEnd {
-                guard open.count < Self.depthMax else { return nil }
+                count += 1
+                guard open.count < Limits.xmlDepth, count <= Limits.xmlElements else { return nil }
                 open.append(XMLElement(name: name))
                 guard tag.last == UInt8(ascii: "/") else { continue }
             }
@@ -44,24 +49,25 @@ struct XMLElement: Sendable, Equatable {
     }
 
     private static func unescaped(_ bytes: ArraySlice<UInt8>) -> String {
-        let parts: [ArraySlice<UInt8>] = bytes.split(separator: UInt8(ascii: "&"), omittingEmptySubsequences: false)
-        var text: String = String(decoding: parts[0], as: UTF8.self)
-        for part in parts.dropFirst() {
-            let entity: ArraySlice<UInt8> = part.prefix { $0 != UInt8(ascii: ";") }
-            guard entity.count < part.count, let scalar = scalar(String(decoding: entity, as: UTF8.self)) else {
-                text += "&" + String(decoding: part, as: UTF8.self)
-                continue
-            }
-            text.unicodeScalars.append(scalar)
-            text += String(decoding: part.dropFirst(entity.count + 1), as: UTF8.self)
+        var text: [UInt8] = []
+        var rest = bytes
+        while let sign = rest.firstIndex(of: UInt8(ascii: "&")) {
+            text += rest[...sign]
+            rest = rest[(sign + 1)...]
+            guard let end = rest.prefix(entityBytesMax).firstIndex(of: UInt8(ascii: ";")),
+                let scalar = scalar(String(decoding: rest[..<end], as: UTF8.self))
+            else { continue }
+            text.removeLast()
+            text += scalar.utf8
+            rest = rest[(end + 1)...]
         }
-        return text
+        return String(decoding: text.isEmpty ? rest : text + rest, as: UTF8.self)
     }
 
     private static func scalar(_ entity: String) -> Unicode.Scalar? {
         if entity.hasPrefix("#x") { return UInt32(entity.dropFirst(2), radix: 16).flatMap(Unicode.Scalar.init) }
         if entity.hasPrefix("#") { return UInt32(entity.dropFirst()).flatMap(Unicode.Scalar.init) }
-        return ["lt": "<", "gt": ">", "amp": "&", "quot": "\"", "apos": "'"][entity]
+        return entities[entity]
     }
 
     static func escaped(_ text: String) -> String {

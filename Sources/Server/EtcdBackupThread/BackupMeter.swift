@@ -24,6 +24,8 @@ package final class BackupMeter: Sendable {
         var failing: [Work: String] = [:]
         /// Why the key file cannot be used now.
         package var keyError: String?
+        /// Whether the last look at the bucket has failed, as a restore would.
+        package var isUnreadable: Bool = false
 
         package var isFailing: Bool { !failing.isEmpty }
         package var error: String? { Work.allCases.compactMap { failing[$0] }.first }

@@ -14,6 +14,8 @@ final class BucketThreads: Sendable {
     }
 
     private static let idlePause: Duration = .milliseconds(100)
+    /// The short pauses for logs are so much longer after an error that waits for a person.
+    private static let lastingFactor: Int = 5
     /// The first look comes early, when the writer has named its files.
     private static let checks: (first: Duration, interval: Duration) = (.seconds(20), .seconds(60))
     /// The end of a stop's time is kept for aborting the upload of a snapshot, whose parts would be billed.
@@ -119,7 +121,8 @@ final class BucketThreads: Sendable {
             note(nil, of: step)
             return hadWork
         } catch {
-            schedule.due = HostClock.now() + schedule.pause.failed()
+            let isLasting = step == .log && (error as? BucketError)?.scope ?? .passing != .passing
+            schedule.due = HostClock.now() + schedule.pause.failed() * (isLasting ? Self.lastingFactor : 1)
             if !isStopping.load(ordering: .acquiring) { note(error, of: step) }
             return false
         }
@@ -138,7 +141,8 @@ final class BucketThreads: Sendable {
             }
             // Without pruning and indexes, all can be restored.
             let error: String? = failing[.log] ?? failing[.snapshot] ?? failing[.check] ?? failing[.look]
-            meter.record { $0.failing[.upload] = error }
+            let isUnreadable = failing[.check] != nil || failing[.look] != nil
+            meter.record { ($0.failing[.upload], $0.isUnreadable) = (error, isUnreadable) }
         }
     }
 

@@ -13,6 +13,7 @@ import EtcdMemberTasks
 import EtcdReplica
 import EtcdS3
 import EtcdServerConfiguration
+import EtcdServerLog
 import EtcdThreads
 import FoundationEssentials
 import NIOCore
@@ -44,8 +45,8 @@ extension MemberHost {
         let reserve = DiskReserve(
             directory: configuration.localBackupDirectory,
             memberDirectories: [configuration.dataDirectory, configuration.effectiveWALDirectory])
-        let bucket: S3Store? = settings.bucket.map {
-            S3Store($0, environment: ProcessEnvironment.variables, usesInstanceRole: settings.usesInstanceRole)
+        let bucket: S3Store? = settings.bucket.map { [logger] url in
+            S3Store(url, environment: ProcessEnvironment.variables, access: settings.access) { logger.warn($0, [.error($1)]) }
         }
         let disk = BackupDisk(ReservingFileSystem(POSIXFileSystem(), reserve: reserve), directory: reserve.directory, bucket: bucket) {
             try reserve.check($0)

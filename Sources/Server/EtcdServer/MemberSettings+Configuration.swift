@@ -69,7 +69,11 @@ extension Circumstances {
         let backup: BackupConfiguration = configuration.backup
         (paths.backup, paths.backupKey) = (backup.bucket?.description ?? absolute(backup.directory), absolute(backup.keyFile))
         paths.spool = absolute(backup.spoolDirectory)
-        paths.usesInstanceRole = backup.usesInstanceRole
+        var access = backup.access
+        access.proxyAuthFile = absolute(access.proxyAuthFile)
+        paths.usesInstanceRole = access.usesInstanceRole
+        paths.bucketFlags = Dictionary(uniqueKeysWithValues: access.values(of: BucketAccess.readingFlags))
+        paths.uploadFlags = Dictionary(uniqueKeysWithValues: access.values(of: BucketAccess.writingFlags))
         paths.process = "/proc/\(ProcessInfo.processInfo.processIdentifier)"
         isReadReplica = configuration.cluster.isReadReplica
     }

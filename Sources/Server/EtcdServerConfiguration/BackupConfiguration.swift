@@ -23,8 +23,7 @@ package struct BackupConfiguration: Sendable, Equatable {
     package var keyFile = ""
     /// Where the files wait for their upload to a bucket. If empty, see `ServerConfiguration.localBackupDirectory`.
     package var spoolDirectory: String = ""
-    /// Whether the machine's metadata service may be asked for credentials.
-    package var usesInstanceRole: Bool = false
+    package var access: BucketAccess = BucketAccess()
     /// `--auto-restore`.
     package var restoresItself: Bool = false
 
@@ -69,7 +68,10 @@ package struct BackupConfiguration: Sendable, Equatable {
         if bucket != nil, !commandText.isEmpty {
             throw ConfigurationError("--backup-command needs a directory in --backup-to: the member uploads to a bucket by itself")
         }
-        for (flag, isSet) in [("--backup-spool-dir", !spoolDirectory.isEmpty), ("--backup-instance-role", usesInstanceRole)] {
+        if let problem = access.problem { throw ConfigurationError(problem) }
+        let given = access.values(of: BucketAccess.readingFlags + BucketAccess.writingFlags).map { ("--" + $0.name, true) }
+        for (flag, isSet) in [("--backup-spool-dir", !spoolDirectory.isEmpty), ("--backup-instance-role", access.usesInstanceRole)] + given
+        {
             if isSet, bucket == nil { throw ConfigurationError("\(flag) requires --backup-to=s3://BUCKET/PREFIX") }
         }
         if isEnabled { return }
@@ -196,10 +198,18 @@ extension FlagTable {
         ),
         .init(
             "backup-instance-role",
-            .bool(\.backup.usesInstanceRole),
+            .bool(\.backup.access.usesInstanceRole),
             .backup,
             "Ask the machine's metadata service for the bucket's credentials, if AWS's variables and files have none."
         ),
+        .init(
+            "backup-proxy", .string(\.backup.access.proxy), .backup,
+            "HTTP proxy for the bucket and for STS, as http://HOST:PORT. HTTPS_PROXY is not used."),
+        .init("backup-proxy-auth-file", .string(\.backup.access.proxyAuthFile), .backup, "File with USER:PASSWORD for --backup-proxy."),
+        .init(
+            "backup-sse", .string(\.backup.access.encryption), .backup,
+            "Server-side encryption in the bucket: AES256, aws:kms or aws:kms:dsse (default: the bucket's own)."),
+        .init("backup-sse-kms-key-id", .string(\.backup.access.kmsKey), .backup, "ID, alias or ARN of the key for --backup-sse=aws:kms."),
         .init(
             "auto-restore",
             .bool(\.backup.restoresItself),

@@ -203,7 +203,7 @@ struct ConfigurationReader {
                 log(
                     .info,
                     "recognized and used environment variable",
-                    [.string("variable-name", key), .string("variable-value", value)]
+                    [.string("variable-name", key), .string("variable-value", withoutSecrets(value))]
                 )
             } catch {
                 problem = ConfigurationError("invalid value \(goQuoted(value)) for \(key): \(error.sentence)")
@@ -384,13 +384,17 @@ struct ConfigurationReader {
 
     // MARK: Log lines
 
-    private mutating func logRunning() {
-        // A URL that is refused may have the keys of a bucket.
-        let url: String = configuration.backup.directory
-        let isRefused: Bool = BucketURL.isURL(url) && configuration.backup.bucket == nil
-        log(
-            .info, "Running: ", [.strings("args", arguments.map { isRefused && $0.hasSuffix(url) ? $0.dropLast(url.count) + "xxxxx" : $0 })]
-        )
+    private mutating func logRunning() { log(.info, "Running: ", [.strings("args", arguments.map(withoutSecrets))]) }
+
+    /// A URL that is refused may have the keys of a bucket, or the password of a proxy.
+    private func withoutSecrets(_ text: String) -> String {
+        let backup = configuration.backup
+        let urls = [
+            (backup.directory, BucketURL.isURL(backup.directory) && backup.bucket == nil),
+            (backup.access.proxy, backup.access.proxy.contains("@")),
+        ]
+        guard let (url, _) = urls.first(where: { $1 && text.hasSuffix($0) }) else { return text }
+        return text.dropLast(url.count) + "xxxxx"
     }
 
     private mutating func logIgnored(_ name: String) {

@@ -14,13 +14,15 @@ package struct EnvironmentFile: Sendable, Equatable {
     /// - Parameter isExpected: whether an empty file is one, too.
     package init?(_ content: [UInt8], isExpected: Bool) throws(ConfigurationError) {
         guard let bytes = try? TextEncoding.utf8(content) else { return nil }
-        let text: String = String(String(decoding: bytes, as: UTF8.self).map { $0 == "\r\n" || $0 == "\r" ? "\n" : $0 })
+        let text: String = String(String(decoding: bytes, as: UTF8.self).lazy.map { $0 == "\r\n" || $0 == "\r" ? "\n" : $0 })
         var rest: Substring = text[...]
         Self.skipComments(&rest)
         var first: Substring = rest
         guard rest.isEmpty ? isExpected || text.contains(Self.prefix) : Self.takeName(&first) != nil else { return nil }
         while !rest.isEmpty {
-            let line: Int = text[..<rest.startIndex].count { $0 == "\n" } + 1
+            let start = rest.startIndex
+            // Only an error counts the lines.
+            var line: Int { text[..<start].count { $0 == "\n" } + 1 }
             guard let name = Self.takeName(&rest) else { throw ConfigurationError("line \(line) is not of the form NAME=value") }
             guard let (value, isExpanded) = Self.takeValue(&rest) else { throw ConfigurationError("line \(line) lacks its closing quote") }
             if ["Environment", "EnvironmentFile", "ExecStart"].contains(name) {

@@ -1,7 +1,7 @@
 // The chains of log files in a backup, with their snapshots. The catalog reads only the beginning and the end of each finished
 // file.
 
-import EtcdBase
+package import EtcdBase
 import EtcdFileIO
 
 package struct BackupCatalog: Sendable {
@@ -9,12 +9,14 @@ package struct BackupCatalog: Sendable {
     package struct Memory: Sendable {
         fileprivate var ends: [BackupFileName: LogEnds] = [:]
         fileprivate var otherKey: Set<BackupFileName> = []
+        fileprivate var oddities: Set<BackupFileName> = []
 
         package init() {}
 
         package init(_ catalog: BackupCatalog) {
             ends = Dictionary(catalog.unindexed.map { ($0.name, $0) }) { first, _ in first }
             otherKey = Set(catalog.filesOfOtherKey.map(\.name))
+            oddities = catalog.oddities
         }
     }
 
@@ -35,8 +37,11 @@ package struct BackupCatalog: Sendable {
     /// Changes whenever a file is added, removed or extended. Only one process can compare it.
     private(set) var listingHash: Int = 0
 
-    /// Linux's ENOENT.
-    private static let notFound: Int32 = 2
+    /// The logs that were listed, but gone when they were read.
+    private var vanished: Set<BackupFileName> = []
+
+    /// What a pruning or an upload during the reading would explain.
+    fileprivate var oddities: Set<BackupFileName> { vanished.union(keyError == nil ? separateSnapshots.map(\.name) : []) }
 
     init(_ directory: BackupDirectory, _ memory: Memory) throws(BackupError) {
         var logs: [BackupDigest: [BackupLogFile]] = [:]
@@ -66,7 +71,8 @@ package struct BackupCatalog: Sendable {
                     case (_, .missingKey), (_, .bucket): throw error
                     // The writer has just begun or removed the file, or has crashed before the header was written.
                     case (.partialLog, .incompleteBeginning): break
-                    case (.partialLog, .file(let cause)) where cause.number == Self.notFound: break
+                    case (.partialLog, _) where error.isAbsence: break
+                    case (_, _) where error.isAbsence && !memory.oddities.contains(file.name): vanished.insert(file.name)
                     default: damaged.append((file, error))
                     }
                 }
@@ -95,7 +101,9 @@ package struct BackupCatalog: Sendable {
         }
         if memory.otherKey.contains(file.name) { throw .otherKey(path: file.path) }
         let ends: LogEnds =
-            if let known = memory.ends[file.name], known.sizeBytes == file.sizeBytes { known } else { try directory.ends(of: file) }
+            if let known = memory.ends[file.name], known.sizeBytes == file.sizeBytes, !file.mayBeArchived { known } else {
+                try directory.ends(of: file)
+            }
         let log: BackupLogFile = try BackupLogFile(file, ends)
         unindexed.append(ends)
         return log
@@ -121,6 +129,14 @@ package struct BackupCatalog: Sendable {
             for position in chains[chain].files.indices where chains[chain].files[position].file == file {
                 chains[chain].files[position].isDamaged = true
             }
+        }
+    }
+
+    /// A catalog reads no snapshot by itself.
+    package mutating func noteWithheldSnapshots(in directory: BackupDirectory) throws(BackupError) {
+        let names = snapshotFiles.values.filter { $0.sizeBytes > 0 }.sorted { $0.path < $1.path }.map(\.name)
+        for (name, error) in try directory.bucket?.withheld(among: names) ?? [] {
+            if let file = snapshotFiles[name] { noteDamage(of: file, .withheld(error)) }
         }
     }
 
@@ -167,6 +183,26 @@ package struct BackupCatalog: Sendable {
     /// Names a file that the key does not open; nil if there is none.
     package var keyError: BackupError? { filesOfOtherKey.first.map { .otherKey(path: $0.path) } }
 
+    /// Why the bucket does not hand out a log that has one of these entries; nil if it has refused none.
+    package func withheld(among entries: ClosedRange<LogIndex>) -> BackupError? {
+        damaged.first { file, error in
+            guard error.isWithheld, case .log(let first, let last, _, _, _) = file.name else { return false }
+            return first <= entries.upperBound && last >= entries.lowerBound
+        }?.error
+    }
+
+    /// One line for all the files that the bucket has refused; nil if there are none.
+    package var withheldText: String? {
+        let all = damaged.filter(\.error.isWithheld)
+        return all.last.map { "files that the bucket withholds, number: \(all.count), such as \($0.error)" }
+    }
+
+    /// Pruning never takes the newest entries of a history.
+    package func reaches(endsOf earlier: BackupCatalog) -> Bool {
+        let ends = Dictionary(chains.map { ($0.historyID, $0.lastIndex) }, uniquingKeysWith: max)
+        return earlier.chains.allSatisfy { ends[$0.historyID] ?? 0 >= $0.lastIndex }
+    }
+
     package var logs: [BackupFile] { chains.flatMap(\.allFiles) + damaged.map(\.file) }
 
     /// The snapshots that no log file names. Each can be restored, but without later changes.
@@ -179,8 +215,16 @@ package struct BackupCatalog: Sendable {
 extension BackupDirectory {
     package func catalog(_ memory: BackupCatalog.Memory = .init()) throws(BackupError) -> BackupCatalog {
         let catalog = try BackupCatalog(self, memory)
-        // A listing takes its time. It can have a new snapshot without the log that names it, or an old one that was pruned meanwhile.
-        return catalog.separateSnapshots.isEmpty || catalog.keyError != nil ? catalog : try BackupCatalog(self, .init(catalog))
+        // No listing shows one moment, so only a second one tells a lasting oddity from the work of a member.
+        return catalog.oddities.isSubset(of: memory.oddities) ? catalog : try BackupCatalog(self, .init(catalog))
+    }
+
+    /// A new catalog, with which work that has failed can begin again.
+    /// - Returns: nil unless a snapshot is gone, and each history reaches as far as before.
+    package func catalog(afterPruning old: BackupCatalog) throws(BackupError) -> BackupCatalog? {
+        if Set(try files(near: []).map(\.name)).isSuperset(of: old.snapshotFiles.keys) { return nil }
+        let new = try catalog(.init(old))
+        return new.reaches(endsOf: old) ? new : nil
     }
 
     /// Reads both ends of a finished log file.

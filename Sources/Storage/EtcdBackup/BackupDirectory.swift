@@ -41,6 +41,8 @@ package struct BackupDirectory: Sendable {
 
     var bucket: BucketView? { if case .bucket(let view) = place { view } else { nil } }
     package var isBucket: Bool { bucket != nil }
+    /// The URLs of some folders in the last listing of a bucket.
+    package var folders: [String] { bucket?.folders.map { "\(path)/\($0)" } ?? [] }
 
     /// Throws if a request to the bucket has failed. All that was concluded since then is void, also other errors.
     package func requireAnswers() throws(BackupError) { try bucket?.requireAnswers() }

@@ -6,6 +6,8 @@ package import EtcdFileIO
 package enum BackupError: Error, Sendable, Hashable {
     case file(FileError)
     case bucket(BucketError)
+    /// The bucket has the file but does not hand it out, as from an archive.
+    case withheld(BucketError)
     /// The content of a file is not what was written.
     case damaged(path: String, reason: String)
     /// A file does not have its whole first record, as after a crash of its writer.
@@ -19,13 +21,20 @@ package enum BackupError: Error, Sendable, Hashable {
     case invalidKey(path: String)
     /// A member with the same identifier writes to the directory.
     case inUse(path: String)
+
+    /// Linux's ENOENT.
+    static let notFound: Int32 = 2
+
+    /// Whether the file is gone, as after a pruning.
+    package var isAbsence: Bool { if case .file(let cause) = self { cause.number == Self.notFound } else { false } }
+    package var isWithheld: Bool { if case .withheld = self { true } else { false } }
 }
 
 extension BackupError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .file(let error): error.description
-        case .bucket(let error): error.description
+        case .bucket(let error), .withheld(let error): error.description
         case .damaged(let path, let reason): "\(path) is damaged: \(reason)"
         case .incompleteBeginning(let path): "\(path) is damaged: its beginning is incomplete"
         case .missingEntries(let expected, let found): "the log continues with entry \(found) instead of \(expected)"

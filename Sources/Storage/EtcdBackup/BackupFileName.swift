@@ -122,6 +122,8 @@ package struct BackupFile: Sendable, Hashable {
     package var path: String
     package var name: BackupFileName
     package var sizeBytes: UInt64
+    /// See `StoredObject`. What a member has read of the file before is no longer known to a restore.
+    var mayBeArchived: Bool = false
 
     var object: StoredObject { StoredObject(name: name.description, sizeBytes: sizeBytes) }
 }

@@ -31,6 +31,8 @@ package struct RestoreObstacle: Error, Sendable, Hashable {
     package var reason: Reason
     /// The newest mark before the target that can be restored; nil if there is none.
     package var newest: BackupMark?
+    /// Of a file that may have what is lacking.
+    var withheld: BackupError?
 
     /// - Parameter moment: names a mark.
     package func text(naming moment: (BackupMark) -> String) -> String {
@@ -44,8 +46,25 @@ package struct RestoreObstacle: Error, Sendable, Hashable {
             case .revisionNotReached: "the backup ends before this revision"
             case .unreadable(let error): error.description
             }
-        guard let newest else { return reason }
-        return "\(reason). The newest earlier moment that can be restored is \(moment(newest))"
+        let earlier = newest.map { ". The newest earlier moment that can be restored is \(moment($0))" } ?? ""
+        guard let withheld else { return reason + earlier }
+        let needed = "the bucket withholds a file that is needed"
+        let start = self.reason == .unreadable(withheld) ? needed : "without the files that the bucket withholds, " + reason
+        return "\(start)\(earlier)\n\(withheld)"
+    }
+
+    /// Adds what the bucket has refused.
+    func explained(by catalog: BackupCatalog) -> RestoreObstacle {
+        var obstacle = self
+        switch reason {
+        case .unreadable(let error): obstacle.withheld = error.isWithheld ? error : nil
+        case .missingEntries(let entries):
+            obstacle.withheld = catalog.withheld(among: entries)
+            if let error = obstacle.withheld { obstacle.reason = .unreadable(error) }
+        case .revisionNotReached: obstacle.withheld = catalog.withheld(among: (newest?.index ?? 0)...LogIndex.max)
+        case .noSnapshot, .tooOld, .missingSnapshot: obstacle.withheld = catalog.damaged.first(where: \.error.isWithheld)?.error
+        }
+        return obstacle
     }
 }
 
@@ -201,7 +220,12 @@ extension BackupDirectory {
     package func checkedPlan(for target: RestoreTarget, _ catalog: inout BackupCatalog) throws(RestoreObstacle) -> RestorePlan {
         var damagedSnapshot: DamagedSnapshot?
         while true {
-            let found = try plan(for: target, catalog, insteadOf: damagedSnapshot)
+            let found: RestorePlan
+            do throws(RestoreObstacle) {
+                found = try plan(for: target, catalog, insteadOf: damagedSnapshot)
+            } catch {
+                throw error.explained(by: catalog)
+            }
             var damage: (file: BackupFile, error: BackupError)?
             willRead(found.logs)
             for file in [found.snapshot] + found.logs where damage == nil {
@@ -229,6 +253,8 @@ extension BackupDirectory {
             throw RestoreObstacle(reason: .unreadable(damaged.error), newest: error.newest)
         }
         if found.revision != nil { return found }
+        // In an idle cluster, only the snapshot may have had the later time.
+        if catalog.isOneHistory, let mark = found.mark, mark.index == damaged.mark?.index { return found }
         // A member whose clock was ahead can have marked an older state with a later time.
         guard let mark = found.mark, let wanted = damaged.mark, mark.time >= wanted.time - Self.markDistanceMax,
             mark.index >= wanted.index || Self.isSameTime(mark, wanted)
@@ -251,7 +277,9 @@ extension BackupDirectory {
     /// Finds the files for a restore to `target`.
     package func plan(for target: RestoreTarget, _ catalog: BackupCatalog) throws(RestoreObstacle) -> RestorePlan {
         guard let first = catalog.chains.flatMap(\.snapshots).map(\.mark).min(by: { $0.time < $1.time }) else {
-            guard target == .newest, let newest = catalog.separateSnapshots.last else { throw RestoreObstacle(reason: .noSnapshot) }
+            guard target == .newest, catalog.withheld(among: 0...LogIndex.max) == nil, let newest = catalog.separateSnapshots.last else {
+                throw RestoreObstacle(reason: .noSnapshot)
+            }
             return RestorePlan(snapshot: newest, lastIndex: 0)
         }
         let found =
@@ -403,7 +431,8 @@ extension BackupDirectory {
             do throws(BackupError) {
                 mark = try contents(of: file.file).marks.last { $0.time <= time }
             } catch {
-                guard case .damaged = error else { throw RestoreObstacle(reason: .unreadable(error)) }
+                let isDamaged = if case .damaged = error { true } else { false }
+                guard isDamaged || error.isWithheld else { throw RestoreObstacle(reason: .unreadable(error)) }
                 // `checkedPlan` finds the damage again, and then uses the files of another member if there are any.
                 mark?.time = time
             }

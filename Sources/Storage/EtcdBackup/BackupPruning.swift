@@ -23,8 +23,34 @@ extension BackupDirectory {
             // Only the history's copy knows of a fork with another member's chain.
             let current = history.chains.first(where: listed.isSame)
         else { return [] }
-        let unneeded = catalog.unneeded(keeping: max(1, count), of: current, in: history)
-        try remove(unneeded, removed: removed)
+        return try prune(keeping: count, of: current, in: history, catalog, removed: removed)
+    }
+
+    fileprivate func prune(
+        keeping count: Int, of current: BackupChain, in history: BackupHistory, _ catalog: BackupCatalog, removed: (BackupFile) -> Void
+    ) throws(BackupError) -> [String] {
+        // An idle member's new snapshot can have the name of an archived one.
+        if let newest = current.snapshots.last, try bucket?.withheld(among: [newest.name]).isEmpty == false { return [] }
+        // Files that cannot be compared may hide a fork.
+        let proven = bucket?.hasWithheld == true ? BackupHistory(chains: [current]) : history
+        func files(keeping count: Int) -> [BackupFile] {
+            catalog.unneeded(keeping: count, of: current, in: proven) { (try? isInUse(BackupHistory(chains: [$0]))) == false }
+        }
+        let unneeded = files(keeping: max(1, count))
+        var gone: Set<BackupFileName> = []
+        do throws(BackupError) {
+            try remove(unneeded) { file in
+                gone.insert(file.name)
+                removed(file)
+            }
+        } catch {
+            guard case .bucket(let cause) = error, cause.isRefusal else { throw error }
+            // A retention period protects the newer snapshots. The logs before the oldest of them can go.
+            let left = proven.chains.filter { $0.source == current.source }.flatMap(\.snapshots).count { !gone.contains($0.name) }
+            guard left > max(1, count) else { throw error }
+            try remove(files(keeping: left).filter { !gone.contains($0.name) }, removed: removed)
+            throw error
+        }
         for name in catalog.obsoleteIndexes { try bucket?.remove([name]) }
         return unneeded.map { $0.name.description }
     }
@@ -49,6 +75,23 @@ extension BackupDirectory {
     }
 }
 
+extension BackupReading {
+    /// Prunes without a new snapshot, for which a full destination has no room. So it first checks the newest one that stays.
+    /// - Returns: whether a file was removed.
+    package func makeRoom(keeping count: Int, of source: BackupSource, history: UInt64, removed: (BackupFile) -> Void) throws(BackupError)
+        -> Bool
+    {
+        let own = histories.known(as: history)?.chains.filter { $0.source == source && !$0.snapshots.isEmpty } ?? []
+        guard own.flatMap(\.snapshots).count > count, let current = own.reversed().max(by: { $0.end.index < $1.end.index }),
+            !current.end.isCorrupt, let newest = current.snapshots.last.flatMap({ catalog.snapshotFiles[$0.name] })
+        else { return false }
+        let isSound = (try? backup.check(newest)) != nil
+        try backup.requireAnswers()
+        guard isSound else { return false }
+        return try !backup.prune(keeping: count, of: current, in: BackupHistory(chains: own), catalog, removed: removed).isEmpty
+    }
+}
+
 extension BackupCatalog {
     /// Another member counts as stopped if it has written nothing for this time. A running member writes a mark at least each minute.
     private static let stoppedAfter: Duration = .seconds(3600)
@@ -60,8 +103,12 @@ extension BackupCatalog {
         return (snapshots + removed.flatMap(\.allFiles)).filter { seen.insert($0.name).inserted }
     }
 
-    /// - Parameter current: the chain that is being written, in `history`.
-    fileprivate func unneeded(keeping count: Int, of current: BackupChain, in history: BackupHistory) -> [BackupFile] {
+    /// - Parameters:
+    ///   - current: the chain that is being written, in `history`.
+    ///   - isLeft: whether nobody writes a chain, which the clocks of two members cannot prove.
+    fileprivate func unneeded(keeping count: Int, of current: BackupChain, in history: BackupHistory, isLeft: (BackupChain) -> Bool)
+        -> [BackupFile]
+    {
         let earlier = history.chains.filter { $0.source == current.source && $0.id != current.id }
         let own = earlier.sorted { $0.end.index < $1.end.index } + [current]
         let taken = own.indices.flatMap { position in own[position].snapshots.map { (position, $0) } }
@@ -69,11 +116,14 @@ extension BackupCatalog {
         let (position, oldest) = taken[taken.count - count]
         // One of the two times may be that of a wrong clock.
         let stopped = min(oldest.mark.time, current.lastTime) - Self.stoppedAfter.wholeNanoseconds
-        let others = history.chains.filter { $0.source != current.source && $0.lastTime < stopped }
+        let others = history.chains.filter { $0.source != current.source && $0.lastTime < stopped && isLeft($0) }
         var removed = (own[..<position] + others).filter { $0.branchID == nil && $0.end.index <= oldest.mark.index }
         var kept = chains.filter { !removed.contains(where: $0.isSame) }
         if !own[position].isForked, let cut = kept.firstIndex(where: own[position].isSame) {
-            removed.append(own[position].part(before: oldest))
+            // Members that name their history differently are joined only by common entries.
+            let named = history.chains.filter { $0.source != current.source && $0.historyID != current.historyID && !$0.isForked }
+            let common = named.filter { kept.contains(where: $0.isSame) }.map(\.end.index).min()
+            removed.append(own[position].part(before: oldest, sparing: common ?? .max))
             kept[cut].snapshots = Array(kept[cut].snapshots.drop { $0 != oldest })
         }
         return files(of: removed, sparing: kept)
@@ -82,9 +132,9 @@ extension BackupCatalog {
 
 extension BackupChain {
     /// A snapshot needs the files that name it, and earlier ones that have entries after it.
-    fileprivate func part(before snapshot: BackupSnapshot) -> BackupChain {
+    fileprivate func part(before snapshot: BackupSnapshot, sparing entry: LogIndex) -> BackupChain {
         let compared = lastWithEntries?.file
-        let earlier = files.prefix { $0.start.snapshot != snapshot && $0.end.index <= snapshot.mark.index }
+        let earlier = files.prefix { $0.start.snapshot != snapshot && $0.end.index <= snapshot.mark.index && $0.end.index < entry }
         var part = BackupChain(files: earlier.filter { $0.file != compared })
         part.snapshots = Array(snapshots.prefix { $0 != snapshot })
         part.duplicates = duplicates.filter { $0.name.lastIndex < snapshot.mark.index }

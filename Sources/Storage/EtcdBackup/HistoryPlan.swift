@@ -40,6 +40,9 @@ extension BackupDirectory {
         }
         if target == .newest { found.unreachableEntries = history.lastServedIndex - min(history.lastServedIndex, found.plan.lastIndex) }
         if case .time(let time) = target { judge(&found, at: time, in: history) }
+        if let error = withheld(after: found, in: history, catalog) {
+            throw RestoreObstacle(reason: .unreadable(error), newest: found.plan.mark, withheld: error)
+        }
         return found
     }
 

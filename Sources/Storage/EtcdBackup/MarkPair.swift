@@ -67,7 +67,13 @@ extension BackupDirectory {
             if pairs.contains(where: { $0.before.index <= mark.index }) { return }
         }
         let later = marks(around: time, history).filter { $0.time > time }
-        found.contradiction = later.first { $0.index < mark.index && $0.time - MarkPair.distanceMax > mark.time }
+        // While a cluster is idle, only the order of the files shows that a mark came first.
+        let preceding = history.chains.flatMap { chain in
+            chain.files.prefix(chain.files.lastIndex { $0.period?.contains(mark.time) == true } ?? 0).map(\.end.mark).filter {
+                $0.time > time
+            }
+        }
+        found.contradiction = (later.filter { $0.index < mark.index } + preceding).first { $0.time - MarkPair.distanceMax > mark.time }
         guard time < history.lastTime, let next = later.filter({ $0.index >= mark.index }).min(by: { $0.time < $1.time }) else {
             // Users name microseconds.
             found.isBeyondEnd = time &- 1000 >= mark.time
@@ -76,7 +82,10 @@ extension BackupDirectory {
         }
         if MarkPair(before: mark, after: next).isPause { return found.endOfPause = next }
         // Two members' clocks may disagree, so only one member can vouch that nothing has changed meanwhile.
-        let earlier = Set(history.chains.filter { $0.marks.contains { $0.time <= time } }.map(\.source))
+        let witnesses = history.chains.filter { chain in
+            (chain.marks + marksOfFiles(around: time, in: [chain]).joined()).contains { $0.time <= time && $0.revision >= mark.revision }
+        }
+        let earlier = Set(witnesses.map(\.source))
         found.isBeyondEnd = time &- 1000 >= mark.time && !history.chains.contains { earlier.contains($0.source) && $0.lastTime > time }
     }
 

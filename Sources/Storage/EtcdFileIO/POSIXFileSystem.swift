@@ -127,7 +127,9 @@ package struct POSIXFileSystem: FileSystem {
     }
 
     /// Reads everything from a path, which may be a file or a pipe.
-    package func read(_ path: String) throws(FileError) -> [UInt8] {
+    package func read(_ path: String) throws(FileError) -> [UInt8] { try read(path, bytesMax: .max) }
+
+    package func read(_ path: String, bytesMax: Int) throws(FileError) -> [UInt8] {
         let descriptor = retrying { Glibc.open(path, O_RDONLY | O_CLOEXEC) }
         guard descriptor >= 0 else { throw systemError("open", path) }
         defer { _ = Glibc.close(descriptor) }
@@ -140,6 +142,9 @@ package struct POSIXFileSystem: FileSystem {
             if count < 0 { throw systemError("read", path) }
             if count == 0 { return content }
             content += chunk[..<count]
+            if content.count > bytesMax {
+                throw FileError(operation: "read", path: path, number: EFBIG, reason: "it has more than \(bytesMax) bytes")
+            }
         }
     }
 

@@ -4,7 +4,9 @@ import EtcdSimulation
 
 extension Series {
     /// Lives with rare forks and clocks.
-    private static let rareSeeds: [UInt64] = [334, 363, 373, 659, 729, 765, 1899, 5390, 990_017_269]
+    private static let rareSeeds: [UInt64] = [
+        334, 363, 373, 412, 428, 659, 729, 765, 1899, 2564, 3572, 3700, 5390, 10_230, 11_381, 20_671, 20_846, 31_399, 41_294, 990_017_269,
+    ]
 
     static var sites: Series {
         Series("a restore gives what the operator expects, and the cluster knows beforehand") { findings in

@@ -72,6 +72,7 @@ def flipped(data):
 SOUND = {
     "gzip": gzip.compress,
     "gzip in two streams": lambda data: gzip.compress(data[:-7]) + gzip.compress(data[-7:]),
+    "gzip from a tape": lambda data: gzip.compress(data) + bytes(2 << 20),
     "k3s": lambda data: zipped({"on-demand-server-1700000000": data}),
     "rke": lambda data: zipped({"backup/": "", "etc/kubernetes/a.rkestate": "{}", "backup/a": data, "__MACOSX/._a": "x" * 99}),
     "stored": lambda data: zipped({"a": data}, zipfile.ZIP_STORED),
@@ -152,3 +153,11 @@ def test_a_flag_is_never_the_value_of_another_in_a_command_that_changes_data(fol
         done = tool(*words, "--dry-run")
         assert done.returncode == 1 and "flag needs an argument" in done.stderr
     assert not list(tmp_path.iterdir())
+
+
+def test_an_archive_ends_where_no_database_can_be(folder, tmp_path):
+    zeros = gzip.compress(bytes(1 << 20))
+    for start, words in ((b"", "holds no database"), (gzip.compress((folder / "plain.db").read_bytes()), "unpacks to far more")):
+        (tmp_path / "file").write_bytes(start + zeros * 1100)
+        done = tool("etcdutl", "snapshot", "status", tmp_path / "file")
+        assert done.returncode != 0 and words in done.stderr, done.stderr

@@ -110,7 +110,7 @@ def test_a_failed_request_is_neither_damage_nor_absence(tmp_path, proxy, respons
     newest = max(proxy.server.names("etcd/log-")).removeprefix("etcd/")
     for name, command in ((newest, ["snapshot", "restore", f"--data-dir={tmp_path / 'new'}", "--from"]), (BUCKET, ["backup", "verify"])):
         proxy.interfere = lambda request, name=name: response if request.name == name else proxy.forward(request)
-        done = tool("etcdutl", *command, URL)
+        done = tool("etcdutl", *command, URL, variables={"AWS_MAX_ATTEMPTS": "3"})
         assert done.returncode != 0 and f"GET {URL}" in done.stderr and "damaged" not in done.stderr and not done.stdout, done.stderr
     assert not (tmp_path / "new").exists()
 

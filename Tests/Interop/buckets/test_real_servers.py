@@ -3,7 +3,6 @@
 import json
 import math
 import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,7 @@ import pytest
 import harness
 from harness import wait_for
 from support.backups import age, histories, restored_keys, snapshots_saved
-from support.buckets import BUCKET, SECRET, URL, Server, fill, writer
+from support.buckets import BUCKET, SECRET, URL, Server, fill, self_signed, writer
 from support.operating import tool
 
 pytest_plugins = ["support.bucket_fixtures"]
@@ -89,10 +88,7 @@ def test_an_object_that_the_bucket_loses_brings_a_new_snapshot(tmp_path, server)
 
 
 def test_a_server_needs_a_trusted_certificate(tmp_path, use):
-    files = (tmp_path / "server.crt", tmp_path / "server.key")
-    subprocess.run([
-        "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bucket", "-addext", "subjectAltName=IP:127.0.0.1",
-        "-out", files[0], "-keyout", files[1]], check=True, capture_output=True)
+    files = self_signed(tmp_path)
     with Server("rclone", tmp_path, certificate=files) as server:
         use({**server.variables, "AWS_CA_BUNDLE": files[0]})
         with writer(tmp_path, f"--backup-spool-dir={tmp_path / 'spool'}") as member:

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import wait_for
+from harness import Member, wait_for
+from support.backups import restored_keys, snapshots_saved
 from support.members import RIGHT, automatic, damage_log, voters, wait_served
 
 needs_mounts = pytest.mark.skipif(
@@ -87,3 +88,24 @@ def test_a_member_keeps_its_place_until_it_has_room(tmp_path):
         subprocess.run([*member.wrapper, "mount", "-o", "remount,size=400m", member.directory], check=True)
         wait_served(member)
         assert cluster.id(member) != old
+
+
+@needs_mounts
+def test_a_lower_backup_keep_makes_room_in_a_full_directory(tmp_path):
+    backup = tmp_path / "backup"
+    backup.mkdir()
+    member = Member(tmp_path / "data", extra=[f"--backup-to={backup}", "--backup-every=1s", "--backup-keep=0"])
+    with mounted(member, "-t", "tmpfs", "-o", "size=4m", "tmpfs", backup) as root, member:
+        inside = root / backup.relative_to("/")
+        member.put("large", "x" * 200_000)
+        wait_for(lambda: member.put("k", "old") and snapshots_saved(member) > 4)
+        member.kill()
+        with pytest.raises(OSError, match="No space"):
+            (inside / "filler").write_bytes(bytes(4 << 20))
+        count = snapshots_saved(member)
+        member.extra[-1] = "--backup-keep=1"
+        member.start()
+        member.put("k", "new")
+        wait_for(lambda: snapshots_saved(member) > count)
+        member.stop()
+        assert restored_keys(tmp_path, f"--from={inside}")[b"k"] == b"new"

@@ -10,56 +10,13 @@ import Testing
 
 @testable import EtcdS3
 
-private final class FakeHost: AWSHost {
-    let files: [String: [UInt8]]
-    let delay: Duration
-    let respond: @Sendable (HTTPRequest) -> PeerResponse
-    let sent = Mutex<[HTTPRequest]>([])
-    let clock = Mutex<Int64>(1_800_000_000_000_000_000)
-
-    init(
-        files: [String: [UInt8]] = [:], delay: Duration = .zero,
-        respond: @escaping @Sendable (HTTPRequest) -> PeerResponse = { _ in listing() }
-    ) {
-        (self.files, self.delay, self.respond) = (files, delay, respond)
-    }
-
-    var now: WallTime { WallTime(unixNanoseconds: clock.withLock { $0 }) }
-    var urls: [String] { sent.withLock { $0.map { "\($0.server)\($0.path)" } } }
-    func pause(upTo duration: Duration) { clock.withLock { $0 += duration.wholeNanoseconds } }
-    func file(_ path: String) -> Bytes? { files[path].map(Bytes.init) }
-
-    func send(_ requests: [HTTPRequest], authorities: String?) -> [Result<PeerResponse, PeerRequestError>] {
-        sent.withLock { $0 += requests }
-        pause(upTo: delay)
-        return requests.map { .success(respond($0)) }
-    }
-
-    func store(_ variables: [String: String], url: String = "s3://b/p", usesInstanceRole: Bool = false) throws -> S3Store {
-        S3Store(S3Client(try #require(try BucketURL(url)), environment: variables, usesInstanceRole: usesInstanceRole, host: self))
-    }
-}
-
-private func listing(_ content: String = "") -> PeerResponse {
-    PeerResponse(status: 200, body: Bytes("<?xml version=\"1.0\"?><ListBucketResult xmlns=\"x\">\(content)</ListBucketResult>"))
-}
-
-private func failure(of store: S3Store) -> String? {
-    do throws(BucketError) { _ = try store.list(prefix: "", after: "", pagesMax: .max) } catch { return error.description }
-    return nil
-}
-
-private let keys = ["AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"]
-/// Valid for an hour after the start of the host's clock.
-private let issued = PeerResponse(
-    status: 200, body: #"{"AccessKeyId":"id","SecretAccessKey":"s","Token":"t","Expiration":"2027-01-15T09:00:00Z"}"#)
-
 @Suite("Client of S3")
 struct ClientTests {
     @Test(
         "a request goes to AWS's address for the bucket, or to the server that is named",
         arguments: [
             ("s3://b/p", [:], "https://b.s3.us-east-1.amazonaws.com:443/"),
+            ("s3://tenant:b", ["AWS_ENDPOINT_URL": "http://x"], "http://x:80/tenant%3Ab"),
             ("s3://b.c", ["AWS_DEFAULT_REGION": "eu-west-1"], "https://s3.eu-west-1.amazonaws.com:443/b.c"),
             ("s3://b", ["AWS_REGION": "cn-north-1", "AWS_DEFAULT_REGION": "x"], "https://b.s3.cn-north-1.amazonaws.com.cn:443/"),
             ("s3://b", ["AWS_ENDPOINT_URL": "http://[::1]:9000/", "AWS_ENDPOINT_URL_S3": ""], "http://[::1]:9000/b"),
@@ -91,8 +48,8 @@ struct ClientTests {
             (["AWS_ENDPOINT_URL": "minio:9000"], "AWS_ENDPOINT_URL must look like"),
             (["AWS_ENDPOINT_URL": "https://id:hidden@minio"], "without a password"),
             (["AWS_REGION": "x.example/"], "not the name of a region"),
-            (["AWS_PROFILE": "other"], "no profile other"), (["AWS_CONFIG_FILE": "role"], "has role_arn"),
-            (["AWS_CONFIG_FILE": "services"], "set AWS_ENDPOINT_URL"), (["AWS_SHARED_CREDENTIALS_FILE": "bare"], "line 2 of bare"),
+            (["AWS_PROFILE": "other"], "no profile other"), (["AWS_CONFIG_FILE": "role"], "has role_arn in line 2 of role"),
+            (["AWS_CONFIG_FILE": "services"], "line 2 of services"), (["AWS_SHARED_CREDENTIALS_FILE": "bare"], "line 2 of bare"),
             (["AWS_SHARED_CREDENTIALS_FILE": "missing"], "in missing"), (["AWS_WEB_IDENTITY_TOKEN_FILE": "bare"], "needs AWS_ROLE_ARN"),
             (["AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.example/"], "needs https"),
             (["AWS_ACCESS_KEY_ID": "id\r\nX: hidden", "AWS_SECRET_ACCESS_KEY": "s"], "no header can carry"),
@@ -113,7 +70,7 @@ struct ClientTests {
             "# keys\n[ default ] ; note\nAWS_ACCESS_KEY_ID = \"id\"\naws_secret_access_key = a=b#c # note",
         ]
         for bytes in texts.map({ Array($0.utf8) }) + [[0xff, 0xfe] + clean.utf8.flatMap { [$0, 0] }] {
-            let found = try AWSSettings.section(["default"], of: Bytes(bytes), path: "f")
+            let found = try AWSFile(Bytes(bytes), path: "f").section(nil, "default")?.mapValues(\.text)
             #expect(found == ["aws_access_key_id": "id", "aws_secret_access_key": "a=b#c"])
         }
     }
@@ -122,7 +79,8 @@ struct ClientTests {
     func renewal() throws {
         let isIssuing = Mutex(true)
         let host = FakeHost { $0.path != "/v2/x" ? listing() : isIssuing.withLock { $0 } ? issued : PeerResponse(status: 500) }
-        let store = try host.store(["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/x"], usesInstanceRole: true)
+        let store = try host.store(
+            ["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/x"], access: BucketAccess(usesInstanceRole: true, []) { $0 })
         func searches(after minutes: Int) -> (count: Int, hasFailed: Bool) {
             host.pause(upTo: .seconds(60 * minutes))
             let hasFailed = failure(of: store) != nil
@@ -130,7 +88,7 @@ struct ClientTests {
         }
         #expect(searches(after: 0) == (1, false) && searches(after: 54) == (1, false))
         isIssuing.withLock { $0 = false }
-        #expect(searches(after: 2) == (2, false) && searches(after: 0) == (2, false) && searches(after: 5) == (3, true))
+        #expect(searches(after: 2) == (2, false) && searches(after: 0) == (2, false) && searches(after: 5) == (8, true))
     }
 
     @Test("a missing permission does not flood the issuer, and no error repeats a secret")
@@ -141,7 +99,8 @@ struct ClientTests {
                 : PeerResponse(status: 403, body: "<Error><Code>AccessDenied</Code><Message>hidden-1\nhidden-2</Message></Error>")
         }
         let store = try host.store(["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/x"])
-        for _ in 1...5 { #expect(failure(of: store) == "GET s3://b/p at b.s3.us-east-1.amazonaws.com: status 403: AccessDenied: … …") }
+        let text = "GET s3://b/p at b.s3.us-east-1.amazonaws.com: status 403: AccessDenied: … …; this needs s3:ListBucket"
+        for _ in 1...5 { #expect(failure(of: store) == text) }
         #expect(host.urls.count == 6)
     }
 
@@ -160,7 +119,7 @@ struct ClientTests {
     @Test("a server that takes all the time of each request is given up after a minute")
     func slowServer() throws {
         let host = FakeHost(delay: .seconds(30)) { _ in PeerResponse(status: 504) }
-        #expect(failure(of: try host.store(keys)) != nil && host.urls.count == 2)
+        #expect(failure(of: try host.store(keys)) != nil && host.urls.count == 3)
     }
 
     @Test("a client waits as long as the server asks, and gives up in the end")

@@ -62,6 +62,10 @@ import Testing
             "--backup-command needs a directory in --backup-to: the member uploads to a bucket by itself"
         ),
         (["--backup-to=b", "--backup-spool-dir=s"], "--backup-spool-dir requires --backup-to=s3://BUCKET/PREFIX"),
+        (["--backup-to=b", "--backup-sse=AES256"], "--backup-sse requires --backup-to=s3://BUCKET/PREFIX"),
+        (["--backup-to=s3://b", "--backup-sse=kms"], "--backup-sse must be AES256, aws:kms or aws:kms:dsse"),
+        (["--backup-to=s3://b", "--backup-sse-kms-key-id=k"], "--backup-sse-kms-key-id requires --backup-sse=aws:kms"),
+        (["--backup-to=s3://b", "--backup-proxy=p:1"], "--backup-proxy must look like http://HOST:PORT, also for a bucket with https"),
         (["--backup-instance-role"], "--backup-instance-role requires --backup-to=s3://BUCKET/PREFIX"),
         (["--auto-restore", "--initial-cluster-state=auto"], "--auto-restore requires --backup-to"),
         (

@@ -13,6 +13,7 @@ import Testing
                 == [
                     "access-log", "access-log-rotation-config-json", "access-log-verbs", "auto-repair", "auto-shrink-free-percent",
                     "backup-command", "backup-every", "backup-instance-role", "backup-keep", "backup-key-file", "backup-spool-dir",
+                    "backup-proxy", "backup-proxy-auth-file", "backup-sse", "backup-sse-kms-key-id",
                     "backup-to", "client-limits", "leader-priorities",
                     "cluster-version-ceiling", "config-file", "enable-status-page", "lease-checkpoint-interval",
                     "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "version", "test.coverprofile",

@@ -20,6 +20,8 @@ private final class MemoryBucket: ObjectStore {
         /// Takes the number of a request. A write or a deletion that fails takes effect if its number is even.
         var fails: @Sendable (Int) -> Bool = { _ in false }
         var pageSize = 1000
+        /// Takes the method and the name.
+        var refuses: @Sendable (String, String) -> BucketError.Scope? = { _, _ in nil }
     }
 
     let url = "s3://memory"
@@ -41,6 +43,12 @@ private final class MemoryBucket: ObjectStore {
         return value
     }
 
+    func refuse(_ rule: @escaping @Sendable (String, String) -> BucketError.Scope?) { state.withLock { $0.refuses = rule } }
+
+    private func refusal(_ method: String, _ name: String) -> BucketError? {
+        state.withLock { $0.refuses(method, name) }.map { BucketError("refused", scope: $0) }
+    }
+
     func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
         let all = objects.filter { $0.key.hasPrefix(prefix) && $0.key > name }.sorted { $0.key < $1.key }
         let size = state.withLock { $0.pageSize }
@@ -51,20 +59,25 @@ private final class MemoryBucket: ObjectStore {
             isComplete: pages * size >= all.count)
     }
 
-    func read(_ ranges: [ObjectRange]) throws(BucketError) -> [Bytes?] {
+    func read(_ ranges: [ObjectRange]) throws(BucketError) -> [ObjectPart] {
         try ranges.map { (range) throws(BucketError) in
-            try request { $0[range.name]?[Int(range.bytes.lowerBound)..<Int(range.bytes.upperBound)] }
+            let bytes = try request { $0[range.name]?[Int(range.bytes.lowerBound)..<Int(range.bytes.upperBound)] }
+            return refusal("GET", range.name).map { .failure($0) } ?? .success(bytes)
         }
     }
 
     func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) throws {
+        if let error = refusal("PUT", name) { throw error }
         let bytes = try content(0..<sizeBytes)
         #expect(objects[name] ?? bytes == bytes, "\(name) has two contents")
         try request { $0[name] = bytes }
     }
 
     func remove(_ names: [String]) throws(BucketError) {
-        for name in names { try request { $0[name] = nil } }
+        for name in names {
+            if let error = refusal("DELETE", name) { throw error }
+            try request { $0[name] = nil }
+        }
     }
 }
 
@@ -74,7 +87,7 @@ private final class Site {
     let member = FakeMember()
     let bucket: MemoryBucket
     let key: BackupKey?
-    private let kept: Int
+    var kept: Int
     private var log: WriteAheadLog
     private let database: Database
     private(set) var index: LogIndex = 0
@@ -322,13 +335,15 @@ struct BucketTests {
     func losses() throws {
         let site = try Site()
         try site.backUp(files: 30)
+        try site.uploader.check()
         site.bucket.state.withLock { $0.pageSize = 2 }
         func lost() throws -> String? {
             for _ in 1...4 {
                 if let file = try site.writer?.lostFile(mayBeGone: { _ in false }) { return file.name.description }
                 let before = site.bucket.requests
                 try site.uploader.check()
-                #expect(site.bucket.requests - before < 10)
+                // Eight listings, and a byte each of a snapshot and a log.
+                #expect(site.bucket.requests - before <= 10)
             }
             return nil
         }
@@ -345,6 +360,73 @@ struct BucketTests {
         try site.disk.remove("spool/" + name)
         _ = (try site.uploader.uploadLog(), try site.copyLog())
         #expect(try site.claim == before && lost() == name)
+    }
+
+    @Test("a refused upload counts only if the bucket has the same bytes", arguments: [BucketError.Scope.object, .setup, .passing])
+    func arrival(scope: BucketError.Scope) throws {
+        let site = try Site()
+        try site.backUp(files: 0)
+        while !site.uploader.hasLogs { _ = try site.copyLog() }
+        let name = try #require(try site.disk.list("spool").first { $0.hasSuffix(".entries") })
+        let bytes = try site.disk.contents(of: "spool/" + name)
+        site.bucket.refuse { method, _ in method == "PUT" ? scope : nil }
+        site.bucket.state.withLock { $0.objects[name] = Bytes(Array(bytes.array.reversed())) }
+        for _ in 1...2 { #expect(throws: BucketError.self) { try site.uploader.uploadLog() } }
+        site.bucket.state.withLock { $0.objects[name] = bytes }
+        #expect(try site.uploader.uploadLog() && !site.uploader.hasLogs)
+    }
+
+    @Test("a member notices that it may not read, and replaces an archived snapshot")
+    func reading() throws {
+        let site = try Site()
+        try site.backUp(files: 1)
+        #expect(try site.writer?.lostFile { _ in false } == nil)
+        site.bucket.refuse { _, name in name.hasPrefix("snapshot-") ? .permission : nil }
+        #expect(throws: BucketError.self) { try site.uploader.check() }
+        site.bucket.refuse { _, _ in nil }
+        try site.uploader.check()
+        site.bucket.refuse { method, _ in method == "GET" ? .permission : nil }
+        #expect(throws: BucketError.self) { try site.uploader.check() }
+        #expect(throws: BackupError.self) { try BackupDirectory(site.bucket, key: nil).catalog() }
+        site.bucket.refuse { _, name in name.hasPrefix("snapshot-") ? .object : nil }
+        try site.uploader.check()
+        #expect(try site.writer?.lostFile { _ in false }?.name.isSnapshot == true)
+    }
+
+    @Test("a full bucket is pruned after a restart, as far as its locks allow", arguments: [false, true])
+    func fullBucket(isLocked: Bool) throws {
+        let site = try Site()
+        try site.backUp(files: 2)
+        for _ in 1...3 { try site.backUpAgain() }
+        let before = site.bucket.objects.keys.sorted()
+        site.bucket.refuse { $0 == "PUT" ? .setup : $0 == "DELETE" && isLocked && before.suffix(3).contains($1) ? .object : nil }
+        site.kept = 2
+        site.restart()
+        #expect(throws: BackupPostponed.self) { try site.writer?.open() }
+        #expect(throws: BucketError.self) { try site.uploader.uploadLog() }
+        #expect(((try? site.uploader.prune { _ in }) == nil) == isLocked)
+        let catalog = try BackupDirectory(site.bucket, key: nil).catalog()
+        let ranges = try BackupDirectory(site.bucket, key: nil).restorableRanges(of: catalog.chains[0])
+        #expect(catalog.chains[0].snapshots.count == (isLocked ? 3 : 2) && site.bucket.objects[before[0]] == nil)
+        #expect(ranges.map(\.last.index) == [site.index])
+    }
+
+    @Test("nothing is pruned in favour of a snapshot that is damaged or withheld", arguments: [false, true])
+    func unsoundSnapshot(isWithheld: Bool) throws {
+        let site = try Site(kept: 1)
+        try site.backUp(files: 1)
+        try site.backUpAgain()
+        let newest = try #require(site.bucket.objects.keys.max())
+        site.bucket.refuse { $0 == "PUT" ? .setup : isWithheld && $1 == newest ? .object : nil }
+        if !isWithheld {
+            site.bucket.state.withLock { $0.objects[newest] = $0.objects[newest].map { Bytes(Array($0.array.reversed())) } }
+            site.restart()
+            #expect(throws: BackupPostponed.self) { try site.writer?.open() }
+            #expect(throws: BucketError.self) { try site.uploader.uploadLog() }
+        }
+        let before = site.bucket.requests
+        try site.uploader.prune { Issue.record("removed \($0.name)") }
+        #expect(site.bucket.requests > before)
     }
 
     @Test("an index saves a request for each file, costs only time if it is damaged, and goes with its files", arguments: [false, true])

@@ -19,8 +19,8 @@ private struct Bucket: ObjectStore {
         return ObjectListing(objects: objects, isComplete: true)
     }
 
-    func read(_ ranges: [ObjectRange]) -> [Bytes?] {
-        ranges.map { (try? disk.contents(of: "backup/" + $0.name))?[Int($0.bytes.lowerBound)..<Int($0.bytes.upperBound)] }
+    func read(_ ranges: [ObjectRange]) -> [ObjectPart] {
+        ranges.map { .success((try? disk.contents(of: "backup/" + $0.name))?[Int($0.bytes.lowerBound)..<Int($0.bytes.upperBound)]) }
     }
 
     func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) { Issue.record("wrote \(name)") }

@@ -24,7 +24,7 @@ private final class PagedBucket: ObjectStore {
         return ObjectListing(objects: page.map { StoredObject(name: $0, sizeBytes: 1) }, isComplete: page.count == rest.count)
     }
 
-    func read(_ ranges: [ObjectRange]) -> [Bytes?] { ranges.map { _ in nil } }
+    func read(_ ranges: [ObjectRange]) -> [ObjectPart] { ranges.map { _ in .success(nil) } }
     func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) { Issue.record("wrote \(name)") }
     func remove(_ names: [String]) { Issue.record("removed \(names)") }
 }

@@ -93,7 +93,7 @@ template:
           {{- end }}
           {{- if $readsBucket }}
           {{- range .Values.extraArgs }}
-          {{- if hasPrefix "--backup-instance-role" . }}
+          {{- if or (hasPrefix "--backup-instance-role" .) (hasPrefix "--backup-proxy" .) }}
           - {{ quote . }}
           {{- end }}
           {{- end }}

@@ -48,6 +48,9 @@ final class Inflater {
             if input.isEmpty { input = try read()?[...] ?? [] }
             if isAtStreamEnd {
                 if input.isEmpty { break }
+                // Tapes and `dd conv=sync` fill their last block with zeros.
+                input = input.drop { $0 == 0 }
+                if input.isEmpty { continue }
                 // A gzip file can consist of several streams.
                 inflateReset(stream)
             }
@@ -71,11 +74,12 @@ final class Inflater {
     }
 
     private func inflate(into output: inout [UInt8], from count: inout Int) -> Int32 {
-        // zlib uses both pointers only during its call, and stays within the counts. Each call gets new ones.
+        // zlib uses both pointers only during its call, and stays within the counts. Each call gets new ones, and `count` is
+        // below the size of the output.
         let status: Int32 = input.withUnsafeMutableBufferPointer { source in
-            output[count...].withUnsafeMutableBufferPointer { space in
+            output.withUnsafeMutableBufferPointer { space in
                 (stream.pointee.next_in, stream.pointee.avail_in) = (source.baseAddress, UInt32(source.count))
-                (stream.pointee.next_out, stream.pointee.avail_out) = (space.baseAddress, UInt32(space.count))
+                (stream.pointee.next_out, stream.pointee.avail_out) = (space.baseAddress?.advanced(by: count), UInt32(space.count - count))
                 return CEtcdZlib.inflate(stream, Z_NO_FLUSH)
             }
         }

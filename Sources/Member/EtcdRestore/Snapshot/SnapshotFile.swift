@@ -3,6 +3,7 @@
 
 import CEtcdZlib
 import Crypto
+import EtcdAdmission
 import EtcdBackup
 import EtcdBase
 package import EtcdFileIO
@@ -122,7 +123,14 @@ package final class SnapshotFile {
         var (hash, checksum, written, read): (SHA256, UInt, UInt64, UInt64) = (SHA256(), 0, 0, source.offset)
         // The last bytes are held back, because they may be the digest.
         var held: [UInt8] = []
+        var limit: UInt64? = isPlain ? .max : nil
         while let piece = try source.next()?.array {
+            limit = limit ?? Self.unpackedBytesMax(beginning: piece)
+            if let limit, written > limit {
+                let cause =
+                    limit == 0 ? "holds no database" : "unpacks to far more than its database has: unpack it by hand if that is right"
+                throw RestoreError("\(file.path) \(cause)")
+            }
             if case .zip = packing { checksum = crc32(checksum, piece, UInt32(piece.count)) }
             let known: Bytes = Bytes(held + piece)
             let part: Bytes = known.prefix(max(0, known.count - Self.digestBytes))
@@ -141,6 +149,15 @@ package final class SnapshotFile {
         }
         try output?.write(Bytes(held), at: written)
         return (written + UInt64(held.count)) % Self.sectorBytes == 0 ? .nothing : .cut
+    }
+
+    /// A small archive could fill any disk. Each of a database's first two pages records the size and the number of its pages.
+    /// - Returns: 0 if neither is there.
+    private static func unpackedBytesMax(beginning head: [UInt8]) -> UInt64 {
+        let pages = ([0] + (9...19).map { 1 << $0 }).map { Array(head.dropFirst($0).prefix(64)) }
+        let metas = pages.filter { $0.count == 64 && $0.dropFirst(databaseMagic.offset).starts(with: databaseMagic.bytes) }
+        return metas.map { $0.number(24..<28) * min($0.number(56..<64), UInt64(UInt32.max)) + UInt64(Limits.unpackedSurplusBytes) }.max()
+            ?? 0
     }
 
     /// Writes the database to `path`.

@@ -1,6 +1,7 @@
 // Finds the files in a zip archive, as k3s and RKE write it around a snapshot. Sizes come from the directory at the archive's end,
 // because a writer that streams leaves them out of the entries' own headers. The format is that of PKWARE's APPNOTE.TXT.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdFileIO
 import EtcdGoCompatibility
@@ -14,8 +15,6 @@ struct ZipArchive {
         let checksum: UInt32
     }
 
-    /// An archive of a snapshot has a few files, and each one is opened to find the snapshot.
-    private static let entriesMax: UInt64 = 1000
     /// In a field of four bytes, this says that the value is in a field of eight.
     private static let overflow: UInt64 = 0xFFFF_FFFF
 
@@ -36,8 +35,8 @@ struct ZipArchive {
 
     func entries() throws -> [Entry] {
         var (count, offset): (UInt64, UInt64) = try directory()
-        guard count <= Self.entriesMax else {
-            throw RestoreError("\(file.path) has more than \(Self.entriesMax) files: unpack the snapshot")
+        guard count <= Limits.archivedFiles else {
+            throw RestoreError("\(file.path) has more than \(Limits.archivedFiles) files: unpack the snapshot")
         }
         var entries: [Entry] = []
         while entries.count < count {
@@ -47,6 +46,8 @@ struct ZipArchive {
             entries.append(try entry(name, header, extra: try read(extraBytes, at: offset + 46 + nameBytes)))
             offset += 46 + nameBytes + extraBytes + header.number(32..<34)
         }
+        // Entries that share their bytes would be read again and again.
+        guard entries.reduce(0, { $0 + $1.range.count }) <= sizeBytes else { throw damage }
         return entries
     }
 
@@ -72,8 +73,9 @@ struct ZipArchive {
         }
         // The unpacked size, the packed size and the offset, in the order in which the wide ones follow each other.
         var values: [UInt64] = [header.number(24..<28), header.number(20..<24), header.number(42..<46)]
-        var rest: [UInt8] = extra
-        while rest.count >= 4, rest.number(0..<2) != 1 { rest = Array(rest.dropFirst(4 + Int(rest.number(2..<4)))) }
+        var field = 0
+        while field + 4 <= extra.count, extra.number(field..<field + 2) != 1 { field += 4 + Int(extra.number(field + 2..<field + 4)) }
+        let rest = Array(extra.dropFirst(field))
         var position: Int = 4
         for index in values.indices where values[index] == Self.overflow {
             guard position + 8 <= rest.count else { throw damage }
@@ -91,5 +93,5 @@ struct ZipArchive {
 
 extension [UInt8] {
     /// The little-endian number in these bytes.
-    fileprivate func number(_ range: Range<Int>) -> UInt64 { self[range].reversed().reduce(0) { $0 << 8 | UInt64($1) } }
+    func number(_ range: Range<Int>) -> UInt64 { self[range].reversed().reduce(0) { $0 << 8 | UInt64($1) } }
 }

@@ -59,7 +59,7 @@ final class FindingMonitor {
     func tellMember() {
         member.state.linkErrors = member.transport?.dialErrors ?? [:]
         member.state.restoreOutlook = member.backup.map { backup in
-            let verdict = backup.watch.verdict
+            let verdict = backup.meter.all.isUnreadable ? nil : backup.watch.verdict
             return RestoreOutlook(
                 own: verdict?.own, chosen: verdict?.chosen, ageSeconds: backup.meter.all.age(now: Date().timeIntervalSince1970),
                 isAutomatic: member.configuration.backup.restoresItself, hasCopies: !member.configuration.backup.commandText.isEmpty)

@@ -19,6 +19,8 @@ final class EarlierBackup: Sendable {
     /// Nil until the backup is asked for the first time.
     private let known: Mutex<BackupKnowledge?> = Mutex(nil)
     private let hasEnded: Atomic<Bool> = Atomic(false)
+    /// Whether the last failure was a refusal, which can come after a whole listing.
+    private let isRefused: Atomic<Bool> = Atomic(false)
 
     init(_ configuration: ServerConfiguration) {
         settings = configuration.backup
@@ -54,12 +56,13 @@ final class EarlierBackup: Sendable {
     }
 
     private func keepReading() {
+        var refusals = RetryPause(Self.pause ... .seconds(60))
         while !hasEnded.load(ordering: .acquiring) {
             let begun: Instant = HostClock.now()
             let found: BackupKnowledge = read()
             known.withLock { $0 = found }
             if case .unreachable = found {
-                sleepThread(Self.pause)
+                sleepThread(isRefused.load(ordering: .relaxed) ? refusals.failed() : Self.pause)
                 continue
             }
             guard isOpen(found) else { return }
@@ -71,7 +74,7 @@ final class EarlierBackup: Sendable {
 
     func open() throws -> BackupDirectory {
         let key: BackupKey? = try BackupKey(file: settings.keyFile)
-        return try BackupDirectory(location: location, key: key, usesInstanceRole: settings.usesInstanceRole).adding(
+        return try BackupDirectory(location: location, key: key, access: settings.access).adding(
             spool: spool, in: POSIXFileSystem())
     }
 
@@ -90,6 +93,7 @@ final class EarlierBackup: Sendable {
                 try open().survey(sharingSpool: settings.restoresItself),
                 obstacle: "has a backup of an earlier cluster in \(location); \(advice)")
         } catch BackupError.bucket(let error) {
+            isRefused.store(error.isRefusal, ordering: .relaxed)
             return .unreachable("may have a backup of an earlier cluster, but cannot read its bucket (\(error)); it keeps trying")
         } catch {
             return .unreadable("may have a backup of an earlier cluster, but cannot read it (\(error)); \(advice)")

@@ -54,6 +54,21 @@ extension [BackupHistory] {
 }
 
 extension ObjectStore {
+    /// Whether the bucket has the same bytes.
+    /// - Parameter trustsName: whether the size and the hash in the name will do if the bucket withholds the object.
+    package func hasCopy(of file: BackupFile, from disk: any FileSystem, trustsName: Bool) throws -> Bool {
+        let name = file.name.description
+        guard try has(name, sizeBytes: file.sizeBytes) else { return false }
+        let input = try disk.open(file.path, .read)
+        defer { input.close() }
+        for start in stride(from: 0, to: file.sizeBytes, by: Int(ObjectRange.bytesMax)) {
+            let range = start..<min(file.sizeBytes, start + ObjectRange.bytesMax)
+            guard case .success(let bytes) = try read([ObjectRange(name: name, bytes: range)])[0] else { return trustsName }
+            guard try bytes == Bytes(input.read(count: range.count, at: start)) else { return false }
+        }
+        return true
+    }
+
     package func upload(_ file: BackupFile, from disk: any FileSystem) throws {
         let input = try disk.open(file.path, .read)
         defer { input.close() }

@@ -33,7 +33,10 @@ package struct BucketURL: Sendable, Hashable, CustomStringConvertible {
         guard let name = parts.first, rest.first != UInt8(ascii: "/") else {
             throw Problem(text: "names no bucket: write s3://BUCKET/PREFIX")
         }
-        guard name.utf8.count <= 255, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-_".contains($0)) }),
+        // Ceph has `TENANT:BUCKET`. A port or a password must not pass for that.
+        let halves = name.split(separator: ":", omittingEmptySubsequences: false)
+        let signs = halves.count == 2 && !halves[1].allSatisfy(\.isNumber) && !text.contains("@") ? ".-_:" : ".-_"
+        guard name.utf8.count <= 255, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || signs.contains($0)) }),
             name.first != "."
         else {
             throw Problem(

@@ -2,6 +2,7 @@
 //
 // Readers of backups pass over files that they cannot read, and draw conclusions from the rest. But a failed request is neither damage
 // nor absence. So the first one ends the view: each later read or deletion fails with the same error, and so does `requireAnswers`.
+// The refusal of one object is an answer, though, and concerns only those who need that object.
 
 import EtcdBase
 import EtcdFileIO
@@ -22,12 +23,16 @@ final class BucketView: Sendable {
         var indexes: [StoredObject] = []
         var recent: Set<BackupFileName> = []
         var silence: Duration?
+        var folders: [String] = []
+        /// The log that was uploaded last, and whether any object could be read.
+        var newest: String?
+        var mayRead: Bool = false
+        var hasWithheld: Bool = false
     }
 
     fileprivate struct Piece {
         let range: Range<UInt64>
-        /// Nil if the object is gone.
-        let bytes: Bytes?
+        let bytes: ObjectPart
     }
 
     let store: any ObjectStore
@@ -55,19 +60,24 @@ final class BucketView: Sendable {
 
     /// In the order of their names.
     func files(adding spooled: [BackupFile]) throws(BackupError) -> [BackupFile] {
-        let objects: [StoredObject] = try objects(withPrefix: "")
+        let listing = try listing(prefix: "")
+        let objects = listing.objects
+        var newest: StoredObject?
         var (files, recent): ([BackupFile], Set<BackupFileName>) = ([], [])
         let url: String = store.url
         var silence: Duration?
         for object in objects {
             guard let name = BackupFileName(object.name) else { continue }
-            files.append(BackupFile(path: "\(url)/\(object.name)", name: name, sizeBytes: object.sizeBytes))
+            files.append(
+                BackupFile(path: "\(url)/\(object.name)", name: name, sizeBytes: object.sizeBytes, mayBeArchived: object.mayBeArchived))
             if name.isAbandonment { continue }
             if object.age ?? .zero < BackupDirectory.silenceOfStoppedWriter { recent.insert(name) }
             silence = min(silence ?? object.age ?? .zero, object.age ?? .zero)
+            if case .log = name, object.sizeBytes > 0, object.age ?? .zero <= newest?.age ?? object.age ?? .zero { newest = object }
         }
         for file in awaited + spooled where !files.contains(where: { $0.name == file.name }) { files.append(file) }
         state.withLock { ($0.indexes, $0.recent, $0.silence) = (objects.filter { BucketIndex.isName($0.name) }, recent, silence) }
+        state.withLock { ($0.folders, $0.newest) = (listing.folders, newest?.name) }
         return files
     }
 
@@ -86,12 +96,18 @@ final class BucketView: Sendable {
         }
         let url = store.url
         return objects.compactMap { object in
-            BackupFileName(object.name).map { BackupFile(path: "\(url)/\(object.name)", name: $0, sizeBytes: object.sizeBytes) }
+            BackupFileName(object.name).map {
+                BackupFile(path: "\(url)/\(object.name)", name: $0, sizeBytes: object.sizeBytes, mayBeArchived: object.mayBeArchived)
+            }
         }
     }
 
     /// Those of the last listing.
     var indexes: [StoredObject] { state.withLock { $0.indexes } }
+    var folders: [String] { state.withLock { $0.folders } }
+
+    /// Whether the bucket has refused to hand out a file.
+    var hasWithheld: Bool { state.withLock { $0.hasWithheld } }
 
     /// Whether the last listing shows that a writer has just uploaded the file.
     func isRecent(_ name: BackupFileName) -> Bool { state.withLock { $0.recent.contains(name) } }
@@ -99,13 +115,27 @@ final class BucketView: Sendable {
     /// The age of the newest file in the last listing.
     var silence: Duration? { state.withLock { $0.silence } }
 
-    func objects(withPrefix prefix: String) throws(BackupError) -> [StoredObject] {
-        try request { () throws(BucketError) in try store.list(prefix: prefix, after: "", pagesMax: .max) }.objects
+    func listing(prefix: String) throws(BackupError) -> ObjectListing {
+        try request { () throws(BucketError) in try store.list(prefix: prefix, after: "", pagesMax: .max) }
     }
 
-    func remove(_ names: [String]) throws(BackupError) { try request { () throws(BucketError) in try store.remove(names) } }
+    func remove(_ names: [String]) throws(BackupError) {
+        try requireAnswers()
+        do throws(BucketError) { try store.remove(names) } catch { throw .bucket(error) }
+    }
 
     // MARK: Reading
+
+    /// Tries to read a byte of each file.
+    func withheld(among names: [BackupFileName]) throws(BackupError) -> [(name: BackupFileName, error: BucketError)] {
+        var found: [(name: BackupFileName, error: BucketError)] = []
+        for start in stride(from: 0, to: names.count, by: Self.requestsAtOnce) {
+            let batch = names[start...].prefix(Self.requestsAtOnce)
+            let parts = try read(batch.map { ObjectRange(name: $0.description, bytes: 0..<1) })
+            for case (let name, .failure(let error)) in zip(batch, parts) { found.append((name, error)) }
+        }
+        return found
+    }
 
     /// Announces the objects that will be opened next, so that several are requested at once.
     func expect(_ objects: [StoredObject], endsOnly: Bool) {
@@ -146,16 +176,25 @@ final class BucketView: Sendable {
         return batch
     }
 
-    fileprivate func read(_ ranges: [ObjectRange]) throws(BackupError) -> [Bytes?] {
-        try request { () throws(BucketError) in try store.read(ranges) }
+    fileprivate func read(_ ranges: [ObjectRange]) throws(BackupError) -> [ObjectPart] {
+        try request { () throws(BucketError) in
+            let parts = try store.read(ranges)
+            if parts.contains(where: { (try? $0.get()) != nil }) { state.withLock { $0.mayRead = true } }
+            for case (let range, .failure(let error)) in zip(ranges, parts) {
+                // S3 has one code for a missing right, and for an object of another owner or of an earlier KMS key.
+                if error.scope == .permission, !state.withLock({ $0.mayRead }) {
+                    guard let newest = state.withLock({ $0.newest }), try store.refusal(toRead: newest) == nil else { throw error }
+                    state.withLock { $0.mayRead = true }
+                }
+                if !BucketIndex.isName(range.name) { state.withLock { $0.hasWithheld = true } }
+            }
+            return parts
+        }
     }
 }
 
 /// Serves small reads of one object from large requests.
 private final class ObjectReader {
-    /// Linux's ENOENT, as for a file that was removed after the listing of a directory.
-    private static let notFound: Int32 = 2
-
     private let view: BucketView
     private let object: StoredObject
     let path: String
@@ -169,8 +208,8 @@ private final class ObjectReader {
         var (result, offset): ([UInt8], UInt64) = ([], range.lowerBound)
         while offset < range.upperBound {
             let piece: BucketView.Piece = try piece(at: offset)
-            guard let bytes = piece.bytes else {
-                throw .file(FileError(operation: "read", path: path, number: Self.notFound, reason: "no such object"))
+            guard let bytes = try piece.bytes.mapError(BackupError.withheld).get() else {
+                throw .file(FileError(operation: "read", path: path, number: BackupError.notFound, reason: "no such object"))
             }
             let end: UInt64 = min(range.upperBound, piece.range.upperBound)
             result += bytes[Int(offset - piece.range.lowerBound)..<Int(end - piece.range.lowerBound)].array

@@ -4,16 +4,27 @@ package import EtcdBase
 
 /// A request that has failed, even after the attempts that its cause allows. It says nothing about what the bucket holds.
 package struct BucketError: Error, Sendable, Hashable, CustomStringConvertible {
+    package enum Scope: Sendable {
+        case passing
+        /// Other objects may be served.
+        case object
+        /// Other kinds of requests may be served.
+        case permission
+        /// Somebody has to change a setting, or make room.
+        case setup
+    }
+
     package let cause: String
     /// The method and the object; nil if none was tried.
     private let request: String?
-    /// Whether the bucket has understood the request and forbids it.
-    package let isRefusal: Bool
+    package let scope: Scope
 
-    package init(_ cause: String, request: String? = nil, isRefusal: Bool = false) {
-        (self.cause, self.request, self.isRefusal) = (cause, request, isRefusal)
+    package init(_ cause: String, request: String? = nil, scope: Scope = .passing) {
+        (self.cause, self.request, self.scope) = (cause, request, scope)
     }
 
+    /// Whether the bucket has understood the request and forbids it.
+    package var isRefusal: Bool { scope == .object || scope == .permission }
     package var description: String { request.map { "\($0): \(cause)" } ?? cause }
 }
 
@@ -23,6 +34,8 @@ package struct StoredObject: Sendable, Hashable {
     package let sizeBytes: UInt64
     /// By the bucket's clock, at the time of the listing; nil if the bucket does not say.
     package let age: Duration?
+    /// Its class stays while a copy from the archive can be read.
+    package var mayBeArchived: Bool = false
 
     package init(name: String, sizeBytes: UInt64, age: Duration? = nil) { (self.name, self.sizeBytes, self.age) = (name, sizeBytes, age) }
 }
@@ -32,6 +45,8 @@ package struct ObjectListing: Sendable {
     package var objects: [StoredObject]
     /// False if further objects follow.
     package var isComplete: Bool
+    /// The first few folders below the backup's, each with its slash.
+    package var folders: [String] = []
 
     package init(objects: [StoredObject], isComplete: Bool) { (self.objects, self.isComplete) = (objects, isComplete) }
 }
@@ -45,13 +60,15 @@ package struct ObjectRange: Sendable, Hashable {
     package let bytes: Range<UInt64>
 }
 
+/// Nil if the bucket says that the object does not exist. The error is a refusal.
+package typealias ObjectPart = Result<Bytes?, BucketError>
+
 package protocol ObjectStore: Sendable {
     var url: String { get }
     /// The objects whose names begin with `prefix` and come after `name`. Those in folders below the backup's are left out.
     func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing
     /// Reads the ranges side by side.
-    /// - Returns: nil for each object of which the bucket says that it does not exist.
-    func read(_ ranges: [ObjectRange]) throws(BucketError) -> [Bytes?]
+    func read(_ ranges: [ObjectRange]) throws(BucketError) -> [ObjectPart]
     /// The object appears whole, or not at all. It may also appear if this throws.
     /// - Parameter content: returns a range of the object.
     func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) throws
@@ -60,6 +77,12 @@ package protocol ObjectStore: Sendable {
 }
 
 extension ObjectStore {
+    /// Reads the first byte of an object that is not empty.
+    /// - Returns: nil unless the bucket refuses that.
+    package func refusal(toRead name: String) throws(BucketError) -> BucketError? {
+        if case .failure(let error) = try read([ObjectRange(name: name, bytes: 0..<1)])[0] { error } else { nil }
+    }
+
     /// Whether a listing shows an object of this name and size.
     package func has(_ name: String, sizeBytes: UInt64) throws(BucketError) -> Bool {
         try list(prefix: name, after: "", pagesMax: 1).objects.contains { $0.name == name && $0.sizeBytes == sizeBytes }

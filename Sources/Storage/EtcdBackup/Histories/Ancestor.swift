@@ -93,6 +93,9 @@ extension BackupDirectory {
         }
         let end = chain.end.mark.index
         guard end > index, !chain.hasServedNobody, let first = time(of: index + 1), let last = time(of: end) else { return .zero }
-        return .nanoseconds(max(first, last)) - .nanoseconds(min(first, last))
+        // A clock that is set back ends a file, and can bring both ends close together.
+        let turns = zip(chain.files, chain.files.dropFirst()).filter { one, _ in (index + 1..<end).contains(one.end.mark.index) }
+        let times = [last] + turns.flatMap { [$0.end.mark.time, $1.firstTime ?? last] }
+        return .nanoseconds(times.reduce(first, max)) - .nanoseconds(times.reduce(first, min))
     }
 }

@@ -136,7 +136,14 @@ extension BackupDirectory {
 
     func lastRequest(of chain: BackupChain) -> RequestIdentity? {
         for file in chain.files.reversed() where !file.indexes.isEmpty {
-            guard let entries = try? contents(of: file.file).entries else { continue }
+            let entries: [Entry]
+            do throws(BackupError) {
+                entries = try contents(of: file.file).entries
+            } catch {
+                // Its requests are not lost, as those of a damaged file are.
+                if error.isWithheld { return nil }
+                continue
+            }
             // Another member may have added entries since the catalog was read.
             for entry in entries.reversed() where entry.index <= file.end.index {
                 if let request = entry.fingerprint { return request }

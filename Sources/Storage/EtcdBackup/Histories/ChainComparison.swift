@@ -55,6 +55,13 @@ extension BackupChain {
         historyID == other.historyID || beginsInVersion1 && other.beginsInVersion1 && canShareLog(with: other)
     }
 
+    /// Terms never fall within a log. That shows a fork even after its entries were pruned.
+    fileprivate func endsInLaterTerm(within other: BackupChain) -> Bool {
+        guard let own = files.last?.end, let others = other.files.last(where: { !$0.isDamaged })?.end else { return false }
+        // A chain without entries may not know its term.
+        return others.term != 0 && own.term > others.term && own.index <= others.index
+    }
+
     /// Whether two writers have used one number at the same time. An idle member and its clone may differ in nothing else. One writer also
     /// repeats numbers if its last files were taken away.
     fileprivate func diverges(from other: BackupChain) -> Bool {
@@ -71,6 +78,7 @@ struct ChainComparison {
     private let directory: BackupDirectory
     /// The value of each entry's fingerprint, or 0; nil for files that cannot be read.
     private var fingerprints: [String: [UInt64]?] = [:]
+    private var withheld: Set<BackupFile> = []
 
     init(_ directory: BackupDirectory) { self.directory = directory }
 
@@ -86,13 +94,18 @@ struct ChainComparison {
     /// Compares the last requests that both chains have.
     mutating func evidence(_ one: BackupChain, _ other: BackupChain) -> LogEvidence {
         guard one.source.clusterID == other.source.clusterID, !one.diverges(from: other) else { return .different }
+        if one.endsInLaterTerm(within: other) || other.endsInLaterTerm(within: one) { return .different }
         let indexes = other.indexes
-        for file in one.files.reversed() where file.indexes.overlaps(indexes) {
+        files: for file in one.files.reversed() where file.indexes.overlaps(indexes) {
             // Otherwise every pair of files would be tried in vain.
             guard (try? directory.requireAnswers()) != nil else { break }
             for match in other.files.reversed() where match.indexes.overlaps(file.indexes) {
                 let common = file.indexes.clamped(to: match.indexes)
-                guard let own = requests(common, in: file), let others = requests(common, in: match) else { continue }
+                guard let own = requests(common, in: file), let others = requests(common, in: match) else {
+                    // Older files would be archived, too, and could only show the time before a fork.
+                    if withheld.contains(file.file) || withheld.contains(match.file) { break files }
+                    continue
+                }
                 if own != others { return .different }
                 if own.contains(where: { $0 != 0 }) { return .same }
             }
@@ -107,8 +120,17 @@ struct ChainComparison {
         return requests(anchor.index..<anchor.index + 1, in: file)?.first ?? anchor.value != anchor.value
     }
 
+    private mutating func read(_ file: BackupFile) -> [UInt64]? {
+        do throws(BackupError) {
+            return try directory.contents(of: file).entries.map { $0.fingerprint?.value ?? 0 }
+        } catch {
+            if error.isWithheld { withheld.insert(file) }
+            return nil
+        }
+    }
+
     private mutating func requests(_ indexes: Range<LogIndex>, in file: BackupLogFile) -> ArraySlice<UInt64>? {
-        let values = fingerprints[file.file.path] ?? (try? directory.contents(of: file.file).entries.map { $0.fingerprint?.value ?? 0 })
+        let values = fingerprints[file.file.path] ?? read(file.file)
         fingerprints.updateValue(values, forKey: file.file.path)
         return values?.dropFirst(Int(indexes.lowerBound - file.indexes.lowerBound)).prefix(indexes.count)
     }

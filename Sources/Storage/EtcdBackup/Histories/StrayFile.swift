@@ -23,7 +23,8 @@ extension BackupReading {
         let own = history.ids.union(history.chains.compactMap(\.lineage?.id))
         let ends = own.map { ($0, last) } + endsOfEarlierHistories(than: history)
         let finished = Dictionary(grouping: unplaced.map(\.file.name).filter(\.isFinished), by: \.lastIndex)
-        let isOlder = olderUploads(than: history)
+        let withheld = Set(catalog.damaged.filter(\.error.isWithheld).map(\.file))
+        let isOlder = backup.olderUploads(than: history)
         return unplaced.compactMap { file, cause in
             let index = file.name.lastIndex
             // An unfinished file has no tag, but the one before it has.
@@ -33,7 +34,8 @@ extension BackupReading {
             if own.contains(where: isOf), !isCovered { return StrayFile(file: file, cause: cause, isLikelyNewer: true) }
             let mayGoFurther = !file.name.isFinished && index == last && own.contains(where: isOf)
             if isOlder(file.name) || !mayGoFurther && isCovered { return nil }
-            return StrayFile(file: file, cause: cause, isLikelyNewer: mayGoFurther || file.name.isSnapshot && index > last)
+            return StrayFile(
+                file: file, cause: cause, isLikelyNewer: mayGoFurther || withheld.contains(file) || file.name.isSnapshot && index > last)
         }
     }
 
@@ -41,9 +43,22 @@ extension BackupReading {
         history.predecessors.map { ($0.id, $0.hadTarget ? $0.index : $0.fork?.seen ?? $0.index) }
             + catalog.abandonments.compactMap { if case .abandonment(let id, let index, _) = $0.name { (id, index) } else { nil } }
     }
+}
 
-    private func olderUploads(than history: BackupHistory) -> (BackupFileName) -> Bool {
-        let objects = (try? backup.bucket?.objects(withPrefix: "")) ?? []
+extension BackupDirectory {
+    /// Why a log cannot be read that may have the time which a plan falls short of.
+    func withheld(after found: HistoryPlan, in history: BackupHistory, _ catalog: BackupCatalog) -> BackupError? {
+        let logs = catalog.damaged.filter { $0.error.isWithheld && !$0.file.name.isSnapshot }
+        guard !logs.isEmpty, found.isBeyondEnd || found.endOfPause != nil else { return nil }
+        let (ids, isOlder) = (history.ids, olderUploads(than: history))
+        return logs.first { file, _ in
+            guard ids.contains(where: file.name.isTagged) else { return found.isBeyondEnd && !isOlder(file.name) }
+            return file.name.lastIndex > found.plan.lastIndex && file.name.lastIndex <= found.endOfPause?.index ?? .max
+        }?.error
+    }
+
+    fileprivate func olderUploads(than history: BackupHistory) -> (BackupFileName) -> Bool {
+        let objects = (try? bucket?.listing(prefix: "").objects) ?? []
         let ages = Dictionary(objects.compactMap { one in one.age.map { (one.name, $0) } }) { min($0, $1) }
         let newest = history.chains.compactMap { $0.files.reversed().lazy.compactMap { ages[$0.file.name.description] }.first }.min()
         return { name in newest.map { ages[name.description] ?? .zero > $0 } ?? false }

@@ -243,7 +243,13 @@ final class SiteEvents {
     private func expire() {
         let age = VirtualTime(.seconds(Int.random(in: 100...800, using: &life.rng)))
         for bucket in life.destinations.compactMap(\.bucket) {
-            bucket.state.withLock { state in state.objects = state.objects.filter { [now = state.now] in $0.value.time + age > now } }
+            bucket.state.withLock { state in
+                if life.archives {
+                    state.archivedBefore = max(state.archivedBefore, state.now - min(state.now, age))
+                } else {
+                    state.objects = state.objects.filter { [now = state.now] in $0.value.time + age > now }
+                }
+            }
         }
         production.troubledAt = life.second
     }
@@ -260,6 +266,10 @@ final class SiteEvents {
                 life.count(.abandonment)
                 _ = try reading.backup.abandon(history)
                 machine.destination.abandoned.formUnion(SiteJudge.writes(in: history.chains.flatMap(\.files).map(\.file), reading.backup))
+                // Some are only in its snapshots, until a returning machine brings their log.
+                let state = try life.judge.restore(.newest, named: history, reading, machine.destination)?.writes ?? []
+                let own = Set(state).subtracting(production.data.writes).filter { life.writes[$0].cluster == history.clusterID }
+                machine.destination.abandoned.formUnion(own)
             }
         }
         try life.pass(65)

@@ -21,6 +21,8 @@ package final class SiteLife {
     package private(set) var tallies: [Tally: Int] = [:]
     /// Whether it has only writes, losses, automatic restores and pruning.
     let isPlain: Bool
+    /// Whether its buckets move old objects to an archive, in place of deleting them.
+    let archives: Bool
     let snapshots: (interval: Duration, kept: Int)
     var rng: SeededRandom
     private(set) var second: Int = 1
@@ -38,6 +40,7 @@ package final class SiteLife {
         rng = SeededRandom(seed: seed)
         self.trace = trace
         isPlain = seed % 8 == 0
+        archives = seed % 8 == 4
         snapshots = (.seconds(Bool.random(using: &rng) ? 86_400 : Int.random(in: 40...300, using: &rng)), .random(in: 1...3, using: &rng))
     }
 

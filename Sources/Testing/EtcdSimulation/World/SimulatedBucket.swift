@@ -13,6 +13,8 @@ final class SimulatedBucket: ObjectStore {
         var isAway: Bool = false
         /// Stands for the long upload of a large one.
         var refusesSnapshotsUntil: VirtualTime = 0
+        /// Objects from before this time are listed, but cannot be read.
+        var archivedBefore: VirtualTime = 0
         /// Is added to all ages.
         var clockError: Duration = .zero
     }
@@ -41,15 +43,23 @@ final class SimulatedBucket: ObjectStore {
     func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
         try request { state in
             let objects: [StoredObject] = state.objects.filter { $0.key.hasPrefix(prefix) && $0.key > name }.map { name, object in
-                StoredObject(
+                var listed = StoredObject(
                     name: name, sizeBytes: UInt64(object.bytes.count), age: .nanoseconds(state.now - object.time) + state.clockError)
+                listed.mayBeArchived = object.time < state.archivedBefore
+                return listed
             }
             return ObjectListing(objects: objects.sorted { $0.name < $1.name }, isComplete: true)
         }
     }
 
-    func read(_ ranges: [ObjectRange]) throws(BucketError) -> [Bytes?] {
-        try request { state in ranges.map { state.objects[$0.name]?.bytes[Int($0.bytes.lowerBound)..<Int($0.bytes.upperBound)] } }
+    func read(_ ranges: [ObjectRange]) throws(BucketError) -> [ObjectPart] {
+        try request { state in
+            ranges.map { range in
+                guard let object = state.objects[range.name] else { return .success(nil) }
+                if object.time < state.archivedBefore { return .failure(BucketError("archived", request: range.name, scope: .object)) }
+                return .success(object.bytes[Int(range.bytes.lowerBound)..<Int(range.bytes.upperBound)])
+            }
+        }
     }
 
     func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) throws {

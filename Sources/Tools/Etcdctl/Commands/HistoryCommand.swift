@@ -41,9 +41,8 @@ enum HistoryCommand {
             Flag("since", nil, .string, "", "with --from: the first revision to show, or a time such as '2h ago'"),
             Flag("history", nil, .string, "", "with --from: the history to read, if there are several"),
             Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),
-            Flag("backup-instance-role", nil, .bool, "", "with --from=s3://: ask the machine's metadata service for credentials"),
             Flag("values", nil, .bool, "", "print the values, and not only their sizes"),
-        ],
+        ] + BackupStates.bucketFlags,
         group: "kv"
     ) { call in
         guard call.arguments.count == 1 else { throw badArguments("history command needs one argument as key") }

@@ -21,10 +21,15 @@ struct BackupStates: Sendable {
 
     var path: String { directory.path }
 
+    static let bucketFlags: [Flag] =
+        [Flag("backup-instance-role", nil, .bool, "", "with --from=s3://: ask the machine's metadata service for credentials")]
+        + BucketAccess.readingFlags.map { Flag($0.name, nil, .string, "", $0.usage) }
+
     static func read(_ call: Invocation) async throws -> BackupStates {
         let (path, keyPath): (String, String) = (call.string("from"), call.string("backup-key-file"))
-        let usesInstanceRole: Bool = call.bool("backup-instance-role")
-        return try await onThread { Result { try BackupStates(path: path, keyPath: keyPath, usesInstanceRole: usesInstanceRole) } }.get()
+        let access = BucketAccess(usesInstanceRole: call.bool("backup-instance-role"), BucketAccess.readingFlags, text: call.string)
+        if let problem = access.problem { throw badArguments(problem) }
+        return try await onThread { Result { try BackupStates(path: path, keyPath: keyPath, access: access) } }.get()
     }
 
     /// Refuses the flags for backups that cannot be obeyed.
@@ -32,19 +37,19 @@ struct BackupStates: Sendable {
         for name in ["from", "history"] where call.changed.contains(name) && call.string(name).isEmpty {
             throw badArguments("empty string is passed to --\(name) option")
         }
-        for name in ["history", "backup-key-file", "backup-instance-role"]
+        for name in ["history", "backup-key-file"] + bucketFlags.map(\.name)
         where call.changed.contains(name) && !call.changed.contains("from") {
             throw badArguments("--\(name) needs --from")
         }
     }
 
     /// - Parameter keyPath: empty if the backups are not encrypted.
-    private init(path: String, keyPath: String, usesInstanceRole: Bool) throws(CommandExit) {
+    private init(path: String, keyPath: String, access: BucketAccess) throws(CommandExit) {
         do {
             // Reading needs no salt.
             let key =
                 keyPath.isEmpty ? nil : try BackupKey(contents: try POSIXFileSystem().contents(of: keyPath).array, path: keyPath) { [] }
-            directory = try BackupDirectory(location: path, key: key, usesInstanceRole: usesInstanceRole)
+            directory = try BackupDirectory(location: path, key: key, access: access)
             catalog = try directory.catalog()
             histories = directory.histories(in: catalog)
             try directory.requireAnswers()
@@ -54,7 +59,8 @@ struct BackupStates: Sendable {
             throw failed(error, ExitCode.io)
         }
         if histories.isEmpty, let error = catalog.keyError { throw CommandExit(ExitCode.error, error.description) }
-        for (_, error) in catalog.damaged { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
+        if let text = catalog.withheldText { Terminal.error("Warning: ignoring \(text)\n") }
+        for (_, error) in catalog.damaged where !error.isWithheld { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
         guard !histories.isEmpty else { throw CommandExit(ExitCode.error, "\(path) has no backups: --from takes a member's --backup-to") }
     }
 

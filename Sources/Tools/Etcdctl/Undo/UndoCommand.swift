@@ -40,8 +40,7 @@ enum UndoCommand {
             Flag("from", nil, .string, "", "a member's --backup-to, for times, and for revisions that are compacted"),
             Flag("history", nil, .string, "", "with --from: the history of this cluster, if the backups do not show it"),
             Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),
-            Flag("backup-instance-role", nil, .bool, "", "with --from=s3://: ask the machine's metadata service for credentials"),
-        ],
+        ] + BackupStates.bucketFlags,
         group: "kv"
     ) { call in
         let (since, until) = try moments(call)

@@ -19,9 +19,15 @@ enum BackupCommands {
         "backup-key-file", nil, .string, "", "The key of encrypted backups, as given to the member that wrote them")
     static let roleFlag: Flag = Flag(
         "backup-instance-role", nil, .bool, "", "For s3://: ask the machine's metadata service for credentials, if there are no others")
+    /// All that reading a backup may need.
+    static let accessFlags: [Flag] = [keyFlag, roleFlag] + flags(BucketAccess.readingFlags)
+    /// How often work begins whose files a member prunes meanwhile.
+    private static let startsMax: Int = 3
+
+    private static func flags(_ given: [BucketAccess.TextFlag]) -> [Flag] { given.map { Flag($0.name, nil, .string, "", $0.usage) } }
 
     private static let list = Command(
-        "list", "<directory>", "Lists the full snapshots, and the times to which a restore can go", flags: [keyFlag, roleFlag]
+        "list", "<directory>", "Lists the full snapshots, and the times to which a restore can go", flags: accessFlags
     ) { call in
         try exactly(1, call)
         let format = try OutputFormat(call)
@@ -35,8 +41,8 @@ enum BackupCommands {
 
     private static let verify = Command(
         "verify", "<directory>", "Reads all files of a backup, and checks that none is damaged or missing",
-        flags: [
-            keyFlag, roleFlag, Flag("history", nil, .string, "", "The history whose newest state must be restorable"),
+        flags: accessFlags + [
+            Flag("history", nil, .string, "", "The history whose newest state must be restorable"),
             Flag("max-age", nil, .duration, "0s", "Fail if the newest state that can be restored is older (0: no limit)"),
         ]
     ) { call in
@@ -45,10 +51,12 @@ enum BackupCommands {
         let ageMax = call.duration("max-age")
         guard ageMax >= .zero else { throw badArguments("--max-age must not be negative") }
         let findings = try withBackup(call.arguments[0], call) { directory in
-            try BackupVerification(
-                directory, call, history: call.changed.contains("history") ? call.string("history") : nil,
-                ageLimit: ageMax > .zero ? (ageMax, LogClock.system.now()) : nil, scratch: temporaryDirectory
-            ).findings
+            try despitePruning(of: directory, hasFailed: { (try? $0.requireSuccess()) == nil }) { catalog -> [CheckFinding] in
+                try BackupVerification(
+                    directory, call, catalog: catalog, history: call.changed.contains("history") ? call.string("history") : nil,
+                    ageLimit: ageMax > .zero ? (ageMax, LogClock.system.now()) : nil, scratch: temporaryDirectory
+                ).findings
+            }
         }
         Terminal.out(try findings.text(format: call.string("write-out")))
         try findings.requireSuccess()
@@ -56,7 +64,9 @@ enum BackupCommands {
 
     private static let abandon: Command = Command(
         "abandon", "<directory> --history <history>", "Keeps restores from taking a history unasked, and deletes nothing",
-        flags: [keyFlag, roleFlag, Flag("history", nil, .stringList, "", "The histories to abandon, as 'backup list' names them")]
+        flags: accessFlags + flags(BucketAccess.writingFlags) + [
+            Flag("history", nil, .stringList, "", "The histories to abandon, as 'backup list' names them")
+        ]
     ) { call in
         try exactly(1, call)
         try withBackup(call.arguments[0], call) { directory in
@@ -76,8 +86,8 @@ enum BackupCommands {
 
     private static let prune = Command(
         "prune", "<directory> --history <history>", "Removes the files of a history, which members never do by themselves",
-        flags: [
-            keyFlag, roleFlag, Flag("history", nil, .string, "", "The history to remove, as 'backup list' names it"),
+        flags: accessFlags + [
+            Flag("history", nil, .string, "", "The history to remove, as 'backup list' names it"),
             Flag("dry-run", nil, .bool, "", "Name the files, but remove nothing"),
         ]
     ) { call in
@@ -118,6 +128,21 @@ enum BackupCommands {
         throw failure("history \(history.name) is the only one that can be restored" + (hasEmptyOne ? " and has a client's write" : ""))
     }
 
+    /// Runs `work` with a new catalog if it fails while a member prunes the backup.
+    static func despitePruning<Value>(
+        of directory: BackupDirectory, hasFailed: (Value) -> Bool = { _ in false }, _ work: (BackupCatalog) throws -> Value
+    ) throws -> Value {
+        var catalog = try directory.catalogOfBackups()
+        for _ in 1..<startsMax {
+            let result = Result { try work(catalog) }
+            if case .success(let value) = result, !hasFailed(value) { return value }
+            guard let next = try directory.catalog(afterPruning: catalog) else { return try result.get() }
+            catalog = next
+            ConsoleLog.warn("old files of the backup were removed meanwhile, so it is read again; a higher --backup-keep leaves more time")
+        }
+        return try work(catalog)
+    }
+
     /// Opens a directory or a bucket. If a request to the bucket fails, that is the error, whatever `body` makes of it.
     /// - Parameter variables: for a bucket, in place of those of this process.
     static func withBackup<Value>(
@@ -125,9 +150,14 @@ enum BackupCommands {
     ) throws(CommandExit) -> Value {
         if !BucketURL.isURL(location) { try requireFile(location) }
         let key: BackupKey? = try exitOnError { try call.backupKey() }
+        let taken = BucketAccess.readingFlags + BucketAccess.writingFlags.filter { call.changed.contains($0.name) }
+        let access = BucketAccess(usesInstanceRole: call.bool(roleFlag.name), taken, text: call.string)
+        if let problem = access.problem { throw badArguments(problem) }
         let directory: BackupDirectory
         do throws(BucketURL.Problem) {
-            directory = try BackupDirectory(location: location, key: key, usesInstanceRole: call.bool(roleFlag.name), variables: variables)
+            directory = try BackupDirectory(location: location, key: key, access: access, variables: variables) {
+                ConsoleLog.warn($0, ["error": .text("\($1)")])
+            }
         } catch {
             throw badArguments("the backup \(error.text)")
         }
@@ -138,9 +168,10 @@ enum BackupCommands {
 extension BackupDirectory {
     /// A prefix without objects is like a directory that does not exist: most likely mistyped.
     func catalogOfBackups() throws -> BackupCatalog {
-        let catalog: BackupCatalog = try catalog()
+        let catalog: BackupCatalog = try isBucket ? Progress.show("listing the backup") { _ in try self.catalog() } : catalog()
         guard isBucket, catalog.chains.isEmpty, catalog.snapshotFiles.isEmpty, catalog.damaged.isEmpty else { return catalog }
-        throw failure("\(path.quoted) has no backups: check that this is a member's --backup-to, and that member's log")
+        let below = folders.isEmpty ? "" : ". It has the folders " + folders.map(\.quoted).joined(separator: ", ")
+        throw failure("\(path.quoted) has no backups: check that this is a member's --backup-to, and that member's log" + below)
     }
 }
 

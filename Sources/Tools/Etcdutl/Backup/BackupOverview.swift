@@ -28,12 +28,16 @@ struct BackupOverview {
     /// The files that belong to no history. Those of an earlier key can be thousands.
     private let strays: [String]
 
-    init(_ directory: BackupDirectory, _ catalog: BackupCatalog) throws {
-        let reading = try BackupReading(directory, catalog)
+    init(_ directory: BackupDirectory, _ listed: BackupCatalog) throws {
+        let reading = try BackupReading(directory, listed)
+        var catalog = listed
+        try catalog.noteWithheldSnapshots(in: directory)
         histories = reading.histories
         chosen = try? reading.choice(for: .newest)
         verdict = HistoryChoice.verdict(reading)
-        chains = try histories.flatMap { history in history.chains.map { (history.name, $0) } }.map { history, chain in
+        chains = try histories.flatMap { history in history.chains.map { (history.name, $0) } }.map { history, whole in
+            var chain = whole
+            chain.snapshots.removeAll { catalog.snapshotFiles[$0.name] == nil }
             let snapshotBytes = chain.snapshots.compactMap { catalog.snapshotFiles[$0.name]?.sizeBytes }.reduce(0, +)
             let marked: LogIndex = max(chain.end.mark.index, chain.snapshots.last?.mark.index ?? 0)
             return Chain(
@@ -47,8 +51,8 @@ struct BackupOverview {
         let unopened = Set(catalog.filesOfOtherKey)
         strays =
             separate.map { "full snapshot without a log\(unopened.isEmpty ? "" : " that this key opens"): \($0)" }
-            + catalog.damaged.filter { !unopened.contains($0.file) }.map(\.error.description)
-            + (catalog.keyError.map { ["\($0); number of such logs: \(unopened.count)"] } ?? [])
+            + catalog.damaged.filter { !unopened.contains($0.file) && !$0.error.isWithheld }.map(\.error.description)
+            + (catalog.keyError.map { ["\($0); number of such logs: \(unopened.count)"] } ?? []) + [catalog.withheldText].compactMap(\.self)
     }
 
     var text: String {

@@ -9,18 +9,19 @@ import EtcdRestore
 import EtcdServerLog
 
 enum BackupRestore {
-    static let flags = [
-        Flag(
-            "from", nil, .string, "",
-            "The directory or s3:// URL of a member's --backup-to, or a snapshot file. Unlike <filename>, it raises the revision"),
-        Flag(
-            "at", nil, .string, "",
-            "With --from: point-in-time recovery to this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: the newest state)"),
-        Flag("revision", nil, .int, "0", "With --from: restore the state at this revision"),
-        Flag("history", nil, .string, "", "With --from: the history to restore, as 'backup list' names it"),
-        Flag("dry-run", nil, .bool, "", "With --from: check the files and say what would be restored, but write nothing"),
-        OwnBackup.spoolFlag, BackupCommands.keyFlag, BackupCommands.roleFlag,
-    ]
+    static let flags =
+        [
+            Flag(
+                "from", nil, .string, "",
+                "The directory or s3:// URL of a member's --backup-to, or a snapshot file. Unlike <filename>, it raises the revision"),
+            Flag(
+                "at", nil, .string, "",
+                "With --from: point-in-time recovery to this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: the newest state)"),
+            Flag("revision", nil, .int, "0", "With --from: restore the state at this revision"),
+            Flag("history", nil, .string, "", "With --from: the history to restore, as 'backup list' names it"),
+            Flag("dry-run", nil, .bool, "", "With --from: check the files and say what would be restored, but write nothing"),
+            OwnBackup.spoolFlag,
+        ] + BackupCommands.accessFlags
 
     /// Refuses the flags that a restore of a snapshot file cannot obey.
     static func refuseFlags(_ call: Invocation) throws(CommandExit) {
@@ -43,56 +44,63 @@ enum BackupRestore {
         let target = try target(call)
         try BackupCommands.withBackup(location, call, variables: site.bucketVariables) { given in
             let directory = try OwnBackup.addingSpool(to: given, site)
-            let reading = try BackupReading(directory, directory.catalogOfBackups())
-            var catalog = reading.catalog
-            let histories = reading.histories
-            let history = try HistoryChoice.one(of: reading, for: target, call)
-            if let history { try NewerHistories.check(history, among: histories, call) }
-            let plan: RestorePlan
-            var warnings: [String]
-            do throws(RestoreObstacle) {
-                (plan, warnings, _) = try checkedPlan(for: target, in: history, directory, &catalog)
-            } catch {
-                let choice: String = histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""
-                let key: String = catalog.keyError == nil ? "" : ". Other files of the backup need another --backup-key-file"
-                throw failure(error.text(in: history) + key + choice)
-            }
-            if let history { warnings += Self.warnings(about: plan, in: history, reading) }
-            try directory.requireAnswers()
-            let unopened = Set(catalog.filesOfOtherKey)
-            for (file, error) in catalog.damaged where !unopened.contains(file) {
-                ConsoleLog.warn("ignoring a damaged file of the backup", ["error": .text("\(error)")])
-            }
-            if let history { Terminal.out(HistoryChoice.line(history) + "\n") }
-            Terminal.out(plan.text)
-            let note = history.map { HistoryNote(continuing: $0, among: histories, to: target) }
-            let own = OwnBackup(site, source: reading)
-            if case .time(let time) = target, TypedTime.isRelative(call.string("at")), site.settings == nil || site.restoresOthers {
-                warnings.append("all members need the same moment: restore the others with --at=\(WallTime(unixNanoseconds: time))")
-            }
-            let (revision, known) = (
-                plan.revision ?? plan.mark?.revision ?? 0, max(reading.lastRevision, site.restoresOthers ? 0 : own.lastRevision)
-            )
-            let bump =
-                call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : RevisionBump.amount(from: revision, above: known)
-            if bump < RevisionBump.distance(from: revision, to: known) {
-                warnings.append("with this --bump-revision, revisions up to \(known) are used again, and clients can miss changes")
-            }
-            for warning in warnings { ConsoleLog.warn(warning) }
-            own.warnOfOmissions(by: note)
-            // Members that differ in their history or their revision must refuse each other, too.
-            var state = plan.state
-            if let history, histories.count > 1 { state += " history \(history.name)" }
-            if bump != RevisionBump.usual { state += " raised by \(bump)" }
-            let restore = try SnapshotRestore(site, source: plan.snapshot.path, bump: bump, state: state)
-            if call.bool("dry-run") {
-                if let obstacle = restore.obstacle { ConsoleLog.warn("the restore would be refused: \(obstacle)") }
-                let reached = plan.revision.map { "revision \($0)" } ?? "this state"
-                return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
-            }
-            let done = try restore.run(.backup(plan, in: directory), history: note)
-            Terminal.out("restored: revision \(done.revision), raised by \(bump)\n" + done.nextSteps)
+            try BackupCommands.despitePruning(of: directory) { try restore(target, from: BackupReading(directory, $0), site) }
         }
+    }
+
+    private static func restore(_ target: RestoreTarget, from reading: BackupReading, _ site: RestoreSite) throws {
+        let (call, directory) = (site.call, reading.backup)
+        var catalog = reading.catalog
+        let histories = reading.histories
+        let history = try HistoryChoice.one(of: reading, for: target, call)
+        if let history { try NewerHistories.check(history, among: histories, call) }
+        let plan: RestorePlan
+        var warnings: [String]
+        do throws(RestoreObstacle) {
+            (plan, warnings, _) = try checkedPlan(for: target, in: history, directory, &catalog)
+        } catch {
+            let choice: String = histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""
+            let key: String = catalog.keyError == nil ? "" : ". Other files of the backup need another --backup-key-file"
+            throw failure(error.text(in: history) + key + choice)
+        }
+        if let history { warnings += Self.warnings(about: plan, in: history, reading) }
+        try directory.requireAnswers()
+        let unopened = Set(catalog.filesOfOtherKey)
+        for (file, error) in catalog.damaged where !unopened.contains(file) && !error.isWithheld {
+            ConsoleLog.warn(
+                error.isAbsence ? "ignoring a file of the backup that is gone" : "ignoring a damaged file of the backup",
+                ["error": .text("\(error)")])
+        }
+        if let text = catalog.withheldText { warnings.append("ignoring " + text) }
+        if let history { Terminal.out(HistoryChoice.line(history) + "\n") }
+        Terminal.out(plan.text)
+        let note = history.map { HistoryNote(continuing: $0, among: histories, to: target) }
+        let own = OwnBackup(site, source: reading)
+        if case .time(let time) = target, TypedTime.isRelative(call.string("at")), site.settings == nil || site.restoresOthers {
+            warnings.append("all members need the same moment: restore the others with --at=\(WallTime(unixNanoseconds: time))")
+        }
+        let (revision, known) = (
+            plan.revision ?? plan.mark?.revision ?? 0, max(reading.lastRevision, site.restoresOthers ? 0 : own.lastRevision)
+        )
+        let bump =
+            call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : RevisionBump.amount(from: revision, above: known)
+        if bump < RevisionBump.distance(from: revision, to: known) {
+            warnings.append("with this --bump-revision, revisions up to \(known) are used again, and clients can miss changes")
+        }
+        for warning in warnings { ConsoleLog.warn(warning) }
+        own.warnOfOmissions(by: note)
+        // Members that differ in their history or their revision must refuse each other, too.
+        var state = plan.state
+        if let history, histories.count > 1 { state += " history \(history.name)" }
+        if bump != RevisionBump.usual { state += " raised by \(bump)" }
+        let restore = try SnapshotRestore(site, source: plan.snapshot.path, bump: bump, state: state)
+        if call.bool("dry-run") {
+            if let obstacle = restore.obstacle { ConsoleLog.warn("the restore would be refused: \(obstacle)") }
+            let reached = plan.revision.map { "revision \($0)" } ?? "this state"
+            return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
+        }
+        let done = try restore.run(.backup(plan, in: directory), history: note)
+        Terminal.out("restored: revision \(done.revision), raised by \(bump)\n" + done.nextSteps)
     }
 
     private static func warnings(about plan: RestorePlan, in history: BackupHistory, _ reading: BackupReading) -> [String] {

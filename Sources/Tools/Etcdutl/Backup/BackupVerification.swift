@@ -18,10 +18,11 @@ struct BackupVerification {
     ///   - name: the history whose newest state is checked; nil for all that no other history continues.
     ///   - scratch: the directory for the trial restore.
     init(
-        _ directory: BackupDirectory, _ host: any RestoreHost, history name: String? = nil, ageLimit: AgeLimit? = nil,
+        _ directory: BackupDirectory, _ host: any RestoreHost, catalog given: BackupCatalog? = nil, history name: String? = nil,
+        ageLimit: AgeLimit? = nil,
         scratch: String = "/tmp"
     ) throws {
-        let catalog = try directory.catalogOfBackups()
+        let catalog = try given ?? directory.catalogOfBackups()
         let reading = try BackupReading(directory, catalog)
         let histories = reading.histories
         let tips = try name.map { [try HistoryChoice.named($0, among: histories)] } ?? histories.candidates(for: .newest)
@@ -70,9 +71,15 @@ struct BackupVerification {
     private static func finding(
         _ check: String, _ problems: [Problem], _ replaced: Set<BackupFile>, _ success: String, repair: String
     ) -> CheckFinding {
-        let others: [Problem] = problems.filter { $0.error != .otherKey(path: $0.file.path) || !replaced.contains($0.file) }
+        let withheld = problems.filter(\.error.isWithheld)
+        let others = problems.filter { !$0.error.isWithheld && ($0.error != .otherKey(path: $0.file.path) || !replaced.contains($0.file)) }
         guard others.isEmpty, let first = problems.first else {
             return finding(check, others.map(\.error.description), success, repair: repair)
+        }
+        if let last = withheld.last {
+            return .warned(
+                check, "the bucket withholds files, which are not checked, number: \(withheld.count), such as \(last.error)",
+                repair: "get them back if you need their time: Documentation/Operations/Buckets.md#archived-objects")
         }
         return .warned(
             check, "older files need another key, number: \(problems.count), such as \(first.file.name)",
@@ -84,8 +91,8 @@ struct BackupVerification {
         return .failed(check, problems.count == 1 ? first : "\(first), and \(problems.count - 1) more problems", repair: repair)
     }
 
-    private static func problems(_ files: [BackupFile], kind: String, _ directory: BackupDirectory) -> [Problem] {
-        Progress.show("checking \(kind)", total: files.reduce(0) { $0 + $1.sizeBytes }) { progress in
+    private static func problems(_ files: [BackupFile], kind: String, _ directory: BackupDirectory, _ catalog: BackupCatalog) -> [Problem] {
+        let found: [Problem] = Progress.show("checking \(kind)", total: files.reduce(0) { $0 + $1.sizeBytes }) { progress in
             let directory = directory.reporting(to: progress.advance)
             directory.willRead(files)
             return files.compactMap { file in
@@ -97,27 +104,35 @@ struct BackupVerification {
                 }
             }
         }
+        // What a member has pruned meanwhile is no longer a part of the backup.
+        guard found.contains(where: \.error.isAbsence), let now = try? directory.catalog(.init(catalog)), now.reaches(endsOf: catalog),
+            (try? [gaps(directory, now)].requireSuccess()) != nil
+        else { return found }
+        let listed = Set(now.logs + now.snapshotFiles.values)
+        return found.filter { !$0.error.isAbsence || listed.contains($0.file) }
     }
 
     private static func snapshots(_ directory: BackupDirectory, _ catalog: BackupCatalog, _ replaced: Set<BackupFile>) -> CheckFinding {
         let files = catalog.snapshotFiles.values.sorted { $0.path < $1.path }
         if files.isEmpty { return .failed("snapshots", "there is no full snapshot", repair: "start a member with --backup-to") }
         return finding(
-            "snapshots", problems(files, kind: "snapshots", directory), replaced, "all have the right SHA-256, number: \(files.count)",
+            "snapshots", problems(files, kind: "snapshots", directory, catalog), replaced,
+            "all have the right SHA-256, number: \(files.count)",
             repair: "use another full snapshot, or a copy")
     }
 
     private static func logs(_ directory: BackupDirectory, _ catalog: BackupCatalog, _ replaced: Set<BackupFile>) -> CheckFinding {
         let files = catalog.chains.flatMap(\.files).filter { !$0.isDamaged }.map(\.file)
         return finding(
-            "log", catalog.damaged + problems(files, kind: "the log", directory), replaced,
+            "log", catalog.damaged + problems(files, kind: "the log", directory, catalog), replaced,
             "all files are complete, number: \(files.count)",
             repair: "use a copy of the file")
     }
 
     private static func gaps(_ directory: BackupDirectory, _ catalog: BackupCatalog) throws -> CheckFinding {
-        let missing = try catalog.chains.flatMap { try restorableRanges(of: $0, directory) }.compactMap { range in
-            range.missing.map { "entries \($0.lowerBound) to \($0.upperBound) are missing after \(timeText(range.last.time))" }
+        let missing = try catalog.chains.flatMap { try restorableRanges(of: $0, directory) }.compactMap { range -> String? in
+            guard let entries = range.missing, catalog.withheld(among: entries) == nil else { return nil }
+            return "entries \(entries.lowerBound) to \(entries.upperBound) are missing after \(timeText(range.last.time))"
         }
         return finding(
             "order", missing, "no entries are missing", repair: "copy the missing files back; later snapshots can be restored")

@@ -44,7 +44,7 @@ struct OwnBackup {
             let result = Result<BackupReading?, any Error> {
                 let disk = POSIXFileSystem()
                 let backup = try BackupDirectory(
-                    location: settings.directory, key: BackupKey(file: settings.keyFile), usesInstanceRole: settings.usesInstanceRole,
+                    location: settings.directory, key: BackupKey(file: settings.keyFile), access: settings.access,
                     variables: variables)
                 guard try backup.isBucket || disk.exists(backup.path) else { return nil }
                 let reading = try (spool.map { try backup.adding(spool: $0, in: disk) } ?? backup).reading()

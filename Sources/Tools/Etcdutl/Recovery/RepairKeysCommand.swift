@@ -28,8 +28,7 @@ enum RepairKeysCommand {
                 "A snapshot file, the database of another stopped member, or the directory or s3:// URL of a member's --backup-to"),
             Flag("drop", nil, .bool, "", "Drop the keys that cannot be restored, and compact the history that has them"),
             Flag("dry-run", nil, .bool, "", "Say what would be restored and dropped, but leave the database as it is"),
-            BackupCommands.keyFlag, BackupCommands.roleFlag,
-        ]
+        ] + BackupCommands.accessFlags
     ) { call in
         try exactly(0, call)
         try require(["data-dir"], call)

@@ -1,5 +1,6 @@
 // The member for which `snapshot restore` and `recover` write a directory: their flags, completed from the member's `--config-file`.
 
+import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdCondition
@@ -49,7 +50,10 @@ struct RestoreSite {
         }
         complete("initial-advertise-peer-urls", settings.listen.advertisePeerURLs.map(\.description).joined(separator: ","))
         complete("backup-key-file", settings.backup.keyFile)
-        if settings.backup.usesInstanceRole { complete(BackupCommands.roleFlag.name, "true") }
+        if settings.backup.access.usesInstanceRole { complete(BackupCommands.roleFlag.name, "true") }
+        if !given.changed.contains("backup-proxy") {
+            for (name, text) in settings.backup.access.values(of: BucketAccess.readingFlags) { complete(name, text) }
+        }
         if given.arguments.isEmpty { complete("from", settings.backup.directory) }
         if !given.changed.contains("initial-cluster") { try chooseCluster(settings) }
         // Clients and Go members tell clusters apart only by their IDs. But members that are restored one by one need the same token.

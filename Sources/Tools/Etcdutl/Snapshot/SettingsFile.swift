@@ -1,6 +1,8 @@
 // Reads `--config-file`: a configuration file, a file of variables, or a static pod's manifest. It refuses where the member might start
 // with other directories or another identity than those that a restore would write.
 
+import EtcdAdmission
+import EtcdBackup
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdFileIO
@@ -33,7 +35,7 @@ struct SettingsFile {
     init(_ path: String, _ call: Invocation) throws {
         self.path = path
         self.call = call
-        content = try POSIXFileSystem().read(path)
+        content = try POSIXFileSystem().read(path, bytesMax: Limits.settingsFileBytes)
         do {
             if let file = try EnvironmentFile(content, isExpected: isPackageFile) {
                 try read(file)
@@ -157,6 +159,7 @@ struct SettingsFile {
         let readsBackup = call.command.name == "restore" && call.arguments.isEmpty
         if settings.backup.bucket == nil { host.backup.directory = try onHost(settings.backup.directory, "from", isNeeded: readsBackup) }
         host.backup.keyFile = try onHost(settings.backup.keyFile, "backup-key-file", isNeeded: false)
+        host.backup.access.proxyAuthFile = try onHost(settings.backup.access.proxyAuthFile, "backup-proxy-auth-file", isNeeded: false)
         settings = host
     }
 }
