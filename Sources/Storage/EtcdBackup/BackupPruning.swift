@@ -121,7 +121,7 @@ extension BackupCatalog {
         var kept = chains.filter { !removed.contains(where: $0.isSame) }
         if !own[position].isForked, let cut = kept.firstIndex(where: own[position].isSame) {
             // Members that name their history differently are joined only by common entries.
-            let named = history.chains.filter { $0.source != current.source && $0.historyID != current.historyID && !$0.isForked }
+            let named = history.chains.filter { $0.source != current.source && !$0.claimsLog(of: current) && !$0.isForked }
             let common = named.filter { kept.contains(where: $0.isSame) }.map(\.end.index).min()
             removed.append(own[position].part(before: oldest, sparing: common ?? .max))
             kept[cut].snapshots = Array(kept[cut].snapshots.drop { $0 != oldest })

@@ -51,7 +51,7 @@ extension BackupDirectory {
 }
 
 extension BackupChain {
-    fileprivate func claimsLog(of other: BackupChain) -> Bool {
+    func claimsLog(of other: BackupChain) -> Bool {
         historyID == other.historyID || beginsInVersion1 && other.beginsInVersion1 && canShareLog(with: other)
     }
 
