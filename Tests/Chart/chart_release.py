@@ -20,12 +20,12 @@ class Release(Namespace):
         # Several releases share one small node.
         self.values = {"resources": {"requests": {"cpu": "10m"}}}
         self.chart, self.helm_version = CHART, "helm-4"
-        self.credentials = []
+        self.credentials, self.helm_flags = [], []
 
     def helm(self, *words, succeeds=True, data=b""):
         """Returns what Helm and its failed hooks have printed."""
         old = {each["metadata"]["uid"] for each in self.all("jobs").values()}
-        text = run(tool(self.helm_version, "helm"), *words, f"--namespace={self.name}", succeeds=succeeds, data=data)
+        text = run(tool(self.helm_version, "helm"), *words, *self.helm_flags, f"--namespace={self.name}", succeeds=succeeds, data=data)
         for name, job in self.all("jobs").items():
             if not succeeds and job["metadata"]["uid"] not in old:
                 text += self.kubectl("logs", f"job/{name}", succeeds=None)

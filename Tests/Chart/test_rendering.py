@@ -36,6 +36,13 @@ def render(values):
     return parse(helm("template", "etcd", CHART, "--namespace=ns", f"--set={values}"))
 
 
+def workers(objects):
+    """The templates in the hook's arguments, as Kubernetes passes them."""
+    (job,) = (name for kind, name in objects if kind == "Job" and name.endswith("-prepare"))
+    arguments = dict(each.partition("=")[::2] for each in pod(objects, "Job", job)["spec"]["containers"][0]["args"])
+    return {f"etcd-{name}": each for name, each in json.loads(arguments.get("--pod-templates", "{}").replace("$$", "$")).items()}
+
+
 def pod(objects, kind, name):
     return objects[kind, name].get("spec", objects[kind, name])["template"]
 
@@ -126,11 +133,11 @@ def test_texts_and_large_numbers_reach_the_programs_unchanged(tmp_path):
     objects = parse(helm("template", "etcd", CHART, "--values", tmp_path / "values.json"))
     assert pod(objects, "StatefulSet", "etcd")["spec"]["containers"][0]["args"][-1].endswith(" %f 's3:a b/$$(POD_NAME) 5%%: #'")
     assert "--restore=20261228" in pod(objects, "Job", "etcd-prepare")["spec"]["containers"][0]["args"]
-    assert "--revision=1000000007" in pod(objects, "PodTemplate", "etcd-restore")["spec"]["containers"][0]["args"]
+    assert "--revision=1000000007" in workers(objects)["etcd-restore"]["spec"]["containers"][0]["args"]
 
 
 def pods(objects):
-    return {name: pod(objects, kind, name) for kind, name in objects if kind in ("StatefulSet", "Job", "PodTemplate")}
+    return {name: pod(objects, kind, name) for kind, name in objects if kind in ("StatefulSet", "Job")} | workers(objects)
 
 
 def packaged(chart, name):
@@ -174,7 +181,7 @@ def test_the_values_of_a_released_chart_give_its_volumes_and_its_restore(release
                 assert new[kind, name]["spec"][field] == old[kind, name]["spec"][field]
         elif kind == "PodTemplate":
             # The arguments say what is restored, and name the record that keeps a volume from a second restore.
-            assert command_words(pod(old, kind, name)) <= command_words(pod(new, kind, name))
+            assert command_words(pod(old, kind, name)) <= command_words(workers(new)[name.replace("other-", "etcd-")])
 
 
 @each_released_chart
@@ -221,10 +228,38 @@ def test_a_rolling_restart_pauses_in_each_version_of_kubernetes(version, delay, 
     assert (container["readinessProbe"].get("initialDelaySeconds"), "lifecycle" in container) == (delay, sleeps)
 
 
+def test_helm_deletes_only_jobs_when_it_stops_waiting():
+    assert {kind for (kind, _), each in render(ALL).items() if "hook-succeeded" in json.dumps(each["metadata"])} == {"Job"}
+
+
+def test_only_an_unforced_upgrade_compares_the_pods():
+    def compared(values):
+        variables = {name: each["spec"]["containers"][0]["env"] for name, each in pods(render(values)).items()}
+        return {name: each["value"] for name in variables for each in variables[name] if each["name"] == "HOOK_TEMPLATE"}
+
+    members = pods(render(ALL))["etcd"]
+    assert compared(ALL) == {"etcd-prepare": members["metadata"]["annotations"]["swift-etcd/template"]}
+    assert compared(ALL + ",podAnnotations.a=b") != compared(ALL) == compared(ALL + ",recoverWithout=1a")
+    assert compared(ALL + ",allowQuorumLoss=true") == {} and pods(render(ALL + ",allowQuorumLoss=true"))["etcd"] == members
+
+
+def test_a_hook_leaves_the_users_own_account_alone():
+    objects = render(ALL + ",serviceAccount.name=etcd-restore")
+    assert {"name": "HOOK_ACCOUNTS", "value": "etcd-hook"} in pods(objects)["etcd-prepare"]["spec"]["containers"][0]["env"]
+    assert all("etcd-restore" not in rule.get("resourceNames", []) for rule in objects["Role", "etcd-hook"]["rules"])
+
+
+def test_a_restore_takes_the_proxy_of_the_members():
+    objects = render("tls.source=secrets,restore.id=1,restore.url=s3://b/e,extraArgs={--backup-proxy=http://proxy:3128,--log-level=warn}")
+    words = command_words(workers(objects)["etcd-restore"])
+    assert "--backup-proxy=http://proxy:3128" in words and "--log-level=warn" not in words
+
+
 def test_a_rollback_has_nothing_to_restore_with():
     objects = render(ALL)
     hooks = [key for key, each in objects.items() if "pre-rollback" in each["metadata"].get("annotations", {}).get("helm.sh/hook", "")]
-    assert [key for key in hooks if key[0] in ("Job", "PodTemplate")] == [("Job", "etcd-rollback")]
+    assert [key for key in hooks if key[0] == "Job"] == [("Job", "etcd-rollback")]
+    assert "--pod-templates" not in json.dumps(objects["Job", "etcd-rollback"])
     assert "--rollback" in pods(objects)["etcd-rollback"]["spec"]["containers"][0]["args"]
 
 

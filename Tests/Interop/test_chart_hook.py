@@ -34,6 +34,7 @@ class Namespace(StandIn):
         self.listener.socket = context.wrap_socket(self.listener.socket, server_side=True)
         self.scales, self.workers, self.disturb = [3], [], lambda request: None
         self.claims = named("data-etcd-0", "data-etcd-1", "data-etcd-2")
+        self.record, self.process = None, None
 
     def answer(self, request):
         if response := self.disturb(request):
@@ -45,15 +46,21 @@ class Namespace(StandIn):
         if kind == "statefulsets":
             if part == "scale":
                 self.scales.append(json.loads(request.body)["spec"]["replicas"])
-            return {"spec": {"replicas": self.scales[-1]}} if name == "etcd" else None
+            return {"spec": {"replicas": self.scales[-1]}} if name == "etcd" and self.scales else None
         if kind == "configmaps":
-            return None if request.method == "GET" else {}
+            if request.method != "GET":
+                merged = (self.record or {}) | json.loads(request.body).get("data", {})
+                self.record = {key: value for key, value in merged.items() if value is not None}
+            return None if self.record is None else {"data": self.record}
+        if kind == "persistentvolumeclaims" and request.method == "POST":
+            self.claims.append(json.loads(request.body))
+            return {}
         if kind == "podtemplates":
             return {"template": {}}
         if request.method in ("POST", "DELETE"):
             self.workers = named("etcd-volume", status={"phase": "Failed"}) if request.method == "POST" else []
             return {}
-        pods = named(*(f"etcd-{number}" for number in range(self.scales[-1]))) + self.workers
+        pods = named(*(f"etcd-{number}" for number in range(sum(self.scales[-1:])))) + self.workers
         items = {"pods": pods, "persistentvolumeclaims": self.claims}.get(kind, [])
         if name:
             return next((item for item in items if item["metadata"]["name"] == name), None)
@@ -66,9 +73,14 @@ class Namespace(StandIn):
         script = f'mount -t tmpfs none /var/run && mkdir -p {place} && ln -s "$0" {place}/serviceaccount && exec "$@"'
         command = [os.environ["CTL_UNDER_TEST"], "kubernetes", "prepare", "etcd", "--domain=peers.invalid", "--members=3", *flags]
         variables = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(self.listener.server_port)}
-        return subprocess.run(
+        self.process = subprocess.Popen(
             ["unshare", "-m", "sh", "-c", script, self.account, *command], env={"PATH": os.environ["PATH"], **variables},
-            capture_output=True, text=True, timeout=100)
+            stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        try:
+            output = self.process.communicate(timeout=100)
+        finally:
+            self.process.kill()
+        return subprocess.CompletedProcess(command, self.process.returncode, *output)
 
 
 @pytest.fixture
@@ -84,6 +96,31 @@ def test_the_old_pods_start_again_after_a_failed_restore_and_a_refusal(api, stat
     done = api.prepare("--restore=1", "--claim-template={}")
     assert done.returncode == 1 and "no data were changed" in done.stderr, done.stdout + done.stderr
     assert api.scales == [3, 0, 3] and not refusals
+
+
+@pytest.mark.parametrize("flags", [
+    ["--restore=1", "--claim-template={}"], [], ["--restore=1", "--rollback"], ["--restore=2", "--survivor=5"]])
+def test_the_next_hook_starts_the_pods_that_a_killed_one_has_stopped(api, flags):
+    api.disturb = lambda request: api.process.kill() if api.workers else None
+    assert api.prepare("--restore=1", "--claim-template={}").returncode == -9 and api.scales == [3, 0]
+    api.disturb = lambda request: None
+    done = api.prepare(*flags)
+    assert api.scales[-1] == 3 and not api.workers and "stopped" not in api.record, done.stdout + done.stderr
+
+
+def test_a_failed_restore_on_new_volumes_does_not_count_as_done(api):
+    api.scales, api.claims, api.record = [], [], {"restore.1": "done"}
+    for _ in range(2):
+        done = api.prepare("--restore=1", "--claim-template={}")
+        assert done.returncode == 1 and "the work on data-etcd-0 has failed" in done.stderr, done.stdout + done.stderr
+
+
+def test_the_check_of_a_volume_deletes_only_interrupted_restores(tmp_path):
+    for name in ("1" * 16, "2" * 16, "mine"):
+        (tmp_path / name / "member").mkdir(parents=True)
+    flags = [f"--record={tmp_path}/done", f"--restored={tmp_path}", f"--token={'2' * 16}"]
+    assert tool("etcdctl", "kubernetes", "check-volume", f"{tmp_path}/data", *flags).returncode == 0
+    assert sorted(os.listdir(tmp_path)) == ["2" * 16, "mine"]
 
 
 def test_no_pod_is_stopped_if_the_restore_cannot_be_recorded(api):

@@ -10,6 +10,8 @@ readReplicas: 0
 leaderPriorities: []
 # The pause after each pod of a rolling restart. It must be longer than the cluster's DNS keeps a pod's old address.
 minReadySeconds: 35
+# Lets an upgrade restart a pod that the quorum needs while another one is down. Set it for one upgrade.
+allowQuorumLoss: false
 
 image:
   repository: localhost/swift-etcd

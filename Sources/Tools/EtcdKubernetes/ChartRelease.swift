@@ -7,6 +7,7 @@ import EtcdCondition
 import EtcdHTTPClient
 import EtcdMessages
 import EtcdServerConfiguration
+import EtcdThreads
 import FoundationEssentials
 import NIOHTTP1
 import SwiftProtobuf
@@ -45,7 +46,7 @@ struct ChartRelease: Sendable {
         return state
     }
 
-    private func replicas(of set: String) async throws -> Int? {
+    func replicas(of set: String) async throws -> Int? {
         try await api.get(.statefulSet, set).map { Int(clamping: $0["spec"]?["replicas"]?.unsigned ?? 1) }
     }
 
@@ -123,7 +124,14 @@ struct ChartRelease: Sendable {
         var patience = Patience(call)
         while true {
             let state = try await patience.retrying("Reading the state") { try await withMembers() }
-            let step = ScalingStep(state)
+            var step = ScalingStep(state)
+            // The chart sets this unless the restart is forced. See `HookLife` for why it is no flag.
+            switch ProcessEnvironment.variables["HOOK_TEMPLATE"].map({ RollDecision(state, template: $0) }) {
+            // Shrinking waits for all members that stay.
+            case .refuse(let reason) where state.voters.leaving.isEmpty: throw CommandExit(ExitCode.error, reason)
+            case .wait(let reason) where step == .done: step = .wait(reason)
+            default: break
+            }
             if step == .done {
                 if let failure = state.membersFailure, state.voters.replicas != nil {
                     Terminal.out("The members are unknown (\(failure)). No pod has to go, so the upgrade goes ahead.\n")

@@ -12,7 +12,16 @@ import NIOHTTP1
 struct KubernetesAPI: Sendable {
     enum Kind: String {
         case statefulSet = "statefulsets", pod = "pods", claim = "persistentvolumeclaims", configMap = "configmaps"
-        case podTemplate = "podtemplates"
+        case podTemplate = "podtemplates", job = "jobs", account = "serviceaccounts", role = "roles", roleBinding = "rolebindings"
+
+        var root: String {
+            switch self {
+            case .pod, .claim, .configMap, .podTemplate, .account: "/api/v1"
+            case .statefulSet: "/apis/apps/v1"
+            case .job: "/apis/batch/v1"
+            case .role, .roleBinding: "/apis/rbac.authorization.k8s.io/v1"
+            }
+        }
     }
 
     private static let accountFolder = "/var/run/secrets/kubernetes.io/serviceaccount/"
@@ -50,8 +59,8 @@ struct KubernetesAPI: Sendable {
 
     /// - Parameters:
     ///   - selector: a selector of labels, encoded for a URL.
-    ///   - names: only these objects are kept, because the namespace may have many of other programs.
-    func list(_ kind: Kind, named names: Set<String>, selector: String? = nil) async throws -> [JSONValue] {
+    ///   - names: only these objects are kept, because the namespace may have many of other programs. Nil keeps all.
+    func list(_ kind: Kind, named names: Set<String>?, selector: String? = nil) async throws -> [JSONValue] {
         let query: String = "?limit=\(Self.itemsPerPage)" + (selector.map { "&labelSelector=" + $0 } ?? "")
         var (found, next): ([JSONValue], String) = ([], "")
         repeat {
@@ -59,7 +68,7 @@ struct KubernetesAPI: Sendable {
             guard let items = page?["items"]?.array else {
                 throw PassingFailure(description: "Kubernetes has sent no list of \(kind.rawValue)")
             }
-            found += items.filter { $0.objectName.map(names.contains) == true }
+            found += items.filter { names?.contains($0.objectName ?? "") != false }
             next = (page?["metadata"]?["continue"]?.string ?? "").utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined()
         } while !next.isEmpty
         return found
@@ -73,13 +82,14 @@ struct KubernetesAPI: Sendable {
 
     /// - Parameter uid: keeps a successor of the same name from being deleted.
     func delete(_ kind: Kind, _ name: String, uid: String) async throws {
-        _ = try await send("DELETE", kind, "/" + name, .object(["preconditions": .object(["uid": .string(uid)])]))
+        let options = JSONValue.object(["preconditions": .object(["uid": .string(uid)]), "propagationPolicy": .string("Background")])
+        _ = try await send("DELETE", kind, "/" + name, options)
     }
 
     private func send(_ method: String, _ kind: Kind, _ rest: String, _ body: JSONValue? = nil, type: String = "application/json")
         async throws -> JSONValue?
     {
-        let path = "\(kind == .statefulSet ? "/apis/apps/v1" : "/api/v1")/namespaces/\(namespace)/\(kind.rawValue)\(rest)"
+        let path = "\(kind.root)/namespaces/\(namespace)/\(kind.rawValue)\(rest)"
         var response: PeerResponse = try await exchange(method, path, body, type: type)
         // The request is repeated here, because the step would begin a list at its first page again.
         let begun: ContinuousClock.Instant = .now

@@ -45,6 +45,8 @@ package enum KubernetesCommand {
                 Flag("restore", nil, .string, "", "the ID of a restore"),
                 Flag("survivor", nil, .int, "0", "restore from the volume of the pod with this ordinal, and not from a backup"),
                 Flag("claim-template", nil, .string, "", "the claim to create for a restore if there is none, as JSON"),
+                Flag(
+                    "pod-templates", nil, .string, "", "the pods check, restore and switch, as JSON (default: the release's PodTemplates)"),
                 Flag("check-volumes", nil, .bool, "", "skip a restore that one of the volumes records"),
                 Flag("rollback", nil, .bool, "", "never restore, and refuse this ID from now on unless it is done"),
             ]
@@ -57,11 +59,13 @@ package enum KubernetesCommand {
             let (id, survivor) = (call.string("restore"), call.changed.contains("survivor") ? Int(call.int("survivor")) : nil)
             if id.isEmpty, survivor != nil { throw badArguments("--survivor requires --restore") }
             let release = try ChartRelease(call, settings)
-            var restore = ReleaseRestore(release)
+            var restore = try ReleaseRestore(release)
             let request: RestoreRequest? = id.isEmpty ? nil : RestoreRequest(id: id, survivor: survivor, isRollback: call.bool("rollback"))
-            if try await !restore.run(request) { try await release.prepareScaling() }
-            var patience = Patience(call)
-            try await patience.retrying("Leaving the replicas to Helm") { try await release.disownReplicas() }
+            try await HookLife(release).run {
+                if try await !restore.run(request) { try await release.prepareScaling() }
+                var patience = Patience(call)
+                try await patience.retrying("Leaving the replicas to Helm") { try await release.disownReplicas() }
+            }
             Terminal.out(ScalingStep.done.text + ".\n")
         }
 
@@ -75,7 +79,8 @@ package enum KubernetesCommand {
             example: "  etcdctl kubernetes enable-auth etcd --domain=etcd-peers.default.svc.cluster.local --root-password-file=password",
             flags: releaseFlags
         ) { call in
-            try await ChartRelease(call, settings).enableAuthentication()
+            let release = try ChartRelease(call, settings)
+            try await HookLife(release).run(release.enableAuthentication)
         }
     }
 
@@ -86,13 +91,21 @@ package enum KubernetesCommand {
         "<dataDirectory> [options]",
         "Exits with \(VolumeWorker.foundRecordCode) if a volume has data from after a restore",
         example: "  etcdctl kubernetes check-volume /var/lib/etcd/data --record=/var/lib/etcd/done.restore.1",
-        flags: [recordFlag]
+        flags: [
+            recordFlag,
+            Flag("restored", nil, .string, "", "the folder of restored data directories, from which interrupted ones are deleted"),
+            Flag("token", nil, .string, "", "the data directory in that folder to keep"),
+        ]
     ) { call in
         guard call.arguments.count == 1 else { throw badArguments("the data directory is missing") }
         if call.string("record").isEmpty { throw badArguments("--record is missing") }
-        guard try MemberDirectory(DataDirectory(call.arguments[0]), POSIXFileSystem()).hasTaken(record: call.string("record")) else {
-            return
+        let (disk, restored) = (POSIXFileSystem(), call.string("restored"))
+        // They would leave no room for the next try.
+        for token in try !restored.isEmpty && disk.exists(restored) ? disk.list(restored) : []
+        where parsePaddedHexadecimal(token) != nil && token != call.string("token") {
+            try disk.removeTree(join(restored, token))
         }
+        guard try MemberDirectory(DataDirectory(call.arguments[0]), disk).hasTaken(record: call.string("record")) else { return }
         throw CommandExit(VolumeWorker.foundRecordCode, "\(call.string("record")) shows that this restore is done")
     }
 

@@ -1,8 +1,9 @@
 // Restores a release of the Helm chart: stops all pods, makes one volume a cluster of one, and sets the data of the others aside.
 //
-// Only a pod that mounts a volume can read or change it, so the hook runs pods from the chart's PodTemplates, one after the other. They
+// Only a pod that mounts a volume can read or change it, so the hook runs pods from the chart's templates, one after the other. They
 // look for a record of this restore, and build the new data beside the old. Until then nothing is lost, and after a failure the old
-// pods start again. The new data take their place last, so that the volumes never hold two clusters.
+// pods start again. The new data take their place last, so that the volumes never hold two clusters. The record says what a
+// killed hook has left to the next one.
 
 import EtcdBase
 import EtcdCommandLineKit
@@ -10,14 +11,19 @@ import EtcdCommandLineKit
 struct ReleaseRestore {
     private let release: ChartRelease
     private var patience: Patience
+    /// Nil with an earlier chart, which has PodTemplates. The admin of a namespace cannot create those.
+    private let templates: JSONValue?
     private var record = RestoreRecord()
 
     private var api: KubernetesAPI { release.api }
     private var recordName: String { release.name + "-restores" }
     private var workerName: String { release.name + "-volume" }
 
-    init(_ release: ChartRelease) {
+    init(_ release: ChartRelease) throws(CommandExit) {
         self.release = release
+        let text = release.call.string("pod-templates")
+        templates = try? JSONValue(parsing: Bytes(text))
+        if templates == nil, !text.isEmpty { throw badArguments("--pod-templates is not JSON") }
         patience = Patience(release.call)
     }
 
@@ -26,7 +32,7 @@ struct ReleaseRestore {
         let (release, recordName) = (release, recordName)
         let stored = try await patience.retrying("Reading the record of restores") { try await release.api.get(.configMap, recordName) }
         guard let record = RestoreRecord(data: stored?["data"]) else {
-            throw CommandExit(ExitCode.error, "the key `unfinished` of the ConfigMap \(recordName) is malformed")
+            throw CommandExit(ExitCode.error, "the key `unfinished` or `stopped` of the ConfigMap \(recordName) is malformed")
         }
         self.record = record
         // A hook that was ended may have left it, and it would keep a volume from its member.
@@ -35,7 +41,9 @@ struct ReleaseRestore {
         while true {
             let state = try await patience.retrying("Reading the state") { try await release.probed(asksCommit: request?.survivor != nil) }
             switch (RestoreDecision(request, record, state), request) {
-            case (.refuse(let reason), _): throw CommandExit(ExitCode.error, reason)
+            case (.refuse(let reason), _):
+                if record.unfinished == nil { await startAgain() }
+                throw CommandExit(ExitCode.error, reason)
             case (.wait(let reason), _): try await patience.attempt("Waiting for \(reason)")
             case (.begin, let request?):
                 guard let unfinished = try await build(request, state) else { return try await skip(request) }
@@ -57,8 +65,9 @@ struct ReleaseRestore {
 
     private mutating func skip(_ request: RestoreRequest?) async throws -> Bool {
         if let request { Terminal.out("\(request.value)=\(request.id) is done already.\n") }
-        guard record.isPending else { return false }
+        guard record.isPending || record.stopped != nil else { return false }
         record.isPending = false
+        record.stopped = record.stopped ?? [:]
         try await saveRecord()
         // A pod reads the record only at its start.
         try await patience.retrying("Restarting the pods that wait") { [release] in
@@ -67,31 +76,33 @@ struct ReleaseRestore {
                 try await release.api.delete(.pod, place.name, uid: pod.uid)
             }
         }
+        await startAgain()
         return false
     }
 
-    /// - Returns: nil if a volume shows that the restore is done. The old pods then run again.
+    /// - Returns: nil if a volume shows that the restore is done.
     private mutating func build(_ request: RestoreRequest, _ state: ReleaseState) async throws -> RestoreRecord.Unfinished? {
         let unfinished = RestoreRecord.Unfinished(
             key: request.key, ordinal: request.ordinal, token: paddedHexadecimal(.random(in: 0...(.max))))
         let place = state.voters.places[request.ordinal]
         // If a quota or a policy forbids the record, that shows before any pod is stopped.
         record.isPending = true
+        record.repeated = record.done.remove(request.key)
+        let running = state.groups.map { ($0.name, $0.replicas ?? 0) }.filter { $1 > 0 }
+        record.stopped = (record.stopped ?? [:]).merging(running) { $1 }
         try await saveRecord()
         do {
             try await stop(state)
             if try await isOnAVolume(request) {
                 record.done.insert(request.key)
-                record.isPending = false
                 try await saveRecord()
-                await startAgain(state)
                 return nil
             }
             try await createClaim(of: place)
             try await work("restore", on: place, token: unfinished.token, "Building the new data on \(place.claimName)")
         } catch {
             guard record.unfinished == nil else { throw error }
-            await startAgain(state)
+            await startAgain()
             if request.survivor == nil { Terminal.out("If the error names a flag such as --history, that is the value restore.history.\n") }
             throw CommandExit(error).wrapped { "no data were changed: \($0)" }
         }
@@ -105,24 +116,28 @@ struct ReleaseRestore {
         let state: ReleaseState = try await patience.retrying("Reading the state") { [release] in try await release.objects() }
         for place in state.places where place.claim != nil {
             let step: String = "Looking for \(request.value)=\(request.id) on \(place.claimName)"
-            guard try await work("check", on: place, token: "", step) == .foundRecord else { continue }
+            guard try await work("check", on: place, token: record.unfinished?.token ?? "", step) == .foundRecord else { continue }
             guard let other = record.unfinished else { return true }
             throw CommandExit(ExitCode.error, "\(request.key) is done already, and \(other.key) was interrupted. Choose a new ID")
         }
         return false
     }
 
-    private mutating func startAgain(_ state: ReleaseState) async {
+    /// Starts the pods that this hook or a killed one has stopped.
+    private mutating func startAgain() async {
+        guard let stopped = record.stopped else { return }
         patience.forgive()
-        for group in state.groups {
-            guard let replicas = group.replicas else { continue }
-            do {
-                try await patience.retrying("Starting \(group.name) again") { [release] in
-                    try await release.scale(group.name, to: replicas)
+        do {
+            for (name, replicas) in stopped.sorted(by: <) {
+                try await patience.retrying("Starting \(name) again") { [release] in
+                    // Somebody may have scaled or uninstalled it since.
+                    if try await release.replicas(of: name) == 0 { try await release.scale(name, to: replicas) }
                 }
-            } catch {
-                Terminal.out("\(group.name) stays stopped: \(CommandExit(error).text)\n")
             }
+            record.stopped = nil
+            try await saveRecord()
+        } catch {
+            Terminal.out("Pods may stay stopped until the next upgrade: \(CommandExit(error).text)\n")
         }
     }
 
@@ -136,8 +151,10 @@ struct ReleaseRestore {
         try await work("switch", on: first, token: unfinished.token, "Switching \(first.claimName) to the new data")
         record.done.insert(unfinished.key)
         (record.unfinished, record.isPending) = (nil, false)
+        record.stopped = nil
         try await saveRecord()
         Terminal.out("\(first.name) is a cluster of one now. The other pods will join it.\n")
+        Terminal.out("Helm starts them all. If it has stopped waiting, run the same upgrade again.\n")
     }
 
     private mutating func stop(_ state: ReleaseState) async throws {
@@ -187,10 +204,9 @@ struct ReleaseRestore {
         let (api, name, templateName) = (api, workerName, "\(release.name)-\(template)")
         try await removeWorker()
         Terminal.out(step + ".\n")
-        try await patience.retrying(step) {
-            guard let template = try await api.get(.podTemplate, templateName)?["template"] else {
-                throw CommandExit(ExitCode.error, "the PodTemplate \(templateName) is missing")
-            }
+        try await patience.retrying(step) { [templates] in
+            let found = if let templates { templates[template] } else { try await api.get(.podTemplate, templateName)?["template"] }
+            guard let template = found else { throw CommandExit(ExitCode.error, "the pod template \(templateName) is missing") }
             guard try await api.get(.pod, name) == nil else { return }
             try await api.create(.pod, VolumeWorker.pod(from: template, name: name, place: place, token: token))
         }

@@ -27,6 +27,8 @@ struct ReleaseState {
         var isTerminating = false
         /// Whether the kubelet takes the pod for ready.
         var isMarkedReady = false
+        /// The hash of the template from which it was made; nil with an earlier chart.
+        var template: String?
         var answer = ReadinessAnswer()
         /// The index up to which the member knows its log to be committed. Only a recovery asks for it.
         var commit: UInt64?
@@ -93,7 +95,8 @@ struct ReleaseState {
                 let ready = pod["status"]?["conditions"]?.array?.first { $0["type"]?.string == "Ready" }
                 return Pod(
                     uid: pod.uid, address: pod["status"]?["podIP"]?.string, isTerminating: pod.isTerminating,
-                    isMarkedReady: ready?["status"]?.string == "True")
+                    isMarkedReady: ready?["status"]?.string == "True",
+                    template: pod["metadata"]?["annotations"]?["swift-etcd/template"]?.string)
             }
         }
     }

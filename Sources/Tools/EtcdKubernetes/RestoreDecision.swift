@@ -36,16 +36,22 @@ struct RestoreRecord: Equatable {
     /// Whether a restore was begun, and has neither ended nor left the values. Pods read this as their `--auto-restore`, so that they do
     /// not restore the newest state in place of the wanted one.
     var isPending: Bool = false
+    /// The replicas of the StatefulSets that a hook has stopped, by their names. Nil unless a hook still has to start pods.
+    var stopped: [String: Int]?
+    /// A restore that was done on volumes which are gone, and has begun again.
+    var repeated: String?
 
     var json: JSONValue {
         let note = unfinished.map { JSONValue.string("\($0.key) \($0.ordinal) \($0.token)") } ?? .null
         let state: [JSONValue.Member] = [
             .init(key: "unfinished", value: note), .init(key: "auto-restore", value: isPending ? .string("false") : .null),
+            .init(key: "stopped", value: stopped.map { .string($0.map { "\($0)=\($1)" }.sorted().joined(separator: " ")) } ?? .null),
         ]
         let ended: [JSONValue.Member] = done.union(withdrawn).sorted().map {
             .init(key: $0, value: .string(done.contains($0) ? "done" : "withdrawn"))
         }
-        return .object(ended + state)
+        let undone: [JSONValue.Member] = repeated.flatMap { done.contains($0) ? nil : [.init(key: $0, value: .null)] } ?? []
+        return .object(ended + undone + state)
     }
 }
 
@@ -55,6 +61,13 @@ extension RestoreRecord {
         done = Set((data?.members ?? []).filter { $0.value.string == "done" }.map(\.key))
         withdrawn = Set((data?.members ?? []).filter { $0.value.string == "withdrawn" }.map(\.key))
         isPending = data?["auto-restore"]?.string != nil
+        if let pairs = data?["stopped"]?.string?.split(separator: " ").map({ $0.split(separator: "=") }) {
+            stopped = [:]
+            for pair in pairs {
+                guard pair.count == 2, let count = Int(pair[1]), count >= 0 else { return nil }
+                stopped?[String(pair[0])] = count
+            }
+        }
         guard let words = data?["unfinished"]?.string?.split(separator: " ").map(String.init) else { return }
         guard words.count == 3, let ordinal = Int(words[1]), (0..<ReleaseState.Group.placesMax).contains(ordinal) else { return nil }
         unfinished = Unfinished(key: words[0], ordinal: ordinal, token: words[2])

@@ -177,6 +177,65 @@ struct ScalingStepTests {
     }
 }
 
+@Suite("The chart's rolling upgrade")
+struct RollDecisionTests {
+    private func verdict(_ state: ReleaseState) -> String { String("\(RollDecision(state, template: "new"))".prefix { $0 != "(" }) }
+
+    @Test(
+        "it is refused if it reaches a needed pod before the missing ones",
+        arguments: [
+            (1, [], "go"), (2, [], "go"), (3, [], "go"), (3, [2], "go"), (3, [1], "refuse"), (3, [0], "refuse"), (4, [0], "refuse"),
+            (5, [0], "go"), (5, [0, 4], "go"), (5, [0, 3], "refuse"), (3, [0, 1, 2], "go"),
+        ] as [(Int, [Int], String)])
+    func missing(members: Int, down: [Int], expected: String) {
+        var state = ReleaseState(running: members, wanted: members)
+        for ordinal in down { state.voters.places[ordinal].pod = .init() }
+        #expect(verdict(state) == expected)
+        state.membersFailure = "wrong password"
+        state.update { $0.member = nil }
+        #expect(verdict(state) == expected)
+    }
+
+    @Test("pods that keep their template do not count, and neither do those that Helm adds")
+    func unchanged() {
+        #expect(verdict(ReleaseState(running: 1, wanted: 3)) == "go")
+        var state = ReleaseState(running: 3, wanted: 3)
+        state.voters.places[1].pod = nil
+        state.voters.places[2].pod?.template = "new"
+        #expect(verdict(state) == "go")
+    }
+
+    @Test("a roll that has broken a pod can be taken back")
+    func mending() {
+        var state = ReleaseState(running: 3, wanted: 3)
+        state.voters.places[0].pod?.template = "new"
+        state.voters.places[1].pod = .init(template: "broken")
+        #expect(verdict(state) == "go")
+        state.voters.places[1].pod?.template = "new"
+        #expect(verdict(state) == "refuse")
+    }
+
+    @Test("a hook that reaches no pod believes the kubelets")
+    func cutOff() {
+        var state = ReleaseState(running: 3, wanted: 3)
+        state.loseQuorum()
+        state.update { $0.pod?.isMarkedReady = true }
+        #expect(verdict(state) == "go")
+        state.voters.places[0].pod = nil
+        #expect(verdict(state) == "wait")
+    }
+
+    @Test("it waits for a member that joins, or that Kubernetes takes for ready")
+    func waiting() {
+        var state = ReleaseState(running: 3, wanted: 3)
+        state.voters.places[0].pod?.answer = ReadinessAnswer()
+        #expect(verdict(state) == "wait")
+        state.voters.places[0].pod = nil
+        state.voters.places[0].member = nil
+        #expect(verdict(state) == "wait")
+    }
+}
+
 @Suite("The chart's restore")
 struct RestoreDecisionTests {
     private let request = RestoreRequest(id: "a")

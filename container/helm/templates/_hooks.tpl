@@ -37,13 +37,20 @@ restartPolicy: Never
 annotations:
   helm.sh/hook: {{ index . 2 }}
   helm.sh/hook-weight: "{{ index . 3 }}"
-  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- /* Helm applies hook-succeeded to earlier objects when it stops waiting for the Job, which still needs them. */}}
+  helm.sh/hook-delete-policy: before-hook-creation{{ if eq (index . 3) 0 }},hook-succeeded{{ end }}
+{{- end }}
+
+{{/* Not empty if the pods of a restore need an account from the chart. */}}
+{{- define "swift-etcd.workerAccount" -}}
+{{ if and (include "swift-etcd.restoreID" .) (not .Values.serviceAccount.name) }}{{ include "swift-etcd.name" . }}-restore{{ end }}
 {{- end }}
 
 {{/* A Job that runs `etcdctl kubernetes`. Takes a list of the root, the command, the events, further arguments and the end of the name. */}}
 {{- define "swift-etcd.job" -}}
 {{- $ := first . }}
 {{- $command := index . 1 }}
+{{- $precedesUpgrade := contains "pre-upgrade" (index . 2) }}
 {{- $name := include "swift-etcd.name" $ -}}
 apiVersion: batch/v1
 kind: Job
@@ -51,8 +58,11 @@ metadata:
   {{- include "swift-etcd.hookMetadata" (list $ (index . 4) (index . 2) 0) | nindent 2 }}
     helm.sh/hook-output-log-policy: hook-failed
 spec:
-  # The command repeats by itself what may succeed later.
-  backoffLimit: 0
+  # The command repeats by itself what may succeed later. Only one that a signal has ended gets another pod.
+  backoffLimit: 3
+  podFailurePolicy:
+    rules:
+      - {action: FailJob, onExitCodes: {containerName: {{ $command }}, operator: NotIn, values: [2, 137, 143]}}
   template:
     metadata:
       {{- include "swift-etcd.hookPodMetadata" $ | nindent 6 }}
@@ -78,6 +88,14 @@ spec:
             - --key=/etc/etcd/client/tls.key
             {{- end }}
             {{- include "swift-etcd.items" (index . 3) | indent 12 }}
+          env:
+            - {name: HOOK_JOB, value: {{ $name }}{{ index . 4 }}}
+            - {name: HOOK_POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: HOOK_ACCOUNTS, value: {{ $name }}-hook {{ if $precedesUpgrade }}{{ include "swift-etcd.workerAccount" $ }}{{ end }}}
+            {{- /* A rollback takes no values, and Helm leaves a refused one pending. */}}
+            {{- if and $precedesUpgrade (not $.Values.allowQuorumLoss) }}
+            - {name: HOOK_TEMPLATE, value: {{ include "swift-etcd.templateHash" $ | quote }}}
+            {{- end }}
           resources: {{ include "swift-etcd.hookResources" $ }}
           volumeMounts:
             - {name: client, mountPath: /etc/etcd/client, readOnly: true}

@@ -2,17 +2,28 @@
 {{- $restoreID := include "swift-etcd.restoreID" . }}
 {{- /* A new installation needs `prepare` only for a restore, or to end one that has failed and holds the automatic restore back. */}}
 {{- $isPending := include "swift-etcd.restores" . | fromJson | dig "auto-restore" "" }}
-{{- $before := print (empty (or $restoreID $isPending) | ternary "" "pre-install,") "pre-upgrade,pre-rollback" }}
+{{- $before := print (empty (or $restoreID $isPending) | ternary "" "pre-install,") "pre-upgrade" }}
 {{- $after := "post-install,post-upgrade,post-rollback" }}
-{{- $events := .Values.auth.enabled | ternary (print $before "," $after) $before }}
+{{- $events := print $before ",pre-rollback" (.Values.auth.enabled | ternary (print "," $after) "") }}
+{{- $workerAccount := include "swift-etcd.workerAccount" . }}
 {{- $pods := list }}
 {{- range until 9 }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
 {{- range until (int .Values.maxLearners) }}{{ $pods = append $pods (printf "%s-replica-%d" $name .) }}{{ end -}}
-# These rights exist only while a hook runs.
+# A hook deletes these accounts and rights at its end.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   {{- include "swift-etcd.hookMetadata" (list . "-hook" $events -3) | nindent 2 }}
+{{- if $workerAccount }}
+---
+# The members' own account may not exist yet. Its annotations may give access to the bucket.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "swift-etcd.hookMetadata" (list . "-restore" $before -3) | nindent 2 }}
+    {{- with .Values.serviceAccount.annotations }}{{ toYaml . | nindent 4 }}{{ end }}
+automountServiceAccountToken: false
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -38,11 +49,24 @@ rules:
     resources: [configmaps]
     resourceNames: [{{ $name }}-restores]
     verbs: [get, patch]
-  {{- if $restoreID }}
+  - apiGroups: [batch]
+    resources: [jobs]
+    resourceNames: [{{ $name }}-prepare, {{ $name }}-rollback]
+    verbs: [get, delete]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings]
+    resourceNames: [{{ $name }}-hook]
+    verbs: [get, delete]
+  # Some clusters let only those set an object's owner who may delete it.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [roles]
+    resourceNames: [{{ $name }}-hook]
+    verbs: [patch, delete]
   - apiGroups: [""]
-    resources: [podtemplates]
-    resourceNames: [{{ $name }}-check, {{ $name }}-restore, {{ $name }}-switch]
-    verbs: [get]
+    resources: [serviceaccounts]
+    resourceNames: {{ list (print $name "-hook") $workerAccount | compact | toJson }}
+    verbs: [patch, delete]
+  {{- if $restoreID }}
   - apiGroups: [""]
     resources: [pods, persistentvolumeclaims, configmaps]
     verbs: [create]
@@ -56,6 +80,8 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-hoo
 subjects: [{kind: ServiceAccount, name: {{ $name }}-hook, namespace: {{ .Release.Namespace | quote }}}]
 ---
 {{- $arguments := list (printf "--members=%d" (int .Values.members)) (printf "--read-replicas=%d" (int .Values.readReplicas)) }}
+{{- $upgrading := list }}
+{{- $returning := list }}
 {{- if $restoreID }}
 {{- $labels := set (include "swift-etcd.selector" . | fromYaml) "app.kubernetes.io/component" "member" }}
 {{- $claim := dict "metadata" (dict "labels" $labels) "spec" (include "swift-etcd.claim" . | fromYaml) }}
@@ -63,13 +89,20 @@ subjects: [{kind: ServiceAccount, name: {{ $name }}-hook, namespace: {{ .Release
 {{- if eq (include "swift-etcd.restoreKind" .) "recovery" }}
 {{- $arguments = append $arguments (printf "--survivor=%d" (int .Values.recovery.survivor)) }}
 {{- end }}
-{{- $restoring := concat $arguments (list "--check-volumes" (print "--claim-template=" (toJson $claim))) }}
-{{ include "swift-etcd.job" (list . "prepare" "pre-install,pre-upgrade" $restoring "-prepare") }}
----
-{{ include "swift-etcd.job" (list . "prepare" "pre-rollback" (append $arguments "--rollback") "-rollback") }}
-{{- else }}
-{{ include "swift-etcd.job" (list . "prepare" $before $arguments "-prepare") }}
+{{- $workers := include "swift-etcd.workers" . | fromYaml }}
+{{- with $workers.Error }}{{ fail (print "the pods of the restore are not valid: " .) }}{{ end }}
+{{- /* Their $(NAME) is meant for them, and not for the hook. */}}
+{{- $templates := print "--pod-templates=" (toJson $workers | replace "$" "$$") }}
+{{- $upgrading = list "--check-volumes" (print "--claim-template=" (toJson $claim)) }}
+{{- /* A leftover ID must not stop the image of an earlier release, which lacks the flag. */}}
+{{- if not (and (include "swift-etcd.isRestoreDone" .) (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+{{- $upgrading = append $upgrading $templates }}
 {{- end }}
+{{- $returning = list "--rollback" }}
+{{- end }}
+{{ include "swift-etcd.job" (list . "prepare" $before (concat $arguments $upgrading) "-prepare") }}
+---
+{{ include "swift-etcd.job" (list . "prepare" "pre-rollback" (concat $arguments $returning) "-rollback") }}
 {{- if .Values.auth.enabled }}
 ---
 {{ include "swift-etcd.job" (list . "enable-auth" $after list "-enable-auth") }}

@@ -1,7 +1,6 @@
-{{- /* The pods that the hook `prepare` runs for a restore or a recovery, one volume at a time. */}}
-{{- if include "swift-etcd.restoreID" . }}
+{{/* The pods that the hook `prepare` runs for a restore or a recovery, one volume at a time. */}}
+{{- define "swift-etcd.workers" }}
 {{- $name := include "swift-etcd.name" . }}
-{{- $events := "pre-install,pre-upgrade" }}
 {{- $kind := include "swift-etcd.restoreKind" . }}
 {{- $restore := eq $kind "restore" | ternary .Values.restore dict }}
 {{- $backup := .Values.backup }}
@@ -15,22 +14,8 @@
 {{- $readsBucket := or $bucket $ownBackup }}
 {{- $hasKey := and $restore.id $backup.keySecret (or $ownBackup (not $restore.snapshot)) }}
 {{- $url := printf "https://$(MEMBER).%s:2380" (include "swift-etcd.domain" .) }}
-{{- if not .Values.serviceAccount.name }}
-# The members' own account may not exist yet. Its annotations may give access to the bucket.
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  {{- include "swift-etcd.hookMetadata" (list . "-restore" $events -3) | nindent 2 }}
-    {{- with .Values.serviceAccount.annotations }}{{ toYaml . | nindent 4 }}{{ end }}
-automountServiceAccountToken: false
-{{- end }}
----
 # Builds a cluster of one beside the old data.
-apiVersion: v1
-kind: PodTemplate
-metadata:
-  {{- include "swift-etcd.hookMetadata" (list . "-restore" $events -1) | nindent 2 }}
-template:
+restore:
   metadata:
     {{- include "swift-etcd.hookPodMetadata" . | nindent 4 }}
   spec:
@@ -138,14 +123,9 @@ template:
       {{- end }}
 {{- /* `check` looks for the volume's record of this restore. `switch` sets the old data aside, writes the record, and moves new data in. */}}
 {{- $record := printf "--record=/var/lib/etcd/done.%s.%s" $kind (include "swift-etcd.restoreID" .) }}
-{{- $switch := list "switch-data" "--restored=/var/lib/etcd/restored" "--token=$(TOKEN)" (print "--require-auth=" .Values.auth.enabled) }}
+{{- $switch := list "switch-data" (print "--require-auth=" .Values.auth.enabled) }}
 {{- range $step, $words := dict "check" (list "check-volume") "switch" $switch }}
----
-apiVersion: v1
-kind: PodTemplate
-metadata:
-  {{- include "swift-etcd.hookMetadata" (list $ (print "-" $step) $events -1) | nindent 2 }}
-template:
+{{ $step }}:
   metadata:
     {{- include "swift-etcd.hookPodMetadata" $ | nindent 4 }}
   spec:
@@ -155,7 +135,7 @@ template:
     containers:
       - name: {{ $step }}
         {{- include "swift-etcd.container" $ | nindent 8 }}
-        command: {{ concat (list "etcdctl" "kubernetes") $words (list $record "/var/lib/etcd/data") | toJson }}
+        command: {{ concat (list "etcdctl" "kubernetes") $words (list "--restored=/var/lib/etcd/restored" "--token=$(TOKEN)" $record "/var/lib/etcd/data") | toJson }}
         {{- include "swift-etcd.workerEnv" $ | nindent 8 }}
         resources: {{ include "swift-etcd.hookResources" $ }}
         volumeMounts: [{name: data, mountPath: /var/lib/etcd}]
