@@ -191,7 +191,7 @@ let modules: [Target] = [
         "EtcdBackupThread", in: "Server",
         [
             "EtcdBackup", "EtcdBackupWriter", "EtcdBase", "EtcdFileIO", "EtcdGoCompatibility", "EtcdMetrics", "EtcdServerConfiguration",
-            "EtcdServerLog", "EtcdThreads", nioCore, crypto, "EtcdS3", "EtcdCondition",
+            "EtcdServerLog", "EtcdThreads", nioCore, crypto, "EtcdS3", "EtcdCondition", "CEtcdSystem",
         ]),
     module(
         "EtcdStatusPage", in: "Server",

@@ -9,7 +9,7 @@ extension Limits {
     package static let xmlElements: Int = 1_000_000
     /// The depth of these elements. S3 nests four.
     package static let xmlDepth: Int = 16
-    /// The objects in one listing. Three busy members write so many in half a year without pruning, and their catalog needs over 10 GB.
+    /// The objects in one listing. Three busy members write so many in half a year without pruning, and their catalog needs over 1 GB.
     package static let listedObjects: Int = 10_000_000
     /// The pages of one listing.
     package static let listedPages: Int = 100_000

@@ -11,8 +11,6 @@ import Synchronization
 package final class BucketUploader: Sendable {
     /// With so many bytes of the log in the spool, further entries wait in the WAL. If that drops them first, a new chain follows.
     static let logBytesMax: UInt64 = 256 << 20
-    /// The pages of a listing in one `check`. With more files, the next one goes on from there.
-    private static let checkedPagesMax: Int = 7
 
     private struct State {
         /// In the order in which they were finished.
@@ -178,16 +176,20 @@ package final class BucketUploader: Sendable {
 
     /// Removes what `--backup-keep` gives up, after each snapshot, and once if uploads fail before the first. It sees only what the bucket
     /// lists, and nothing of the spool.
-    /// - Parameter removed: is called for each file.
-    package func prune(removed: (BackupFile) -> Void) throws(BackupError) {
+    /// - Parameters:
+    ///   - watch: needs the catalog after a snapshot, too.
+    ///   - removed: is called for each file.
+    package func prune(showing watch: RestoreWatch, now: Instant, removed: (BackupFile) -> Void) throws(BackupError) {
         let (chain, history) = state.withLock { ($0.isPruningDue ? $0.chain : nil, $0.mayBeFull && !$0.hasPruned ? $0.history : nil) }
         guard snapshotsKept > 0, chain != nil || history != nil else { return }
         do throws(BackupError) {
             let backup = BackupDirectory(store, key: key)
+            let shared = try watch.reading(of: backup, now: now, hasAllFiles: waitingCount == 0)
+            let reading = if let shared { shared } else { try backup.reading() }
             if let chain {
-                _ = try backup.prune(keeping: snapshotsKept, of: source, chain: chain, removed: removed)
+                _ = try reading.prune(keeping: snapshotsKept, of: source, chain: chain, removed: removed)
             } else if let history {
-                _ = try backup.reading().makeRoom(keeping: snapshotsKept, of: source, history: history, removed: removed)
+                _ = try reading.makeRoom(keeping: snapshotsKept, of: source, history: history, removed: removed)
             }
             state.withLock { ($0.isPruningDue, $0.hasPruned) = (false, true) }
         } catch {
@@ -209,44 +211,55 @@ package final class BucketUploader: Sendable {
         return true
     }
 
-    /// Lets the watch look when that is due.
+    /// Lets the watch look when that is due, and looks for the files of the newest state in what it has listed. `lostFile` tells the result.
     package func show(to watch: RestoreWatch, now: Instant) throws(BackupError) {
-        try watch.look(in: BackupDirectory(store, key: key), now: now, hasAllFiles: waitingCount == 0)
+        let (needed, missing, cursor) = state.withLock { ($0.needed, $0.missing, $0.checkedUpTo) }
+        // A pruning reads the catalog for the watch.
+        let hasAllFiles = state.withLock { $0.logs.isEmpty && $0.snapshots.isEmpty && !$0.isPruningDue }
+        let uploaded = needed.lazy.filter { !missing.contains($0.name) }
+        var next: String?
+        let glance = try watch.look(in: BackupDirectory(store, key: key), now: now, hasAllFiles: hasAllFiles) {
+            let logs = uploaded.filter { !$0.name.isSnapshot }.map(\.name.description)
+            next = logs.filter { $0 > cursor }.min() ?? logs.min()
+            return String(next?.dropLast() ?? "")
+        }
+        guard let glance else { return }
+        let listed = Dictionary(glance.files.map { ($0.name, $0) }) { first, _ in first }
+        var lost = uploaded.first { listed[$0.name]?.sizeBytes != $0.sizeBytes && glance.end(ofPartWith: $0.name.description) != nil }
+        if lost == nil, let file = uploaded.last(where: { listed[$0.name]?.mayBeArchived == true }) {
+            do throws(BucketError) { lost = try isLost(file) ? file : nil } catch { throw .bucket(error) }
+        }
+        state.withLock { ($0.checkedUpTo, $0.lost) = (next.flatMap(glance.end(ofPartWith:)) ?? cursor, lost ?? $0.lost) }
     }
 
-    /// Looks for the uploaded files of the newest state. `lostFile` tells the result.
+    /// Reads a byte of the newest log, and of the files of the newest state that a bucket's rules would take first.
     /// - Throws: also if the member cannot read what it writes.
     package func check() throws(BucketError) {
-        if let name = state.withLock({ $0.lastLog }), let refusal = try store.refusal(toRead: name.description) { throw refusal }
-        if let file = state.withLock({ $0.unread }), let refusal = try store.refusal(toRead: file.name.description) {
-            if refusal.scope == .object { state.withLock { $0.lost = file } }
-            throw refusal
-        }
-        state.withLock { $0.unread = nil }
-        let (uploaded, cursor): ([BackupFile], String) = state.withLock { state in
-            (state.needed.filter { !state.missing.contains($0.name) }, state.checkedUpTo)
-        }
-        for file in uploaded where file.name.isSnapshot {
-            guard try store.has(file.name.description, sizeBytes: file.sizeBytes), try !isWithheld(file) else {
-                return state.withLock { $0.lost = file }
+        if let name = state.withLock({ $0.lastLog }) { _ = try store.firstByte(of: name.description).get() }
+        let (uploaded, unread) = state.withLock { state in (state.needed.filter { !state.missing.contains($0.name) }, state.unread) }
+        if let unread {
+            switch try store.firstByte(of: unread.name.description) {
+            case .success(let byte):
+                state.withLock { state in
+                    state.unread = nil
+                    if byte == nil { state.lost = unread }
+                }
+            case .failure(let refusal):
+                if refusal.scope == .object { state.withLock { $0.lost = unread } }
+                throw refusal
             }
         }
-        let logs: [(name: String, file: BackupFile)] = uploaded.filter { !$0.name.isSnapshot }.map { ($0.name.description, $0) }
-            .filter { $0.name > cursor }.sorted { $0.name < $1.name }
-        guard let first = logs.first else { return state.withLock { $0.checkedUpTo = "" } }
-        let listing: ObjectListing = try store.list(prefix: "log-", after: String(first.name.dropLast()), pagesMax: Self.checkedPagesMax)
-        let sizes: [String: UInt64] = Dictionary(listing.objects.map { ($0.name, $0.sizeBytes) }) { first, _ in first }
-        let end: String? = listing.isComplete ? nil : listing.objects.last?.name ?? ""
-        var lost: BackupFile? = logs.first { $0.name <= end ?? $0.name && sizes[$0.name] != $0.file.sizeBytes }?.file
-        let archived = Set(listing.objects.filter(\.mayBeArchived).map(\.name))
-        if lost == nil, let file = logs.last(where: { archived.contains($0.name) })?.file, try isWithheld(file) { lost = file }
-        state.withLock { ($0.checkedUpTo, $0.lost) = (end ?? "", lost ?? $0.lost) }
+        let oldest = [uploaded.first { $0.name.isSnapshot && $0.name != unread?.name }, uploaded.first { !$0.name.isSnapshot }]
+        for case let file? in oldest where try isLost(file) { return state.withLock { $0.lost = file } }
     }
 
     /// - Throws: if the member may lack the right to read at all, which no new snapshot would mend.
-    private func isWithheld(_ file: BackupFile) throws(BucketError) -> Bool {
-        guard let refusal = try store.refusal(toRead: file.name.description) else { return false }
-        if refusal.scope == .permission, state.withLock({ $0.lastLog }) == nil { throw refusal }
-        return true
+    private func isLost(_ file: BackupFile) throws(BucketError) -> Bool {
+        switch try store.firstByte(of: file.name.description) {
+        case .success(let byte): return byte == nil
+        case .failure(let refusal):
+            if refusal.scope == .permission, state.withLock({ $0.lastLog }) == nil { throw refusal }
+            return true
+        }
     }
 }

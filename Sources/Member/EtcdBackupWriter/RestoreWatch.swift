@@ -20,12 +20,15 @@ package final class RestoreWatch: Sendable {
     /// What the last reading has found.
     private struct Knowledge {
         var verdict: RestoreVerdict?
-        /// The hashes of the logs with their sizes, and all other files.
+        var logCount: Int = 0
+        /// The hashes of those logs, with their sizes, that would be a reason if they were new. And all other files.
         var logs: Set<Int> = []
         var landmarks: Set<BackupFile> = []
         /// Of this history.
         var ids: Set<UInt64> = []
         var members: Set<MemberID> = []
+        var chains: Set<BackupDigest> = []
+        var snapshots: Set<BackupFileName> = []
         var endOfHistory: LogIndex = 0
         var isForked: Bool = false
         /// The highest number of a finished file in the member's chain.
@@ -40,22 +43,27 @@ package final class RestoreWatch: Sendable {
         /// The files of this chain since the last reading.
         var written: Set<BackupFileName> = []
         /// The digests that its last logs follow. A clone goes on from one of them.
-        var digests: [String] = []
+        var digests: [UInt64] = []
         var known: Knowledge = Knowledge()
         /// Whether the member has written something that changes the verdict.
         var isOutdated: Bool = false
-        var nextLook: Instant?
+        var schedule: LookSchedule = LookSchedule(at: 0)
         var readAt: Instant = Instant(nanoseconds: 0)
         var restsUntil: Instant = Instant(nanoseconds: 0)
-        /// At the last look: the member's last entry, and that of the others.
-        var lastIndexes: (own: LogIndex, others: LogIndex) = (0, 0)
+        /// The last entry of the other members, at the last look.
+        var endOfMembers: LogIndex = 0
         /// When files of another key were first seen, or last added; nil if that is long ago.
         var otherKeyAt: Instant?
         var keysDiffer: Bool = false
+
+        var isSettled: Bool { known.verdict != nil && known.verdict?.problem == nil && otherKeyAt == nil }
     }
 
     private let restoresItself: Bool
     private let state: Mutex<State> = Mutex(State())
+    /// Held for a whole look or reading, so that an older result cannot replace a newer one.
+    private let turn: Mutex<Void> = Mutex(())
+    private let largeReadings: Atomic<Int> = Atomic(0)
     private let spooled: Mutex<[UInt64: LogIndex]> = Mutex([:])
 
     package init(restoresItself: Bool) { self.restoresItself = restoresItself }
@@ -64,12 +72,14 @@ package final class RestoreWatch: Sendable {
     package var verdict: RestoreVerdict? { state.withLock { $0.known.verdict } }
     /// Whether somebody is writing files that this member's key does not open.
     package var keysDiffer: Bool { state.withLock { $0.keysDiffer } }
+    /// Counts the catalogs whose memory is worth returning to the system.
+    package var largeReadingCount: Int { largeReadings.load(ordering: .relaxed) }
     var endOfHistory: LogIndex { state.withLock { $0.known.endOfHistory } }
     var isForked: Bool { state.withLock { $0.known.isForked } }
 
     /// - Parameter reading: nil if the writer has not read the backup again.
     func opened(at position: BackupPosition, _ reading: BackupReading?) throws(BackupError) {
-        var fresh = State(own: position, lastIndexes: (position.index, 0))
+        var fresh = State(own: position, schedule: LookSchedule(at: position.index))
         if let reading { fresh.known = try knowledge(of: position, reading) }
         state.withLock { $0 = fresh }
     }
@@ -92,37 +102,96 @@ package final class RestoreWatch: Sendable {
     }
 
     /// Does nothing unless a look is due.
-    /// - Parameter hasAllFiles: false while files of the member wait for their upload.
-    package func look(in backup: BackupDirectory, now: Instant, hasAllFiles: Bool = true) throws(BackupError) {
-        let isCheap = !backup.isBucket && state.withLock { $0.known.logs.count < Self.filesPerMinute }
-        let interval = isCheap ? Self.intervals.smallDirectory : Self.intervals.otherwise
-        let last = state.withLock { state in
-            if state.nextLook == nil {
-                state.nextLook = now + interval
+    /// - Parameters:
+    ///   - hasAllFiles: false while files of the member wait for their upload.
+    ///   - wish: the name after which the caller would like to see a page, now and then.
+    /// - Returns: what was listed; nil after no look, and after one that began with a whole reading.
+    @discardableResult
+    package func look(in backup: BackupDirectory, now: Instant, hasAllFiles: Bool = true, wish: () -> String = { "" }) throws(BackupError)
+        -> BackupGlance?
+    {
+        try turn.withLock { _ throws(BackupError) in
+            let last = begin(in: backup, now: now)
+            let isOutdated = last.isOutdated && hasAllFiles
+            guard let own = last.own, isOutdated || now >= last.schedule.next ?? now else { return nil }
+            let interval = Self.interval(in: backup, last)
+            let isCheap = interval == Self.intervals.smallDirectory
+            if isOutdated || isCheap && last.known.members.count > 1 && now >= last.readAt + Self.comparisonInterval {
+                _ = try read(backup, as: own, after: last, isComplete: hasAllFiles, now: now)
+                return nil
+            }
+            let isWide = last.schedule.isWideLookDue || !last.isSettled
+            // The end of a longer history is on the way to the snapshots.
+            let ends = last.known.endsOfOthers.filter { isWide || $0 > own.index }
+            let recent = last.schedule.indexes.prefix(1) + last.schedule.indexes.suffix(1)
+            let glance = try backup.glance(near: recent + ends, after: isWide ? ["", wish()] : [])
+            if try hasReason(inLogsOf: glance, now: now) ? true : hasReason(inLandmarksOf: glance, backup, own, last) {
+                _ = try read(backup, as: own, after: last, isComplete: hasAllFiles, now: now)
+            }
+            state.withLock { $0.schedule.looked(glance, at: own.index, now: now, interval: interval, isUrgent: !$0.isSettled) }
+            return glance
+        }
+    }
+
+    /// Reads the whole backup for a caller that needs it anyway.
+    /// - Returns: nil if the watch cannot do so.
+    func reading(of backup: BackupDirectory, now: Instant, hasAllFiles: Bool) throws(BackupError) -> BackupReading? {
+        try turn.withLock { _ throws(BackupError) in
+            let last = begin(in: backup, now: now)
+            guard let own = last.own else { return nil }
+            let reading = try read(backup, as: own, after: last, isComplete: hasAllFiles, now: now)
+            // A log that waits for its upload does not change a good verdict.
+            state.withLock { if $0.isSettled { $0.isOutdated = false } }
+            return reading
+        }
+    }
+
+    private static func interval(in backup: BackupDirectory, _ state: State) -> Duration {
+        !backup.isBucket && state.known.logCount < filesPerMinute ? intervals.smallDirectory : intervals.otherwise
+    }
+
+    private func begin(in backup: BackupDirectory, now: Instant) -> State {
+        state.withLock { state in
+            if state.schedule.next == nil {
+                state.schedule.next = now + Self.interval(in: backup, state)
                 state.readAt = now
                 if state.known.hasOtherKey { state.otherKeyAt = now }
             }
             return state
         }
-        let isOutdated = last.isOutdated && hasAllFiles
-        guard let own = last.own, isOutdated || now >= last.nextLook ?? now else { return }
-        let isComparisonDue = isCheap && last.known.members.count > 1 && now >= last.readAt + Self.comparisonInterval
-        let ends = [last.lastIndexes.own] + last.known.endsOfOthers
-        if isOutdated || isComparisonDue ? true : try hasReason(backup.files(near: ends), now: now) {
-            try read(backup, as: own, after: last, isComplete: hasAllFiles, now: now)
-        }
-        state.withLock { $0.nextLook = now + interval }
     }
 
-    private func hasReason(_ files: [BackupFile], now: Instant) -> Bool {
+    /// The members of this history add and prune snapshots every day. In a larger bucket, their newest logs can show that this is all.
+    private func hasReason(inLandmarksOf glance: BackupGlance, _ backup: BackupDirectory, _ own: BackupPosition, _ last: State)
+        throws(BackupError) -> Bool
+    {
+        let known = last.known
+        let seen = Set(glance.files.filter { $0.name.isSnapshot || $0.name.isAbandonment })
+        let gone = known.landmarks.filter { !seen.contains($0) && glance.end(ofPartWith: $0.name.description) != nil }
+        let added = seen.subtracting(known.landmarks).sorted { $0.path < $1.path }
+        if gone.isEmpty, added.isEmpty { return false }
+        guard !glance.isWhole, last.isSettled, known.snapshots.isStrictSuperset(of: gone.map(\.name)), added.allSatisfy(\.name.isSnapshot)
+        else { return true }
+        let logs = glance.files.filter { file in
+            guard case .log(let first, let end, _, _, _) = file.name else { return false }
+            return first > last.schedule.indexes[0] && first <= end && known.ids.contains(where: file.name.isTagged)
+        }
+        if !added.isEmpty, try !backup.logs(logs, place: added, beside: own.chain, known: known.chains) { return true }
         state.withLock { state in
-            let (known, index) = (state.known, state.own?.index ?? 0)
-            let added = files.filter { !known.logs.contains($0.hashValue) && !state.written.contains($0.name) }.map(\.name)
+            guard state.own?.chain == own.chain else { return }
+            state.known.landmarks = state.known.landmarks.subtracting(gone).union(added)
+            state.known.snapshots = state.known.snapshots.subtracting(gone.map(\.name)).union(added.map(\.name))
+        }
+        return false
+    }
+
+    private func hasReason(inLogsOf glance: BackupGlance, now: Instant) -> Bool {
+        state.withLock { state in
+            let known = state.known
+            let added = glance.files.filter { !known.logs.contains($0.hashValue) && !state.written.contains($0.name) }.map(\.name)
             // Another member is ahead for a second, and not until the next look.
-            let isBehind = state.lastIndexes.others > index
-            state.lastIndexes = (index, added.filter { known.ids.contains(where: $0.isTagged) }.map(\.lastIndex).max() ?? 0)
-            if Set(files.filter { $0.name.isSnapshot || $0.name.isAbandonment }) != known.landmarks { return true }
-            let isSettled = known.verdict != nil && known.verdict?.problem == nil && state.otherKeyAt == nil
+            let isBehind = state.endOfMembers > state.own?.index ?? 0
+            state.endOfMembers = added.filter { known.ids.contains(where: $0.isTagged) }.map(\.lastIndex).max() ?? 0
             let hasStranger = added.contains { name in
                 switch name {
                 case .log(_, _, let previous, _, _): state.digests.contains(previous) || !known.ids.contains(where: name.isTagged)
@@ -130,20 +199,22 @@ package final class RestoreWatch: Sendable {
                 case .snapshot, .partialSnapshot, .abandonment: false
                 }
             }
-            guard now >= state.restsUntil, !isSettled || isBehind || hasStranger else { return false }
-            state.restsUntil = now + min(Self.restMax, .seconds(60) * (known.logs.count / Self.filesPerMinute))
+            guard now >= state.restsUntil, !state.isSettled || isBehind || hasStranger else { return false }
+            state.restsUntil = now + min(Self.restMax, .seconds(60) * (known.logCount / Self.filesPerMinute))
             return true
         }
     }
 
     private func read(_ backup: BackupDirectory, as own: BackupPosition, after last: State, isComplete: Bool, now: Instant)
-        throws(BackupError)
+        throws(BackupError) -> BackupReading?
     {
+        var result: BackupReading?
         var known = Knowledge(hasOtherKey: true)
         var isOtherKeyInUse = true
         do throws(BackupError) {
             let reading = try BackupReading(backup, backup.catalog(last.known.memory))
             known = try knowledge(of: own, reading)
+            result = reading
             // Before the first verdict, they may be this member's own files from before a change of the key.
             isOtherKeyInUse =
                 last.known.verdict != nil && reading.catalog.filesOfOtherKey.contains { !last.known.logs.contains($0.hashValue) }
@@ -161,21 +232,34 @@ package final class RestoreWatch: Sendable {
             }
             state.known = known
             state.readAt = now
+            state.schedule.next = now + Self.interval(in: backup, state)
             // Somebody else has finished the file that the member is still writing.
             if known.lastSequence >= state.own?.sequence ?? .max { state.known.isForked = true }
             guard isComplete else { return }
             state.isOutdated = false
             state.written.subtract(last.written)
         }
+        return result
     }
 
     private func knowledge(of own: BackupPosition, _ reading: BackupReading) throws(BackupError) -> Knowledge {
         let catalog = reading.catalog
-        var known = Knowledge(logs: Set(catalog.logs.map(\.hashValue)), hasOtherKey: catalog.keyError != nil, memory: .init(catalog))
+        var known = Knowledge(hasOtherKey: catalog.keyError != nil, memory: .init(catalog))
         known.landmarks = Set(catalog.snapshotFiles.values).union(catalog.abandonments)
-        guard let history = reading.histories.first(where: { $0.chains.contains { $0.id == own.chain } }) else { return known }
-        known.ids = history.ids
+        let history = reading.histories.first { $0.chains.contains { $0.id == own.chain } }
+        known.ids = history?.ids ?? []
+        let recent = catalog.chains.filter { $0.id == own.chain }.compactMap { $0.files.suffix(Self.digestsMax + 1).first?.start.index }
+            .min()
+        for file in catalog.logs {
+            known.logCount += 1
+            if file.name.lastIndex >= recent ?? 0 || !known.ids.contains(where: file.name.isTagged) { known.logs.insert(file.hashValue) }
+        }
+        known.logs.formUnion(catalog.filesOfOtherKey.map(\.hashValue))
+        if known.logCount >= Self.filesPerMinute { largeReadings.add(1, ordering: .relaxed) }
+        guard let history else { return known }
         known.members = Set(history.chains.map(\.source.memberID))
+        known.chains = Set(history.chains.map(\.id))
+        known.snapshots = Set(history.snapshots.map(\.name))
         known.endOfHistory = history.lastIndex
         known.isForked = history.chains.contains { $0.id == own.chain && $0.isForked }
         known.lastSequence = history.chains.first { $0.id == own.chain }?.files.last(where: \.isFinished)?.start.sequence ?? 0

@@ -13,7 +13,6 @@ package final class S3Store: ObjectStore {
     package typealias Warning = @Sendable (_ message: String, _ cause: BucketError) -> Void
 
     private static let archiveClasses: [String?] = ["GLACIER", "DEEP_ARCHIVE"]
-    private static let foldersMax: Int = 5
     /// S3 takes no more parts, so those of a very large object are larger than `ObjectRange.bytesMax`.
     private static let partsMax: UInt64 = 10_000
     /// More than any server stores. Sums of larger sizes could overflow.
@@ -50,11 +49,11 @@ package final class S3Store: ObjectStore {
         return .nanoseconds(now.unixNanoseconds &- time.unixNanoseconds)
     }
 
-    package func list(prefix: String, after start: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
+    package func list(prefix: String, after start: String, pagesMax: Int, page: (ObjectListing) -> Void) throws(BucketError) {
         var call: S3Call = S3Call(method: "GET", root: "ListBucket")
         call.query = ["list-type": "2", "delimiter": "/", "prefix": client.url.prefix + prefix]
         if !start.isEmpty { call.query["start-after"] = client.url.prefix + start }
-        var listing = ObjectListing(objects: [], isComplete: false)
+        var objectCount = 0
         // Of the tokens and the pages so far. The server chooses their sizes.
         var hashes: (tokens: Set<Int>, pages: Set<Int>) = ([], [])
         var emptyPages = 0
@@ -62,29 +61,29 @@ package final class S3Store: ObjectStore {
             let reply = try client.send(call)
             let objects = try objects(in: reply, to: call)
             let folders = reply?.document?.all("CommonPrefixes").compactMap { name(ofKey: $0["Prefix"]?.text) } ?? []
+            var listing = ObjectListing(objects: [], isComplete: reply?.document?["IsTruncated"]?.text != "true")
             // An empty page says nothing of the objects after it.
             if let last = objects.last?.name ?? folders.last, hashes.pages.insert(last.hashValue).inserted {
-                listing.objects += objects
-                listing.folders += folders.prefix(Self.foldersMax - listing.folders.count)
+                listing.objects = objects
+                listing.folders = folders
+                objectCount += objects.count
                 emptyPages = 0
             } else {
                 emptyPages += 1
             }
-            listing.isComplete = reply?.document?["IsTruncated"]?.text != "true"
-            if listing.isComplete || hashes.pages.count >= pagesMax && !listing.objects.isEmpty { break }
+            page(listing)
+            if listing.isComplete || hashes.pages.count >= pagesMax && objectCount > 0 { return }
             guard let token = reply?.document?["NextContinuationToken"]?.text, hashes.tokens.insert(token.hashValue).inserted else {
                 throw client.failure(of: call, "the server cannot continue a listing, as ListObjectsV2 asks", scope: .setup)
             }
             for (count, limit, what) in [
-                (listing.objects.count, Limits.listedObjects, "objects"), (hashes.tokens.count, Limits.listedPages, "pages"),
+                (objectCount, Limits.listedObjects, "objects"), (hashes.tokens.count, Limits.listedPages, "pages"),
                 (emptyPages, Limits.emptyListedPages, "pages without a new object"),
             ] where count >= limit {
                 throw client.failure(of: call, "the listing has not ended after \(limit) \(what)", scope: .setup)
             }
             (call.query["continuation-token"], call.query["start-after"]) = (token, nil)
         }
-        listing.objects.sort { $0.name < $1.name }
-        return listing
     }
 
     private func objects(in reply: S3Reply?, to call: S3Call) throws(BucketError) -> [StoredObject] {

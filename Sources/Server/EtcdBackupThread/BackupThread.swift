@@ -72,7 +72,7 @@ package final class BackupThread: Sendable {
                     bucket?.finish(by: deadline)
                     return hasEnded.store(true, ordering: .releasing)
                 }
-                let pause = work.step()
+                let pause = watch.returningMemory(after: work.step)
                 if pause > .zero { sleepThread(min(pause, Self.sleepMax.backup)) }
             }
         }

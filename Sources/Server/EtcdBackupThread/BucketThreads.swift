@@ -16,13 +16,14 @@ final class BucketThreads: Sendable {
     private static let idlePause: Duration = .milliseconds(100)
     /// The short pauses for logs are so much longer after an error that waits for a person.
     private static let lastingFactor: Int = 5
-    /// The first look comes early, when the writer has named its files.
+    /// The first check comes early, when the writer has named its files.
     private static let checks: (first: Duration, interval: Duration) = (.seconds(20), .seconds(60))
     /// The end of a stop's time is kept for aborting the upload of a snapshot, whose parts would be billed.
     private static let abortMargin: Duration = .seconds(1)
 
     let uploader: BucketUploader
     private let store: S3Store
+    private let watch: RestoreWatch
     private let logger: ServerLogger
     private let meter: BackupMeter
     /// The steps that failed and have not succeeded since. Only a new cause is logged.
@@ -32,6 +33,7 @@ final class BucketThreads: Sendable {
 
     init(_ uploader: BucketUploader, _ store: S3Store, _ watch: RestoreWatch, _ logger: ServerLogger, _ meter: BackupMeter) {
         (self.uploader, self.store, self.logger, self.meter) = (uploader, store, logger, meter)
+        self.watch = watch
         startThread(named: "etcd-upload", stackBytes: 1 << 20) { [self] in
             lowerThreadPriority()
             // Short, so that a write is in the bucket soon after it answers again.
@@ -100,7 +102,7 @@ final class BucketThreads: Sendable {
         var count: Int = 0
         defer { if count > 0 { logger.info("removed old files of the backup", [.string("backup-dir", store.url), .int("files", count)]) } }
         do throws(BackupError) {
-            try uploader.prune { _ in count += 1 }
+            try uploader.prune(showing: watch, now: HostClock.now()) { _ in count += 1 }
         } catch {
             guard case .bucket(let cause) = error, cause.isRefusal else { throw error }
             logger.warn(
@@ -116,7 +118,7 @@ final class BucketThreads: Sendable {
     private func attempt(_ step: Step, _ schedule: inout Schedule, _ body: () throws -> Bool) -> Bool {
         guard HostClock.now() >= schedule.due else { return false }
         do {
-            let hadWork: Bool = try body()
+            let hadWork: Bool = try watch.returningMemory(after: body)
             schedule.pause.succeeded()
             note(nil, of: step)
             return hadWork

@@ -43,17 +43,20 @@ package struct BackupCatalog: Sendable {
     /// What a pruning or an upload during the reading would explain.
     fileprivate var oddities: Set<BackupFileName> { vanished.union(keyError == nil ? separateSnapshots.map(\.name) : []) }
 
-    init(_ directory: BackupDirectory, _ memory: Memory) throws(BackupError) {
-        var logs: [BackupDigest: [BackupLogFile]] = [:]
-        func add(_ log: BackupLogFile) {
-            let shared: BackupLogFile = log.sharing(with: logs[log.start.chain]?.last)
-            logs[log.start.chain, default: []].append(shared)
+    /// - Parameter part: the files to read, if not all.
+    init(_ directory: BackupDirectory, _ memory: Memory, of part: [BackupFile]? = nil) throws(BackupError) {
+        var runs: [BackupDigest: [LogRun]] = [:]
+        func add(_ log: LogSummary) {
+            if let last = runs[log.start.chain]?.indices.last, runs[log.start.chain]?[last].append(log) == true { return }
+            runs[log.start.chain, default: []].append(LogRun(log))
         }
         let rest: [BackupFile]
-        do {
-            let files: [BackupFile] = try directory.files()
-            listingHash = files.hashValue
-            (rest, obsoleteIndexes) = try directory.readIndexes(of: files, found: add)
+        if let part {
+            rest = part
+        } else {
+            let listing: BackupListing = try directory.listing()
+            listingHash = listing.hashValue
+            (rest, obsoleteIndexes) = try directory.readIndexes(of: listing, found: add)
         }
         let unknown = rest.filter { memory.ends[$0.name] == nil && !memory.otherKey.contains($0.name) }
         directory.bucket?.expect(unknown.filter { !$0.name.isSnapshot && !$0.name.isAbandonment }.map(\.object), endsOnly: true)
@@ -78,8 +81,9 @@ package struct BackupCatalog: Sendable {
                 }
             }
         }
+        var logs = runs.mapValues(BackupLogFile.files)
         let wanted = Set(damaged.compactMap { if case .log(_, _, let previous, _, _) = $0.file.name { previous } else { nil } })
-        let ends = wanted.isEmpty ? [] : logs.values.joined().filter { wanted.contains($0.end.digest.description) }.map(\.end)
+        let ends = wanted.isEmpty ? [] : logs.values.joined().filter { wanted.contains($0.end.digest.number) }.map(\.end)
         for (file, _) in damaged {
             if let log = Self.unreadable(file, after: ends) { logs[log.start.chain, default: []].append(log) }
         }
@@ -92,19 +96,17 @@ package struct BackupCatalog: Sendable {
         chains.sort { ($0.lastTime, $0.end.index) < ($1.lastTime, $1.end.index) }
     }
 
-    private mutating func summary(of file: BackupFile, in directory: BackupDirectory, _ memory: Memory) throws(BackupError) -> BackupLogFile
-    {
+    private mutating func summary(of file: BackupFile, in directory: BackupDirectory, _ memory: Memory) throws(BackupError) -> LogSummary {
         if case .partialLog = file.name {
             let contents = try directory.contents(of: file)
-            return BackupLogFile(
-                file: file, start: contents.start, end: contents.end, firstTime: contents.marks.first?.time, isFinished: false)
+            return LogSummary(file: file, start: contents.start, end: contents.end, firstTime: contents.marks.first?.time)
         }
         if memory.otherKey.contains(file.name) { throw .otherKey(path: file.path) }
         let ends: LogEnds =
             if let known = memory.ends[file.name], known.sizeBytes == file.sizeBytes, !file.mayBeArchived { known } else {
                 try directory.ends(of: file)
             }
-        let log: BackupLogFile = try BackupLogFile(file, ends)
+        let log: LogSummary = try LogSummary(file, ends)
         unindexed.append(ends)
         return log
     }
@@ -112,12 +114,15 @@ package struct BackupCatalog: Sendable {
     /// Describes a file that cannot be read. Its name tells which entries it has, and which file it follows.
     private static func unreadable(_ file: BackupFile, after ends: some Sequence<BackupPosition>) -> BackupLogFile? {
         guard case .log(let first, let last, let previous, _, _) = file.name, last >= first, last <= LogFormat.indexMax,
-            var start = ends.first(where: { $0.index + 1 == first && $0.digest.description == previous })
+            var start = ends.first(where: { $0.index + 1 == first && $0.digest.number == previous })
         else { return nil }
         start.sequence = 0
         var end = start
         end.index = last
-        return BackupLogFile(file: file, start: start, end: end, isFinished: true, isDamaged: true)
+        end.sequence = 1
+        var log = BackupLogFile.files(of: [LogRun(LogSummary(file: file, start: start, end: end))])[0]
+        log.isDamaged = true
+        return log
     }
 
     /// Records that a log file or a snapshot is damaged. Another snapshot then takes the place of a damaged one.
@@ -126,8 +131,8 @@ package struct BackupCatalog: Sendable {
         snapshotFiles[file.name] = nil
         for chain in chains.indices {
             chains[chain].snapshots.removeAll { $0.name == file.name }
-            for position in chains[chain].files.indices where chains[chain].files[position].file == file {
-                chains[chain].files[position].isDamaged = true
+            for position in chains[chain].files.indices where chains[chain].files[position].tag == file.name.tag {
+                if chains[chain].files[position].file == file { chains[chain].files[position].isDamaged = true }
             }
         }
     }
@@ -203,7 +208,10 @@ package struct BackupCatalog: Sendable {
         return earlier.chains.allSatisfy { ends[$0.historyID] ?? 0 >= $0.lastIndex }
     }
 
-    package var logs: [BackupFile] { chains.flatMap(\.allFiles) + damaged.map(\.file) }
+    package var logs: some Sequence<BackupFile> {
+        let others = chains.flatMap(\.duplicates) + damaged.map(\.file)
+        return [AnySequence(chains.lazy.flatMap(\.files).map(\.file)), AnySequence(others)].joined()
+    }
 
     /// The snapshots that no log file names. Each can be restored, but without later changes.
     package var separateSnapshots: [BackupFile] {
@@ -214,15 +222,20 @@ package struct BackupCatalog: Sendable {
 
 extension BackupDirectory {
     package func catalog(_ memory: BackupCatalog.Memory = .init()) throws(BackupError) -> BackupCatalog {
-        let catalog = try BackupCatalog(self, memory)
+        let first: BackupCatalog.Memory
+        do {
+            let catalog = try BackupCatalog(self, memory)
+            if catalog.oddities.isSubset(of: memory.oddities) { return catalog }
+            first = .init(catalog)
+        }
         // No listing shows one moment, so only a second one tells a lasting oddity from the work of a member.
-        return catalog.oddities.isSubset(of: memory.oddities) ? catalog : try BackupCatalog(self, .init(catalog))
+        return try BackupCatalog(self, first)
     }
 
     /// A new catalog, with which work that has failed can begin again.
     /// - Returns: nil unless a snapshot is gone, and each history reaches as far as before.
     package func catalog(afterPruning old: BackupCatalog) throws(BackupError) -> BackupCatalog? {
-        if Set(try files(near: []).map(\.name)).isSuperset(of: old.snapshotFiles.keys) { return nil }
+        if Set(try glance(near: []).files.map(\.name)).isSuperset(of: old.snapshotFiles.keys) { return nil }
         let new = try catalog(.init(old))
         return new.reaches(endsOf: old) ? new : nil
     }
@@ -239,7 +252,7 @@ extension BackupDirectory {
     }
 }
 
-extension BackupLogFile {
+extension LogSummary {
     init(_ file: BackupFile, _ ends: LogEnds) throws(BackupError) {
         guard let start = BackupLogContents.header(ends.head) else {
             throw .damaged(path: file.path, reason: "it does not begin like a backup's log of version 1 to \(LogFormat.version)")
@@ -250,6 +263,7 @@ extension BackupLogFile {
         end.index = summary.index
         end.term = summary.term
         end.mark = summary.mark
-        self.init(file: file, start: start, end: end, firstTime: summary.firstTime == 0 ? nil : summary.firstTime, isFinished: true)
+        end.sequence += 1
+        self.init(file: file, start: start, end: end, firstTime: summary.firstTime.nonzero)
     }
 }

@@ -125,7 +125,7 @@ package struct BackupDirectory: Sendable {
         let target: String = path(name)
         try mapped { (disk) throws(FileError) in try disk.rename(partial, to: target) }
         try sync(path)
-        return BackupFile(path: target, name: name, sizeBytes: try sizeBytes(at: target) ?? 0)
+        return BackupFile(folder: path, name: name, sizeBytes: try sizeBytes(at: target) ?? 0)
     }
 
     /// Finishes the log files that this member left incomplete when it stopped, and removes its incomplete snapshots.
@@ -208,9 +208,13 @@ package struct BackupDirectory: Sendable {
 
     // MARK: Reading
 
-    /// All files of backups in the directory, in the order of their names. Other files are ignored.
+    func listing() throws(BackupError) -> BackupListing {
+        if let bucket { try bucket.files(adding: spool?.files ?? []) } else { BackupListing(try files(), in: path) }
+    }
+
+    /// All files of backups in the directory, those of each kind in the order of their names. Other files are ignored.
     package func files() throws(BackupError) -> [BackupFile] {
-        if let bucket { return try bucket.files(adding: spool?.files ?? []) }
+        if isBucket { return Array(try listing()) }
         return try mapped { (disk) throws(FileError) in
             var files: [BackupFile] = []
             for text in try disk.list(path) {
@@ -221,17 +225,17 @@ package struct BackupDirectory: Sendable {
                 if sizeBytes == nil {
                     guard case .partialLog = name else { continue }
                 }
-                files.append(BackupFile(path: target, name: name, sizeBytes: sizeBytes ?? 0))
+                files.append(BackupFile(folder: path, name: name, sizeBytes: sizeBytes ?? 0))
             }
             return files
         }
     }
 
-    /// All snapshots and abandonments, and at least some logs after each of these entries. A small bucket takes one request.
-    package func files(near indexes: [LogIndex]) throws(BackupError) -> [BackupFile] {
-        guard let bucket else { return try files() }
+    /// All snapshots, and at least some files after each of these entries and names. A small bucket takes one request.
+    package func glance(near indexes: [LogIndex], after names: [String] = []) throws(BackupError) -> BackupGlance {
+        guard let bucket else { return BackupGlance(files: try files(), parts: [("", BackupGlance.end)]) }
         // An idle time has many files without entries, which come before the next one that has some.
-        return try bucket.files(after: indexes.map { paddedHexadecimal($0 + 1) }.flatMap { ["log-\($0)", "log-\($0)-\($0)"] })
+        return try bucket.glance(after: names + indexes.map { paddedHexadecimal($0 + 1) }.flatMap { ["log-\($0)", "log-\($0)-\($0)"] })
     }
 
     /// - Returns: nil if there is no such file.

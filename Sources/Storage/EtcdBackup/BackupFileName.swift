@@ -12,9 +12,9 @@ package enum BackupFileName: Sendable, Hashable {
     case snapshot(index: LogIndex, digest: String, isSealed: Bool, tag: UInt64? = nil)
     /// `log-<first index>-<last index>-<digest of the file before it>.entries`. If a file has no entries, its last index is below
     /// its first index.
-    case log(first: LogIndex, last: LogIndex, previous: String, isSealed: Bool, tag: UInt64? = nil)
+    case log(first: LogIndex, last: LogIndex, previous: UInt64, isSealed: Bool, tag: UInt64? = nil)
     /// `log-<first index>-<member>-<digest of the file before it>.partial`, while the member writes the file.
-    case partialLog(first: LogIndex, member: MemberID, previous: String, isSealed: Bool)
+    case partialLog(first: LogIndex, member: MemberID, previous: UInt64, isSealed: Bool)
     /// `snapshot-<applied index>-<member>.partial`, while the member writes the file.
     case partialSnapshot(index: LogIndex, member: MemberID, isSealed: Bool)
     /// `abandoned-<history>-<its last index>-<its last time>.note`. The name says everything, so it needs no key.
@@ -37,9 +37,9 @@ package enum BackupFileName: Sendable, Hashable {
         case ("snapshot", "partial", 2): self = .partialSnapshot(index: numbers[0], member: numbers[1], isSealed: isSealed)
         case ("log", "entries", 3...4):
             self = .log(
-                first: numbers[0], last: numbers[1], previous: String(fields[3]), isSealed: isSealed, tag: numbers.dropFirst(3).first)
+                first: numbers[0], last: numbers[1], previous: numbers[2], isSealed: isSealed, tag: numbers.dropFirst(3).first)
         case ("log", "partial", 3):
-            self = .partialLog(first: numbers[0], member: numbers[1], previous: String(fields[3]), isSealed: isSealed)
+            self = .partialLog(first: numbers[0], member: numbers[1], previous: numbers[2], isSealed: isSealed)
         case ("abandoned", "note", 3): self = .abandonment(history: numbers[0], index: numbers[1], time: Int64(bitPattern: numbers[2]))
         default: return nil
         }
@@ -105,9 +105,9 @@ extension BackupFileName: CustomStringConvertible {
             switch self {
             case .snapshot(let index, let digest, _, let tag): "snapshot-\(paddedHexadecimal(index))-\(digest)\(suffix(tag)).db"
             case .log(let first, let last, let previous, _, let tag):
-                "log-\(paddedHexadecimal(first))-\(paddedHexadecimal(last))-\(previous)\(suffix(tag)).entries"
+                "log-\(paddedHexadecimal(first))-\(paddedHexadecimal(last))-\(paddedHexadecimal(previous))\(suffix(tag)).entries"
             case .partialLog(let first, let member, let previous, _):
-                "log-\(paddedHexadecimal(first))-\(paddedHexadecimal(member))-\(previous).partial"
+                "log-\(paddedHexadecimal(first))-\(paddedHexadecimal(member))-\(paddedHexadecimal(previous)).partial"
             case .partialSnapshot(let index, let member, _):
                 "snapshot-\(paddedHexadecimal(index))-\(paddedHexadecimal(member)).partial"
             case .abandonment(let history, let index, let time):
@@ -119,11 +119,13 @@ extension BackupFileName: CustomStringConvertible {
 
 /// A finished file of a backup. It never changes any more.
 package struct BackupFile: Sendable, Hashable {
-    package var path: String
+    /// A path or the URL of a bucket. All files share its memory.
+    package var folder: String
     package var name: BackupFileName
     package var sizeBytes: UInt64
     /// See `StoredObject`. What a member has read of the file before is no longer known to a restore.
-    var mayBeArchived: Bool = false
+    package var mayBeArchived: Bool = false
 
+    package var path: String { folder + "/" + name.description }
     var object: StoredObject { StoredObject(name: name.description, sizeBytes: sizeBytes) }
 }

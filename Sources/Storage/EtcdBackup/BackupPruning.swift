@@ -17,13 +17,7 @@ extension BackupDirectory {
     package func prune(
         keeping count: Int, of source: BackupSource, chain: BackupDigest? = nil, removed: (BackupFile) -> Void = { _ in }
     ) throws(BackupError) -> [String] {
-        let catalog = try catalog()
-        guard let listed = catalog.chains.last(where: { $0.source == source && (chain == nil || $0.end.chain == chain) }),
-            let history = histories(in: catalog).first(where: { $0.has(listed) }),
-            // Only the history's copy knows of a fork with another member's chain.
-            let current = history.chains.first(where: listed.isSame)
-        else { return [] }
-        return try prune(keeping: count, of: current, in: history, catalog, removed: removed)
+        try reading().prune(keeping: count, of: source, chain: chain, removed: removed)
     }
 
     fileprivate func prune(
@@ -76,6 +70,18 @@ extension BackupDirectory {
 }
 
 extension BackupReading {
+    /// See `BackupDirectory.prune`.
+    package func prune(keeping count: Int, of source: BackupSource, chain: BackupDigest?, removed: (BackupFile) -> Void) throws(BackupError)
+        -> [String]
+    {
+        guard let listed = catalog.chains.last(where: { $0.source == source && (chain == nil || $0.id == chain) }),
+            let history = histories.first(where: { $0.has(listed) }),
+            // Only the history's copy knows of a fork with another member's chain.
+            let current = history.chains.first(where: listed.isSame)
+        else { return [] }
+        return try backup.prune(keeping: count, of: current, in: history, catalog, removed: removed)
+    }
+
     /// Prunes without a new snapshot, for which a full destination has no room. So it first checks the newest one that stays.
     /// - Returns: whether a file was removed.
     package func makeRoom(keeping count: Int, of source: BackupSource, history: UInt64, removed: (BackupFile) -> Void) throws(BackupError)

@@ -31,7 +31,7 @@ package struct BackupLogWriter: Sendable {
         self.start = start
         position = start
         let name = BackupFileName.partialLog(
-            first: start.index + 1, member: start.source.memberID, previous: start.digest.description, isSealed: directory.isSealed)
+            first: start.index + 1, member: start.source.memberID, previous: start.digest.number, isSealed: directory.isSealed)
         path = directory.path(name) + suffix
         output = try BackupOutput(directory.createFile(path), key: directory.key)
         encoder = LogRecordEncoder(previous: start.digest)
@@ -101,7 +101,7 @@ package struct BackupLogWriter: Sendable {
         try write()
         try output.finish()
         let name = BackupFileName.log(
-            first: start.index + 1, last: position.index, previous: start.digest.description, isSealed: directory.isSealed,
+            first: start.index + 1, last: position.index, previous: start.digest.number, isSealed: directory.isSealed,
             tag: BackupFileName.tag(of: output.digest, history: start.lineage?.id))
         position.sequence += 1
         return try directory.publish(path, as: name)

@@ -36,9 +36,9 @@ final class FakeMember: Sendable {
     func becomesCorrupt(_ isCorrupt: Bool = true) { state.withLock { $0.isCorrupt = isCorrupt } }
 
     /// Each call is a second after the previous one. All entries have term 1.
-    func backedUp(wal: String) -> BackedUpMember {
+    func backedUp(wal: String, id: MemberID = 8) -> BackedUpMember {
         BackedUpMember(
-            source: BackupSource(clusterID: 7, memberID: 8), walDirectory: wal,
+            source: BackupSource(clusterID: 7, memberID: id), walDirectory: wal,
             position: { self.position() }, readDatabase: { self.state.withLock { $0.reader } }, history: { HistoryNote() })
     }
 

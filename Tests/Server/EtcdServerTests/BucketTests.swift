@@ -1,166 +1,13 @@
 // Writes backups to a bucket in memory, whose requests fail.
 
-import EtcdBBolt
-import EtcdBackend
 import EtcdBackup
 import EtcdBase
 import EtcdFileIO
-import EtcdRaftMessages
 import EtcdSimulatedDisk
-import EtcdWAL
 import Synchronization
 import Testing
 
 @testable import EtcdBackupWriter
-
-private final class MemoryBucket: ObjectStore {
-    struct State {
-        var objects: [String: Bytes] = [:]
-        var requests = 0
-        /// Takes the number of a request. A write or a deletion that fails takes effect if its number is even.
-        var fails: @Sendable (Int) -> Bool = { _ in false }
-        var pageSize = 1000
-        /// Takes the method and the name.
-        var refuses: @Sendable (String, String) -> BucketError.Scope? = { _, _ in nil }
-    }
-
-    let url = "s3://memory"
-    let state = Mutex(State())
-
-    init(_ objects: [String: Bytes] = [:]) { state.withLock { $0.objects = objects } }
-
-    var objects: [String: Bytes] { state.withLock { $0.objects } }
-    var requests: Int { state.withLock { $0.requests } }
-
-    private func request<Value: Sendable>(_ body: (inout [String: Bytes]) -> Value) throws(BucketError) -> Value {
-        let value: Value? = state.withLock { state in
-            state.requests += 1
-            if !state.fails(state.requests) { return .some(body(&state.objects)) }
-            if state.requests % 2 == 0 { _ = body(&state.objects) }
-            return .none
-        }
-        guard let value else { throw BucketError("no answer") }
-        return value
-    }
-
-    func refuse(_ rule: @escaping @Sendable (String, String) -> BucketError.Scope?) { state.withLock { $0.refuses = rule } }
-
-    private func refusal(_ method: String, _ name: String) -> BucketError? {
-        state.withLock { $0.refuses(method, name) }.map { BucketError("refused", scope: $0) }
-    }
-
-    func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
-        let all = objects.filter { $0.key.hasPrefix(prefix) && $0.key > name }.sorted { $0.key < $1.key }
-        let size = state.withLock { $0.pageSize }
-        let pages = min(pagesMax, all.count / size + 1)
-        for _ in 0..<pages { try request { _ in } }
-        return ObjectListing(
-            objects: all.prefix(pages * size).map { StoredObject(name: $0.key, sizeBytes: UInt64($0.value.count)) },
-            isComplete: pages * size >= all.count)
-    }
-
-    func read(_ ranges: [ObjectRange]) throws(BucketError) -> [ObjectPart] {
-        try ranges.map { (range) throws(BucketError) in
-            let bytes = try request { $0[range.name]?[Int(range.bytes.lowerBound)..<Int(range.bytes.upperBound)] }
-            return refusal("GET", range.name).map { .failure($0) } ?? .success(bytes)
-        }
-    }
-
-    func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) throws {
-        if let error = refusal("PUT", name) { throw error }
-        let bytes = try content(0..<sizeBytes)
-        #expect(objects[name] ?? bytes == bytes, "\(name) has two contents")
-        try request { $0[name] = bytes }
-    }
-
-    func remove(_ names: [String]) throws(BucketError) {
-        for name in names {
-            if let error = refusal("DELETE", name) { throw error }
-            try request { $0[name] = nil }
-        }
-    }
-}
-
-/// A member with a spool and a bucket. Each copy of its log takes a second.
-private final class Site {
-    let disk = SimulatedDisk(seed: 1)
-    let member = FakeMember()
-    let bucket: MemoryBucket
-    let key: BackupKey?
-    var kept: Int
-    private var log: WriteAheadLog
-    private let database: Database
-    private(set) var index: LogIndex = 0
-    private(set) var uploader: BucketUploader
-    private(set) var writer: BackupWriter?
-
-    init(_ bucket: MemoryBucket = MemoryBucket(), isSealed: Bool = false, kept: Int = 0) throws {
-        let salts = Mutex(SeededRandom(seed: 1))
-        let key = try BackupKey(contents: Array(repeating: 1, count: 32), path: "key") {
-            salts.withLock { random in (0..<32).map { _ in .random(in: 0...255, using: &random) } }
-        }
-        (self.bucket, self.key, self.kept) = (bucket, isSealed ? key : nil, kept)
-        log = try WriteAheadLog.create(disk, "wal", metadata: "meta")
-        database = try Database.open("db", fileSystem: disk)
-        uploader = BucketUploader(bucket, spool: "", in: disk, key: nil, of: BackupSource(clusterID: 0, memberID: 0), snapshotsKept: 0)
-        restart()
-        try write()
-    }
-
-    /// As after a crash.
-    func restart() {
-        let backedUp = member.backedUp(wal: "wal")
-        writer = nil
-        uploader = BucketUploader(bucket, spool: "spool", in: disk, key: key, of: backedUp.source, snapshotsKept: kept)
-        writer = BackupWriter(
-            backedUp, BackupDirectory("spool", fileSystem: disk, key: key), in: disk, snapshotsKept: kept, bucket: uploader)
-    }
-
-    func write() throws {
-        index += 1
-        try log.save([Entry(term: 1, index: index, data: "some text")], HardState(term: 1, vote: 1, commit: index - 1))
-        member.applied(index)
-    }
-
-    func copyLog() throws -> Int64? {
-        defer { _ = writer?.takeChanges() }
-        return try writer?.copyLog()
-    }
-
-    func snapshot() throws -> Int64? {
-        let transaction = try database.beginWrite()
-        try transaction.createBucketIfMissing(Bucket.meta.name).put(MetaKey.consistentIndex, storedNumber(index))
-        try transaction.createBucketIfMissing(Bucket.key.name).put(RevisionKey(Revision(main: Int64(index))).bytes, "row")
-        try transaction.commit()
-        member.provides(database.beginRead())
-        defer { _ = writer?.takeChanges() }
-        try writer?.beginSnapshot { _ in }
-        while true { if let done = try writer?.copySnapshot() { return done.mark.time } }
-    }
-
-    /// Opens the writer, and uploads a snapshot and so many further files with one entry each.
-    func backUp(files: Int) throws {
-        _ = try writer?.open()
-        _ = (try copyLog(), try snapshot())
-        for _ in 0..<files {
-            while try uploader.uploadLog() {}
-            try write()
-            while !uploader.hasLogs { _ = try copyLog() }
-        }
-        while try uploader.uploadLog() {}
-        _ = try uploader.uploadSnapshot()
-    }
-
-    /// Uploads a write, and a snapshot after it.
-    func backUpAgain() throws {
-        try write()
-        _ = (try copyLog(), try snapshot())
-        while try uploader.uploadLog() {}
-        _ = try uploader.uploadSnapshot()
-    }
-
-    var claim: Int64? { writer?.coverage.newest(isCopied: uploader.isUploaded) }
-}
 
 private func newestPlan(in bucket: MemoryBucket, key: BackupKey?) throws -> RestorePlan? {
     let backup = BackupDirectory(bucket, key: key)
@@ -180,7 +27,7 @@ struct BucketTests {
         arguments: 1...16 as ClosedRange<UInt64>)
     func claims(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
-        let site = try Site(isSealed: seed % 2 == 0, kept: 1)
+        let site = try BucketSite(isSealed: seed % 2 == 0, kept: 1)
         let failing = Set((0..<300).map { _ in Int.random(in: 0..<6000, using: &random) })
         site.bucket.state.withLock { $0.fails = { failing.contains($0) } }
         var (isOpen, vouched, removed): (Bool, LogIndex?, Int) = (false, nil, 0)
@@ -195,7 +42,7 @@ struct BucketTests {
                     isOpen = false
                 case 12..<30: while try site.uploader.uploadLog(), Bool.random(using: &random) {}
                 case 30..<35: _ = try site.uploader.uploadSnapshot()
-                default: try site.uploader.prune { _ in removed += 1 }
+                default: try site.prune { _ in removed += 1 }
                 }
                 if !isOpen { _ = try site.writer?.open() }
                 isOpen = true
@@ -211,7 +58,7 @@ struct BucketTests {
 
     @Test("whichever request fails, a plan, a start and a pruning fail with it, and nothing is concluded")
     func failedRequests() throws {
-        let site = try Site(isSealed: true)
+        let site = try BucketSite(isSealed: true)
         try site.backUp(files: 2)
         // A second chain, which has to be compared with the first.
         let other = BackedUpMember(
@@ -255,7 +102,7 @@ struct BucketTests {
 
     @Test("a write, an entry without a majority and a minute of silence each finish a file")
     func delays() throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 1)
         func secondsUntilUpload() throws -> Int {
             var seconds = 0
@@ -272,7 +119,7 @@ struct BucketTests {
 
     @Test("a spool has one member, which also uploads what it has written under an earlier ID")
     func spoolOwner() throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 0)
         try site.write()
         _ = try site.copyLog()
@@ -291,7 +138,7 @@ struct BucketTests {
 
     @Test("the files that another cluster has left in the spool are kept, and not uploaded")
     func earlierCluster() throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 0)
         try site.write()
         _ = try site.snapshot()
@@ -309,10 +156,10 @@ struct BucketTests {
 
     @Test("a full spool takes no more of the log, which goes on when the bucket has caught up")
     func fullSpool() throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 1)
         var large = try #require(try BackupDirectory(site.bucket, key: nil).files().first)
-        (large.path, large.sizeBytes) = ("spool/large", BucketUploader.logBytesMax)
+        (large.folder, large.sizeBytes) = ("spool", BucketUploader.logBytesMax)
         site.uploader.add([large])
         try site.write()
         #expect(try site.copyLog() == nil)
@@ -322,7 +169,7 @@ struct BucketTests {
 
     @Test("the figure follows the log while a later snapshot waits")
     func overtaking() throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 1)
         #expect(site.claim != nil)
         _ = try site.snapshot()
@@ -331,19 +178,16 @@ struct BucketTests {
         #expect(try site.copyLog() == site.claim && site.uploader.hasSnapshot)
     }
 
-    @Test("a file that vanishes from the spool or from the bucket is found, with few requests at a time")
+    @Test("a file that vanishes from the spool or from the bucket is found")
     func losses() throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 30)
         try site.uploader.check()
-        site.bucket.state.withLock { $0.pageSize = 2 }
+        try site.passMinute()
         func lost() throws -> String? {
             for _ in 1...4 {
                 if let file = try site.writer?.lostFile(mayBeGone: { _ in false }) { return file.name.description }
-                let before = site.bucket.requests
-                try site.uploader.check()
-                // Eight listings, and a byte each of a snapshot and a log.
-                #expect(site.bucket.requests - before <= 10)
+                if let name = try site.passMinute() { return name }
             }
             return nil
         }
@@ -364,7 +208,7 @@ struct BucketTests {
 
     @Test("a refused upload counts only if the bucket has the same bytes", arguments: [BucketError.Scope.object, .setup, .passing])
     func arrival(scope: BucketError.Scope) throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 0)
         while !site.uploader.hasLogs { _ = try site.copyLog() }
         let name = try #require(try site.disk.list("spool").first { $0.hasSuffix(".entries") })
@@ -378,7 +222,7 @@ struct BucketTests {
 
     @Test("a member notices that it may not read, and replaces an archived snapshot")
     func reading() throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 1)
         #expect(try site.writer?.lostFile { _ in false } == nil)
         site.bucket.refuse { _, name in name.hasPrefix("snapshot-") ? .permission : nil }
@@ -395,7 +239,7 @@ struct BucketTests {
 
     @Test("a full bucket is pruned after a restart, as far as its locks allow", arguments: [false, true])
     func fullBucket(isLocked: Bool) throws {
-        let site = try Site()
+        let site = try BucketSite()
         try site.backUp(files: 2)
         for _ in 1...3 { try site.backUpAgain() }
         let before = site.bucket.objects.keys.sorted()
@@ -404,7 +248,7 @@ struct BucketTests {
         site.restart()
         #expect(throws: BackupPostponed.self) { try site.writer?.open() }
         #expect(throws: BucketError.self) { try site.uploader.uploadLog() }
-        #expect(((try? site.uploader.prune { _ in }) == nil) == isLocked)
+        #expect(((try? site.prune { _ in }) == nil) == isLocked)
         let catalog = try BackupDirectory(site.bucket, key: nil).catalog()
         let ranges = try BackupDirectory(site.bucket, key: nil).restorableRanges(of: catalog.chains[0])
         #expect(catalog.chains[0].snapshots.count == (isLocked ? 3 : 2) && site.bucket.objects[before[0]] == nil)
@@ -413,7 +257,7 @@ struct BucketTests {
 
     @Test("nothing is pruned in favour of a snapshot that is damaged or withheld", arguments: [false, true])
     func unsoundSnapshot(isWithheld: Bool) throws {
-        let site = try Site(kept: 1)
+        let site = try BucketSite(kept: 1)
         try site.backUp(files: 1)
         try site.backUpAgain()
         let newest = try #require(site.bucket.objects.keys.max())
@@ -425,13 +269,13 @@ struct BucketTests {
             #expect(throws: BucketError.self) { try site.uploader.uploadLog() }
         }
         let before = site.bucket.requests
-        try site.uploader.prune { Issue.record("removed \($0.name)") }
+        try site.prune { Issue.record("removed \($0.name)") }
         #expect(site.bucket.requests > before)
     }
 
     @Test("an index saves a request for each file, costs only time if it is damaged, and goes with its files", arguments: [false, true])
     func indexes(isSealed: Bool) throws {
-        let site = try Site(isSealed: isSealed, kept: 1)
+        let site = try BucketSite(isSealed: isSealed, kept: 1)
         try site.backUp(files: BucketIndex.filesMax)
         // The next process finds the files that lack an index.
         site.restart()
@@ -450,7 +294,7 @@ struct BucketTests {
         #expect(indexed.ends == direct.ends && indexed.requests < 10 && direct.requests > BucketIndex.filesMax)
         for _ in 1...3 {
             try site.backUpAgain()
-            try site.uploader.prune { _ in }
+            try site.prune { _ in }
         }
         #expect(site.bucket.objects[name] == nil)
     }

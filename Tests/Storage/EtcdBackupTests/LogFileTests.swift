@@ -104,7 +104,7 @@ struct LogFileTests {
         var log = try directory.newLog()
         try log.write(1...2)
         _ = try log.finish()
-        let previous = log.position.digest.description
+        let previous = log.position.digest.number
         for (first, last) in [(3, LogIndex.max), (9, 9)] as [(LogIndex, LogIndex)] {
             let name = BackupFileName.log(first: first, last: last, previous: previous, isSealed: false)
             let file = try disk.open("backup/\(name)", .createNew)

@@ -13,10 +13,10 @@ private struct Bucket: ObjectStore {
     let disk: SimulatedDisk
     let age: @Sendable (String) -> Duration?
 
-    func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
+    func list(prefix: String, after name: String, pagesMax: Int, page: (ObjectListing) -> Void) throws(BucketError) {
         let names = ((try? disk.list("backup")) ?? []).filter { $0.hasPrefix(prefix) }.sorted()
         let objects = names.map { StoredObject(name: $0, sizeBytes: (try? disk.status("backup/" + $0))?.sizeBytes ?? 0, age: age($0)) }
-        return ObjectListing(objects: objects, isComplete: true)
+        page(ObjectListing(objects: objects, isComplete: true))
     }
 
     func read(_ ranges: [ObjectRange]) -> [ObjectPart] {

@@ -17,11 +17,11 @@ private final class PagedBucket: ObjectStore {
 
     init(_ names: [BackupFileName]) { self.names = names.map(\.description).sorted() }
 
-    func list(prefix: String, after name: String, pagesMax: Int) -> ObjectListing {
+    func list(prefix: String, after name: String, pagesMax: Int, page: (ObjectListing) -> Void) {
         requests.withLock { $0 += 1 }
         let rest = names.filter { $0.hasPrefix(prefix) && $0 > name }
-        let page = rest.prefix(min(pagesMax, 1000) * 3)
-        return ObjectListing(objects: page.map { StoredObject(name: $0, sizeBytes: 1) }, isComplete: page.count == rest.count)
+        let shown = rest.prefix(min(pagesMax, 1000) * 3)
+        page(ObjectListing(objects: shown.map { StoredObject(name: $0, sizeBytes: 1) }, isComplete: shown.count == rest.count))
     }
 
     func read(_ ranges: [ObjectRange]) -> [ObjectPart] { ranges.map { _ in .success(nil) } }
@@ -194,12 +194,12 @@ struct TimelineTests {
 
     @Test func aLookAtALargeBucketFindsTheEndsBehindAnIdleTime() throws {
         func log(_ first: LogIndex, _ last: LogIndex, _ tag: UInt64 = 1) -> BackupFileName {
-            .log(first: first, last: last, previous: paddedHexadecimal(0), isSealed: false, tag: tag)
+            .log(first: first, last: last, previous: 0, isSealed: false, tag: tag)
         }
         let snapshots = (1...5).map { BackupFileName.snapshot(index: $0, digest: paddedHexadecimal(0), isSealed: false) }
         let wanted = snapshots + [.abandonment(history: 1, index: 1, time: 1), log(51, 60), log(81, 90)]
         let bucket = PagedBucket(wanted + (1...100).map { log($0, $0) } + (1...20).map { log(51, 50, $0) })
-        let found = try BackupDirectory(bucket, key: nil).files(near: [80, 50]).map(\.name)
+        let found = try BackupDirectory(bucket, key: nil).glance(near: [80, 50], after: [""]).files.map(\.name)
         #expect(Set(found).isSuperset(of: wanted) && bucket.requests.withLock { $0 } == 5)
     }
 }

@@ -21,6 +21,8 @@ package struct LogEnds: Sendable, Hashable {
 package enum BucketIndex {
     /// An hour of writes. Larger indexes would keep the entries of pruned files for longer.
     package static let filesMax: Int = 720
+    /// About a megabyte.
+    fileprivate static let readAtOnce: Int = 4
     private static let magic: Bytes = Bytes("etcd-idx")
     private static let checksumBytes: Int = 4
 
@@ -87,20 +89,20 @@ extension BackupDirectory {
     ///   - files: the result of this listing.
     ///   - found: gets each log file that an index describes, once.
     /// - Returns: the other files, and the names of the indexes whose files are all gone.
-    func readIndexes(of files: [BackupFile], found: (BackupLogFile) -> Void) throws(BackupError) -> (rest: [BackupFile], obsolete: [String])
-    {
-        guard let bucket else { return (files, []) }
-        let listed: [BackupFileName: Int] = Dictionary(files.indices.lazy.map { (files[$0].name, $0) }) { first, _ in first }
-        var (isFound, obsolete): ([Bool], [String]) = (files.map { _ in false }, [])
+    func readIndexes(of files: BackupListing, found: (LogSummary) -> Void) throws(BackupError) -> (rest: [BackupFile], obsolete: [String]) {
+        guard let bucket else { return (Array(files), []) }
+        var (isFound, obsolete): ([Bool], [String]) = (Array(repeating: false, count: files.count), [])
         let indexes: [StoredObject] = bucket.indexes.filter { $0.name.hasSuffix(".sealed") == isSealed }
-        bucket.expect(indexes, endsOnly: false)
-        for index in indexes {
+        for (number, index) in indexes.enumerated() {
+            if number.isMultiple(of: BucketIndex.readAtOnce) {
+                bucket.expect(Array(indexes[number...].prefix(BucketIndex.readAtOnce)), endsOnly: false)
+            }
             var input: BackupInput? = try? BackupInput(bucket.open(index), isSealed: isSealed, key: key)
             guard let bytes = try? input?.rest(), let entries = BucketIndex.files(in: bytes) else { continue }
-            if entries.allSatisfy({ listed[$0.name] == nil }) { obsolete.append(index.name) }
+            if entries.allSatisfy({ files.position(ofLog: $0.name) == nil }) { obsolete.append(index.name) }
             for entry in entries {
-                guard let position = listed[entry.name], !isFound[position], files[position].sizeBytes == entry.sizeBytes,
-                    let log = try? BackupLogFile(files[position], entry)
+                guard let position = files.position(ofLog: entry.name), !isFound[position],
+                    let log = try? LogSummary(files[position], entry), log.file.sizeBytes == entry.sizeBytes
                 else { continue }
                 isFound[position] = true
                 found(log)

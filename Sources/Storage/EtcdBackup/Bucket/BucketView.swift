@@ -14,6 +14,8 @@ final class BucketView: Sendable {
     /// Of a larger log file, a catalog reads only both ends.
     private static let endBytes: (head: UInt64, tail: UInt64) = (32 << 10, 1 << 10)
 
+    private static let foldersMax: Int = 5
+
     private struct State {
         var failure: BucketError?
         /// The objects that are about to be opened, in this order, and what will be read of them first.
@@ -21,7 +23,8 @@ final class BucketView: Sendable {
         var positions: [String: Int] = [:]
         var loaded: [String: [Piece]] = [:]
         var indexes: [StoredObject] = []
-        var recent: Set<BackupFileName> = []
+        /// Hashes of names. If the bucket tells no ages, these are all.
+        var recent: Set<Int> = []
         var silence: Duration?
         var folders: [String] = []
         /// The log that was uploaded last, and whether any object could be read.
@@ -58,48 +61,44 @@ final class BucketView: Sendable {
 
     // MARK: Listing and deleting
 
-    /// In the order of their names.
-    func files(adding spooled: [BackupFile]) throws(BackupError) -> [BackupFile] {
-        let listing = try listing(prefix: "")
-        let objects = listing.objects
+    func files(adding spooled: [BackupFile]) throws(BackupError) -> BackupListing {
+        var files = BackupListing(in: store.url)
+        var (indexes, recent): ([StoredObject], Set<Int>) = ([], [])
         var newest: StoredObject?
-        var (files, recent): ([BackupFile], Set<BackupFileName>) = ([], [])
-        let url: String = store.url
         var silence: Duration?
-        for object in objects {
-            guard let name = BackupFileName(object.name) else { continue }
-            files.append(
-                BackupFile(path: "\(url)/\(object.name)", name: name, sizeBytes: object.sizeBytes, mayBeArchived: object.mayBeArchived))
-            if name.isAbandonment { continue }
-            if object.age ?? .zero < BackupDirectory.silenceOfStoppedWriter { recent.insert(name) }
+        try forEachObject { object in
+            if BucketIndex.isName(object.name) { indexes.append(object) }
+            guard let name = BackupFileName(object.name) else { return }
+            files.add(name, object)
+            if name.isAbandonment { return }
+            if object.age ?? .zero < BackupDirectory.silenceOfStoppedWriter { recent.insert(name.hashValue) }
             silence = min(silence ?? object.age ?? .zero, object.age ?? .zero)
             if case .log = name, object.sizeBytes > 0, object.age ?? .zero <= newest?.age ?? object.age ?? .zero { newest = object }
         }
-        for file in awaited + spooled where !files.contains(where: { $0.name == file.name }) { files.append(file) }
-        state.withLock { ($0.indexes, $0.recent, $0.silence) = (objects.filter { BucketIndex.isName($0.name) }, recent, silence) }
-        state.withLock { ($0.folders, $0.newest) = (listing.folders, newest?.name) }
+        files.finish(adding: awaited + spooled)
+        state.withLock { ($0.indexes, $0.recent, $0.silence, $0.newest) = (indexes, recent, silence, newest?.name) }
         return files
     }
 
-    /// The first page of the listing, one after each of these names, and all snapshots.
-    func files(after starts: [String]) throws(BackupError) -> [BackupFile] {
-        let snapshots = "snapshot-"
-        var objects: [StoredObject] = []
-        for start in [""] + starts.sorted() + [snapshots] {
-            let reached = objects.last?.name ?? ""
+    /// A page of the listing after each of these names, and all snapshots.
+    func glance(after starts: [String]) throws(BackupError) -> BackupGlance {
+        let (snapshots, url) = ("snapshot-", store.url)
+        var glance = BackupGlance()
+        for start in Set(starts).sorted() + [snapshots] {
+            let reached = glance.parts.last?.last ?? ""
             if start < reached, start != snapshots { continue }
             let listing = try request { () throws(BucketError) in
                 try store.list(prefix: "", after: max(start, reached), pagesMax: start == snapshots ? .max : 1)
             }
-            objects += listing.objects
+            glance.files += listing.objects.compactMap { object in
+                BackupFileName(object.name).map {
+                    BackupFile(folder: url, name: $0, sizeBytes: object.sizeBytes, mayBeArchived: object.mayBeArchived)
+                }
+            }
+            glance.parts.append((max(start, reached), listing.isComplete ? BackupGlance.end : listing.objects.last?.name ?? start))
             if listing.isComplete { break }
         }
-        let url = store.url
-        return objects.compactMap { object in
-            BackupFileName(object.name).map {
-                BackupFile(path: "\(url)/\(object.name)", name: $0, sizeBytes: object.sizeBytes, mayBeArchived: object.mayBeArchived)
-            }
-        }
+        return glance
     }
 
     /// Those of the last listing.
@@ -110,13 +109,20 @@ final class BucketView: Sendable {
     var hasWithheld: Bool { state.withLock { $0.hasWithheld } }
 
     /// Whether the last listing shows that a writer has just uploaded the file.
-    func isRecent(_ name: BackupFileName) -> Bool { state.withLock { $0.recent.contains(name) } }
+    func isRecent(_ name: BackupFileName) -> Bool { state.withLock { $0.recent.contains(name.hashValue) } }
 
     /// The age of the newest file in the last listing.
     var silence: Duration? { state.withLock { $0.silence } }
 
-    func listing(prefix: String) throws(BackupError) -> ObjectListing {
-        try request { () throws(BucketError) in try store.list(prefix: prefix, after: "", pagesMax: .max) }
+    func forEachObject(_ body: (StoredObject) -> Void) throws(BackupError) {
+        var folders: [String] = []
+        try request { () throws(BucketError) in
+            try store.list(prefix: "", after: "", pagesMax: .max) { page in
+                page.objects.forEach(body)
+                folders += page.folders.prefix(Self.foldersMax - folders.count)
+            }
+        }
+        state.withLock { $0.folders = folders }
     }
 
     func remove(_ names: [String]) throws(BackupError) {
@@ -131,7 +137,7 @@ final class BucketView: Sendable {
         var found: [(name: BackupFileName, error: BucketError)] = []
         for start in stride(from: 0, to: names.count, by: Self.requestsAtOnce) {
             let batch = names[start...].prefix(Self.requestsAtOnce)
-            let parts = try read(batch.map { ObjectRange(name: $0.description, bytes: 0..<1) })
+            let parts = try read(batch.map { .firstByte(of: $0.description) })
             for case (let name, .failure(let error)) in zip(batch, parts) { found.append((name, error)) }
         }
         return found
@@ -183,7 +189,7 @@ final class BucketView: Sendable {
             for case (let range, .failure(let error)) in zip(ranges, parts) {
                 // S3 has one code for a missing right, and for an object of another owner or of an earlier KMS key.
                 if error.scope == .permission, !state.withLock({ $0.mayRead }) {
-                    guard let newest = state.withLock({ $0.newest }), try store.refusal(toRead: newest) == nil else { throw error }
+                    guard let newest = state.withLock({ $0.newest }), case .success = try store.firstByte(of: newest) else { throw error }
                     state.withLock { $0.mayRead = true }
                 }
                 if !BucketIndex.isName(range.name) { state.withLock { $0.hasWithheld = true } }

@@ -41,11 +41,10 @@ package struct StoredObject: Sendable, Hashable {
 }
 
 package struct ObjectListing: Sendable {
-    /// In the order of their names.
     package var objects: [StoredObject]
     /// False if further objects follow.
     package var isComplete: Bool
-    /// The first few folders below the backup's, each with its slash.
+    /// The folders below the backup's, each with its slash.
     package var folders: [String] = []
 
     package init(objects: [StoredObject], isComplete: Bool) { (self.objects, self.isComplete) = (objects, isComplete) }
@@ -58,6 +57,8 @@ package struct ObjectRange: Sendable, Hashable {
     package let name: String
     /// Never empty, and within the object.
     package let bytes: Range<UInt64>
+
+    static func firstByte(of name: String) -> ObjectRange { ObjectRange(name: name, bytes: 0..<1) }
 }
 
 /// Nil if the bucket says that the object does not exist. The error is a refusal.
@@ -66,7 +67,7 @@ package typealias ObjectPart = Result<Bytes?, BucketError>
 package protocol ObjectStore: Sendable {
     var url: String { get }
     /// The objects whose names begin with `prefix` and come after `name`. Those in folders below the backup's are left out.
-    func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing
+    func list(prefix: String, after name: String, pagesMax: Int, page: (ObjectListing) -> Void) throws(BucketError)
     /// Reads the ranges side by side.
     func read(_ ranges: [ObjectRange]) throws(BucketError) -> [ObjectPart]
     /// The object appears whole, or not at all. It may also appear if this throws.
@@ -77,11 +78,19 @@ package protocol ObjectStore: Sendable {
 }
 
 extension ObjectStore {
-    /// Reads the first byte of an object that is not empty.
-    /// - Returns: nil unless the bucket refuses that.
-    package func refusal(toRead name: String) throws(BucketError) -> BucketError? {
-        if case .failure(let error) = try read([ObjectRange(name: name, bytes: 0..<1)])[0] { error } else { nil }
+    /// Joins the pages, and orders their objects by name.
+    package func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
+        var all = ObjectListing(objects: [], isComplete: false)
+        try list(prefix: prefix, after: name, pagesMax: pagesMax) { page in
+            all.objects += page.objects
+            all.isComplete = page.isComplete
+        }
+        all.objects.sort { $0.name < $1.name }
+        return all
     }
+
+    /// The object must not be empty.
+    package func firstByte(of name: String) throws(BucketError) -> ObjectPart { try read([.firstByte(of: name)])[0] }
 
     /// Whether a listing shows an object of this name and size.
     package func has(_ name: String, sizeBytes: UInt64) throws(BucketError) -> Bool {

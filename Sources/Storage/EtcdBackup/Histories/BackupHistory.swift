@@ -27,7 +27,7 @@ package struct BackupHistory: Sendable {
     /// The time of the last state. A member that has stopped earlier may have had a clock that was ahead.
     package var lastTime: Int64 { chains.map(\.lastMark).max { ($0.index, $0.time) < ($1.index, $1.time) }?.time ?? firstTime }
     package var firstRevision: Int64 { chains.reduce(.max) { min($0, $1.files[0].start.mark.revision) } }
-    package var lastRevision: Int64 { chains.flatMap(\.marks).reduce(0) { max($0, $1.revision) } }
+    package var lastRevision: Int64 { chains.reduce(0) { max($0, $1.lastRevision) } }
     /// A snapshot can be ahead of its log.
     package var lastIndex: LogIndex { chains.reduce(0) { max($0, $1.lastIndex) } }
 

@@ -65,7 +65,7 @@ extension BackupDirectory {
         }
     }
 
-    package func isUnchanged(since survey: BackupSurvey) throws(BackupError) -> Bool { try files().hashValue == survey.listingHash }
+    package func isUnchanged(since survey: BackupSurvey) throws(BackupError) -> Bool { try listing().hashValue == survey.listingHash }
 
     /// Reads all files that the newest state needs.
     /// - Returns: nil if the backup has changed since the survey.

@@ -22,6 +22,21 @@ extension BackupDirectory {
         return related(histories.sorted { ($0.startTime, $0.id) < ($1.startTime, $1.id) }, catalog)
     }
 
+    /// Whether these logs alone prove that the snapshots come from members with the same log as the chain `own`.
+    /// - Parameter known: the chains that a whole catalog has shown in its history.
+    package func logs(_ logs: [BackupFile], place snapshots: [BackupFile], beside own: BackupDigest, known: Set<BackupDigest>)
+        throws(BackupError) -> Bool
+    {
+        let part = try BackupCatalog(self, .init(), of: logs + snapshots)
+        guard part.damaged.isEmpty, part.separateSnapshots.isEmpty, let chain = part.chains.first(where: { $0.id == own }) else {
+            return false
+        }
+        var comparison = ChainComparison(self)
+        let isProven = part.chains.allSatisfy { known.contains($0.id) && !$0.isForked && comparison.evidence(chain, $0) == .same }
+        try requireAnswers()
+        return isProven
+    }
+
     private func groups(of chains: [BackupChain]) -> [[BackupChain]] {
         var comparison = ChainComparison(self)
         let evidence = chains.indices.map { one in (0..<one).map { comparison.evidence(chains[one], chains[$0]) } }

@@ -24,7 +24,8 @@ extension BackupReading {
         let ends = own.map { ($0, last) } + endsOfEarlierHistories(than: history)
         let finished = Dictionary(grouping: unplaced.map(\.file.name).filter(\.isFinished), by: \.lastIndex)
         let withheld = Set(catalog.damaged.filter(\.error.isWithheld).map(\.file))
-        let isOlder = backup.olderUploads(than: history)
+        // It takes another listing.
+        lazy var isOlder = backup.olderUploads(among: unplaced.map(\.file), than: history)
         return unplaced.compactMap { file, cause in
             let index = file.name.lastIndex
             // An unfinished file has no tag, but the one before it has.
@@ -33,7 +34,7 @@ extension BackupReading {
             let isCovered = ends.contains { isOf($0) && index <= $1 }
             if own.contains(where: isOf), !isCovered { return StrayFile(file: file, cause: cause, isLikelyNewer: true) }
             let mayGoFurther = !file.name.isFinished && index == last && own.contains(where: isOf)
-            if isOlder(file.name) || !mayGoFurther && isCovered { return nil }
+            if !mayGoFurther && isCovered || isOlder(file.name) { return nil }
             return StrayFile(
                 file: file, cause: cause, isLikelyNewer: mayGoFurther || withheld.contains(file) || file.name.isSnapshot && index > last)
         }
@@ -50,17 +51,20 @@ extension BackupDirectory {
     func withheld(after found: HistoryPlan, in history: BackupHistory, _ catalog: BackupCatalog) -> BackupError? {
         let logs = catalog.damaged.filter { $0.error.isWithheld && !$0.file.name.isSnapshot }
         guard !logs.isEmpty, found.isBeyondEnd || found.endOfPause != nil else { return nil }
-        let (ids, isOlder) = (history.ids, olderUploads(than: history))
+        let (ids, isOlder) = (history.ids, olderUploads(among: logs.map(\.file), than: history))
         return logs.first { file, _ in
             guard ids.contains(where: file.name.isTagged) else { return found.isBeyondEnd && !isOlder(file.name) }
             return file.name.lastIndex > found.plan.lastIndex && file.name.lastIndex <= found.endOfPause?.index ?? .max
         }?.error
     }
 
-    fileprivate func olderUploads(than history: BackupHistory) -> (BackupFileName) -> Bool {
-        let objects = (try? bucket?.listing(prefix: "").objects) ?? []
-        let ages = Dictionary(objects.compactMap { one in one.age.map { (one.name, $0) } }) { min($0, $1) }
-        let newest = history.chains.compactMap { $0.files.reversed().lazy.compactMap { ages[$0.file.name.description] }.first }.min()
+    fileprivate func olderUploads(among files: [BackupFile], than history: BackupHistory) -> (BackupFileName) -> Bool {
+        let spooled = Set(spool?.files ?? [])
+        let ends = history.chains.compactMap { $0.files.last { !spooled.contains($0.file) }?.file.name.description }
+        let wanted = Set(files.map(\.name.description) + ends)
+        var ages: [String: Duration] = [:]
+        try? bucket?.forEachObject { if wanted.contains($0.name) { ages[$0.name] = $0.age } }
+        let newest = ends.compactMap { ages[$0] }.min()
         return { name in newest.map { ages[name.description] ?? .zero > $0 } ?? false }
     }
 }

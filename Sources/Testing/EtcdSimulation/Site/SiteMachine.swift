@@ -153,7 +153,7 @@ final class SiteProcess: BackupHost {
         do {
             while try uploader.uploadLog() {}
             _ = try uploader.uploadSnapshot()
-            try uploader.prune { _ in life.count(.pruning) }
+            try uploader.prune(showing: watch, now: now) { _ in life.count(.pruning) }
             if life.second % 60 == 0 { try uploader.check() }
             try uploader.show(to: watch, now: now)
         } catch {

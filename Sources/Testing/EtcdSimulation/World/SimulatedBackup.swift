@@ -122,7 +122,7 @@ final class SimulatedBackup: BackupHost {
             switch Int.random(in: 0..<10, using: &world.rng) {
             case 0..<6: _ = try? uploader.uploadLog()
             case 6..<8: _ = try? uploader.uploadSnapshot()
-            case 8: try? uploader.prune { _ in world.counts.prunedFiles += 1 }
+            case 8: try? uploader.prune(showing: watch, now: now) { _ in world.counts.prunedFiles += 1 }
             default: try? uploader.show(to: watch, now: now)
             }
             claim = driver.writer.coverage.newest(isCopied: uploader.isUploaded)

@@ -40,8 +40,8 @@ final class SimulatedBucket: ObjectStore {
         return value
     }
 
-    func list(prefix: String, after name: String, pagesMax: Int) throws(BucketError) -> ObjectListing {
-        try request { state in
+    func list(prefix: String, after name: String, pagesMax: Int, page: (ObjectListing) -> Void) throws(BucketError) {
+        let all = try request { state in
             let objects: [StoredObject] = state.objects.filter { $0.key.hasPrefix(prefix) && $0.key > name }.map { name, object in
                 var listed = StoredObject(
                     name: name, sizeBytes: UInt64(object.bytes.count), age: .nanoseconds(state.now - object.time) + state.clockError)
@@ -50,6 +50,7 @@ final class SimulatedBucket: ObjectStore {
             }
             return ObjectListing(objects: objects.sorted { $0.name < $1.name }, isComplete: true)
         }
+        page(all)
     }
 
     func read(_ ranges: [ObjectRange]) throws(BucketError) -> [ObjectPart] {

@@ -108,7 +108,7 @@ struct BackupVerification {
         guard found.contains(where: \.error.isAbsence), let now = try? directory.catalog(.init(catalog)), now.reaches(endsOf: catalog),
             (try? [gaps(directory, now)].requireSuccess()) != nil
         else { return found }
-        let listed = Set(now.logs + now.snapshotFiles.values)
+        let listed = Set(now.logs).union(now.snapshotFiles.values)
         return found.filter { !$0.error.isAbsence || listed.contains($0.file) }
     }
 
