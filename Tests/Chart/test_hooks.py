@@ -72,6 +72,7 @@ def test_a_rollback_ends_a_restore_that_helm_has_given_up_and_a_recovery_follows
     until(lambda: has_no_rights(release) and set(release.all("pods")) == {"etcd-0", "client"}, "the end of both hooks")
     release.stop()
     release.apply(recovery={"id": 1, "survivor": 0})
+    assert "had run before" not in release.helm("upgrade", "etcd", release.chart, "--reuse-values", "--set=recovery.id=,recovery.survivor=")
     assert release.keys("") == {"a"}
 
 

@@ -116,9 +116,10 @@ enum RestoreDecision: Equatable {
 
     /// Some volumes lack their data, and a later repetition would replace what the cluster has written since.
     private static func interrupted(_ restore: RestoreRecord.Unfinished) -> Self {
-        .refuse(
-            "\(restore.key) was interrupted. Repeat it with the same values, or with a new ID. If Helm then reports another operation in "
-                + "progress, see Documentation/Operations/Helm.md#failures")
+        let survivor = restore.key.hasPrefix("recovery.") ? " (recovery.survivor=\(restore.ordinal))" : ""
+        return .refuse(
+            "\(restore.key) was interrupted. Repeat it with the same values\(survivor), or with a new ID. If Helm then reports another "
+                + "operation in progress, see Documentation/Operations/Helm.md#failures")
     }
 
     private static func objection(to ordinal: Int, _ voters: ReleaseState.Group) -> String? {

@@ -80,7 +80,7 @@ Helm 3 cannot roll back to an object that exists and that the present manifest l
 {{- if eq (get $record (print "recovery." (include "swift-etcd.id" .Values.recovery.id))) "done" }}restore
 {{- else if eq (get $record (print "restore." (include "swift-etcd.id" .Values.restore.id))) "done" }}recovery
 {{- else }}
-{{- fail "restore.id and recovery.id exclude each other: clear the older one, as with --set recovery.id=,recovery.survivor=null" }}
+{{- fail "restore.id and recovery.id exclude each other: clear the older one, as with --set recovery.id=,recovery.survivor=" }}
 {{- end }}
 {{- else if .Values.restore.id }}restore
 {{- else if .Values.recovery.id }}recovery

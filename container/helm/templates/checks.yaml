@@ -110,12 +110,13 @@
 {{- end }}
 {{- end }}
 {{- with $values.recovery }}
-{{- $hasSurvivor := not (kindIs "invalid" .survivor) }}
+{{- /* With --reuse-values, null clears no value, but an empty text does. */}}
+{{- $hasSurvivor := not (or (kindIs "invalid" .survivor) (kindIs "string" .survivor)) }}
 {{- if and .id (not $hasSurvivor) }}{{ fail "recovery.id requires recovery.survivor, the ordinal of the pod whose data are kept" }}{{ end }}
 {{- if and .id (ge (int .survivor) (int $values.members)) }}
-{{- fail (printf "recovery.survivor=%d must be below members=%d: recover first, and then shrink with recovery.id=,recovery.survivor=null" (int .survivor) (int $values.members)) }}
+{{- fail (printf "recovery.survivor=%d must be below members=%d: recover first, and then shrink with recovery.id=,recovery.survivor=" (int .survivor) (int $values.members)) }}
 {{- end }}
-{{- if and $hasSurvivor (not .id) }}{{ fail "recovery.survivor requires recovery.id, a name of your choice for this recovery" }}{{ end }}
+{{- if and $hasSurvivor (not .id) }}{{ fail "recovery.survivor requires recovery.id, a name of your choice for this recovery. Otherwise clear it, too: --set recovery.survivor=" }}{{ end }}
 {{- end }}
 
 {{- /* `helm template` looks nothing up, and so skips the rest. */}}
