@@ -14,6 +14,14 @@ import Testing
 
 @testable import EtcdGRPCProxy
 
+/// Runs a task apart from the other tests, which can keep the shared threads for longer than a renewal's timeout.
+private final class LoopExecutor: TaskExecutor {
+    static let shared = LoopExecutor()
+    private let loop = MultiThreadedEventLoopGroup.singleton.next()
+
+    func enqueue(_ job: UnownedJob) { loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) } }
+}
+
 @Suite("gRPC proxy: forwarded calls", .timeLimit(.minutes(3)))
 struct ForwardingTests {
     let put = RPCMethod<Etcdserverpb_PutRequest, Etcdserverpb_PutResponse>.put
@@ -107,7 +115,7 @@ struct ForwardingTests {
         }
         try await withProxy(of: member) { client in
             await withTaskGroup(of: Void.self) { group in
-                group.addTask {
+                group.addTask(executorPreference: LoopExecutor.shared) {
                     try? await client.stream(
                         .leaseKeepAlive,
                         send: { writer in
