@@ -168,7 +168,7 @@ package final class RestoreWatch: Sendable {
         let known = last.known
         let seen = Set(glance.files.filter { $0.name.isSnapshot || $0.name.isAbandonment })
         let gone = known.landmarks.filter { !seen.contains($0) && glance.end(ofPartWith: $0.name.description) != nil }
-        let added = seen.subtracting(known.landmarks).sorted { $0.path < $1.path }
+        let added = Array(seen.subtracting(known.landmarks)).inOrder
         if gone.isEmpty, added.isEmpty { return false }
         guard !glance.isWhole, last.isSettled, known.snapshots.isStrictSuperset(of: gone.map(\.name)), added.allSatisfy(\.name.isSnapshot)
         else { return true }

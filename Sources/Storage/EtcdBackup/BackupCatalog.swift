@@ -139,7 +139,7 @@ package struct BackupCatalog: Sendable {
 
     /// A catalog reads no snapshot by itself.
     package mutating func noteWithheldSnapshots(in directory: BackupDirectory) throws(BackupError) {
-        let names = snapshotFiles.values.filter { $0.sizeBytes > 0 }.sorted { $0.path < $1.path }.map(\.name)
+        let names = snapshotFiles.values.filter { $0.sizeBytes > 0 }.inOrder.map(\.name)
         for (name, error) in try directory.bucket?.withheld(among: names) ?? [] {
             if let file = snapshotFiles[name] { noteDamage(of: file, .withheld(error)) }
         }
@@ -216,7 +216,7 @@ package struct BackupCatalog: Sendable {
     /// The snapshots that no log file names. Each can be restored, but without later changes.
     package var separateSnapshots: [BackupFile] {
         let named = Set(chains.flatMap { $0.snapshots.map(\.name) })
-        return snapshotFiles.values.filter { !named.contains($0.name) }.sorted { $0.path < $1.path }
+        return snapshotFiles.values.filter { !named.contains($0.name) }.inOrder
     }
 }
 

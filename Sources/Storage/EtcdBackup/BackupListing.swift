@@ -38,7 +38,7 @@ struct BackupListing: Hashable {
     /// - Parameter local: files that count although the bucket may lack them.
     mutating func finish(adding local: [BackupFile]) {
         logs.sort { $0.key < $1.key }
-        others.sort { $0.path < $1.path }
+        others = others.inOrder
         var names = Set(others.map(\.name))
         others += local.filter { position(ofLog: $0.name) == nil && names.insert($0.name).inserted }
     }
@@ -66,6 +66,11 @@ extension BackupListing: RandomAccessCollection {
             first: log.first, last: log.last, previous: log.previous, isSealed: log.isSealed, tag: log.tag.nonzero)
         return BackupFile(folder: folder, name: name, sizeBytes: UInt64(log.sizeBytes), mayBeArchived: log.mayBeArchived)
     }
+}
+
+extension [BackupFile] {
+    /// By their paths.
+    @inline(never) package var inOrder: [BackupFile] { sorted { $0.path < $1.path } }
 }
 
 /// All snapshots, and some other files.

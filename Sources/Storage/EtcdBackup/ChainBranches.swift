@@ -16,7 +16,7 @@ extension BackupDirectory {
         let uses = Dictionary(paths.joined().map { ($0, 1) }, uniquingKeysWith: +)
         return paths.map { path in
             var chain = BackupChain(files: path.map { sorted[$0] })
-            chain.duplicates = duplicates.sorted { $0.path < $1.path }
+            chain.duplicates = Array(duplicates).inOrder
             guard paths.count > 1, let own = path.first(where: { uses[$0] == 1 }) else { return chain }
             let name = sorted[own].file.name
             chain.branch = name.tag ?? BackupFileName.tag(of: Bytes(name.description))

@@ -16,7 +16,7 @@ extension BackupDirectory {
         let wanted = histories.filter { !$0.isBlank && (isNamed || histories.isCurrent($0)) }.flatMap(\.chains) + newer.map(\.chain)
         let snapshots = Set(wanted.compactMap { $0.files.last?.start.snapshot.flatMap { local.snapshotFiles[$0.name] } })
         var whole = self
-        whole.spool = (newer.flatMap(\.chain.allFiles) + snapshots.sorted { $0.path < $1.path }, newer.map(\.count).max() ?? 0, disk)
+        whole.spool = (newer.flatMap(\.chain.allFiles) + Array(snapshots).inOrder, newer.map(\.count).max() ?? 0, disk)
         return whole
     }
 
