@@ -34,8 +34,19 @@ let serviceLifecycle: Target.Dependency = .product(name: "ServiceLifecycle", pac
 let certificatesIfTLS: Target.Dependency = .target(name: "EtcdCertificates", condition: .when(traits: ["TLS"]))
 let nioSSLIfTLS: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"]))
 
+// No request passes through these modules, so `make programs` compiles them for size. That takes a variable, because other packages
+// cannot depend on one with unsafe flags.
+let compiledForSize: Set<String> =
+    ProcessInfo.processInfo.environment["SWIFT_ETCD_PROGRAMS"] == nil
+    ? []
+    : [
+        "EtcdBackup", "EtcdBackupWriter", "EtcdCertificates", "EtcdCommandLineKit", "EtcdCondition", "EtcdDataDirectory", "EtcdKubernetes",
+        "EtcdMemberTasks", "EtcdProgram", "EtcdRestore", "EtcdS3", "EtcdServerConfiguration", "EtcdStatusPage", "Etcdctl", "Etcdutl",
+    ]
+
 func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency]) -> Target {
-    .target(name: name, dependencies: dependencies, path: "Sources/\(folder)/\(name)", swiftSettings: strict)
+    let settings = strict + (compiledForSize.contains(name) ? [.unsafeFlags(["-Osize"])] : [])
+    return .target(name: name, dependencies: dependencies, path: "Sources/\(folder)/\(name)", swiftSettings: settings)
 }
 
 func program(_ name: String, in folder: String, _ dependencies: [Target.Dependency]) -> Target {

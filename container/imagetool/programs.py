@@ -105,7 +105,7 @@ def clang(*words):
 
 def environment():
     """The variables of the build: pkg-config finds the archives instead of the system's libraries."""
-    return {**os.environ, "PKG_CONFIG_PATH": str(ARCHIVES)}
+    return {**os.environ, "PKG_CONFIG_PATH": str(ARCHIVES), "SWIFT_ETCD_PROGRAMS": "1"}
 
 
 def copy_sources():
