@@ -251,8 +251,8 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
-            "EtcdHTTPClient", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdMembership",
-            "EtcdCondition", "EtcdWireFormat", "EtcdS3", "EtcdKubernetes", "EtcdRestore",
+            "EtcdHTTPClient", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdMVCC", "EtcdMembership",
+            "EtcdCondition", "EtcdWireFormat", "EtcdS3", "EtcdKubernetes", "EtcdRestore", "EtcdAdmission",
         ]),
     module(
         "Etcdutl", in: "Tools",
@@ -418,7 +418,7 @@ let modules: [Target] = [
         "EtcdctlTests", in: "Tools",
         [
             "EtcdBase", "EtcdGoCompatibility", "EtcdMessages", "EtcdClient", "EtcdServerLog", "EtcdCommandLineKit", "Etcdctl", protobuf,
-            "EtcdFileIO", "EtcdSimulatedDisk", "EtcdCondition",
+            "EtcdFileIO", "EtcdSimulatedDisk", "EtcdCondition", "EtcdWireFormat",
         ]),
     tests(
         "EtcdutlTests", in: "Tools",

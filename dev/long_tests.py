@@ -155,6 +155,7 @@ def main() -> None:
         Part("repetitions", 1, some_tests(f"-m long -k 'not themselves' {shlex.join(REPETITIONS)}")),
         Part("silent-bucket", 1, some_tests("Tests/Interop/buckets/test_auto_restore.py -m long")),
         Part("leader-kills", 1, some_tests("Tests/Interop/test_leader_loss.py -m long")),
+        Part("namespace", 1, some_tests("Tests/Interop/data/test_kubernetes.py")),
         Part("damage-sequences", 2, damage_sequences),
     ]
     searches = [

@@ -97,11 +97,11 @@ def test_a_deleted_prefix_comes_back_except_for_later_changes(tmp_path, kind):
         assert got.stdout.splitlines() == [
             "Revision 5 deleted 6, updated 0 and created 0 keys.",
             'put "/a/empty"',
-            'leave "/a/ended": its lease 0000000000000008 has ended',
-            'put "/a/leased"',
             'leave "/a/newer": changed later, at revision 6',
             'leave "/a/removed": deleted later, at revision 7',
             r'put "/a/\xff\n"',
+            'put "/a/leased"',
+            'leave "/a/ended": its lease 0000000000000008 has ended',
             "Dry run, nothing was written. It would be: 3 put back, 0 deleted, 0 already as before, 3 left."]
 
         report = undo(member, 5)

@@ -21,4 +21,8 @@ extension Limits {
     package static let archivedFiles: Int = 1000
     /// What a compressed snapshot may have beyond the size that its database records. A larger one can be unpacked by hand.
     package static let unpackedSurplusBytes: Int = 1 << 30
+    /// One key with its value in the input of `etcdctl import`.
+    package static let importedLineBytes: Int = 64 << 20
+    /// The levels that `--decode` unfolds. Deeper ones are shown as bytes, or as JSON in one line.
+    package static let decodedDepth: Int = 32
 }

@@ -68,38 +68,36 @@ extension JSONValue {
     /// The value as Go's `json.Marshal` writes it: no spaces, and `<`, `>`, `&`, U+2028 and U+2029 escaped.
     package var encoded: [UInt8] {
         var output: [UInt8] = []
-        write(into: &output)
+        write(into: &output, escapes: [.shortForms, .html])
         return output
     }
 
-    private func write(into output: inout [UInt8]) {
+    package func write(into output: inout [UInt8], escapes: JSONEscapes) {
         switch self {
         case .null: output += "null".utf8
         case .bool(let value): output += (value ? "true" : "false").utf8
         case .unsigned(let value): output += String(value).utf8
         case .signed(let value): output += String(value).utf8
         case .number(let text): output += text.utf8
-        case .string(let text): Self.escapes.appendQuoted(text, to: &output)
+        case .string(let text): escapes.appendQuoted(text, to: &output)
         case .array(let values):
             output.append(UInt8(ascii: "["))
             for (position, value) in values.enumerated() {
                 if position > 0 { output.append(UInt8(ascii: ",")) }
-                value.write(into: &output)
+                value.write(into: &output, escapes: escapes)
             }
             output.append(UInt8(ascii: "]"))
         case .object(let members):
             output.append(UInt8(ascii: "{"))
             for (position, member) in members.enumerated() {
                 if position > 0 { output.append(UInt8(ascii: ",")) }
-                Self.escapes.appendQuoted(member.key, to: &output)
+                escapes.appendQuoted(member.key, to: &output)
                 output.append(UInt8(ascii: ":"))
-                member.value.write(into: &output)
+                member.value.write(into: &output, escapes: escapes)
             }
             output.append(UInt8(ascii: "}"))
         }
     }
-
-    private static let escapes: JSONEscapes = [.shortForms, .html]
 }
 
 // MARK: - Reading
@@ -109,8 +107,9 @@ extension JSONValue {
     private static let depthMax = 256
 
     /// Parses `text`, which must contain one value and nothing else.
-    package init(parsing text: Bytes) throws(JSONError) {
-        var parser = Parser(text: text.array)
+    /// - Parameter isStrict: whether to refuse strings that are not Unicode. Go replaces their bytes.
+    package init(parsing text: Bytes, isStrict: Bool = false) throws(JSONError) {
+        var parser = Parser(text: text.array, isStrict: isStrict)
         self = try parser.value(depth: 0)
         parser.skipSpace()
         if parser.position != parser.text.count { throw parser.error("more text behind the value") }
@@ -118,6 +117,7 @@ extension JSONValue {
 
     private struct Parser {
         let text: [UInt8]
+        let isStrict: Bool
         var position = 0
 
         func error(_ reason: String) -> JSONError { JSONError(offset: position, reason: reason) }
@@ -218,7 +218,9 @@ extension JSONValue {
                 position += 1
                 switch byte {
                 case UInt8(ascii: "\""):
-                    return String(decoding: bytes, as: UTF8.self)
+                    guard isStrict else { return String(decoding: bytes, as: UTF8.self) }
+                    guard let text = String(validating: bytes, as: UTF8.self) else { throw error("the text is not UTF-8") }
+                    return text
                 case UInt8(ascii: "\\"):
                     try escape(into: &bytes)
                 case 0..<0x20:
@@ -254,6 +256,7 @@ extension JSONValue {
                         position = before
                     }
                 }
+                if isStrict, Unicode.Scalar(code) == nil { throw error("half of a surrogate pair") }
                 bytes += Array(Character(Unicode.Scalar(code) ?? "\u{fffd}").utf8)
             default:
                 position -= 1

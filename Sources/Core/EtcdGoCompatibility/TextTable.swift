@@ -1,9 +1,9 @@
 // Tables framed with lines, as etcd's tools print them since 3.6.
 
 package enum TextTable {
-    /// The table as text, with centred titles in capitals and right-aligned cells.
+    /// The table as text, with centred titles in capitals.
     /// - Parameter rows: each with as many cells as `header`.
-    package static func drawing(_ header: [String], _ rows: [[String]]) -> String {
+    package static func drawing(_ header: [String], _ rows: [[String]], alignsLeft: Bool = false) -> String {
         let titles = header.map {
             $0.uppercased().split(separator: "_", omittingEmptySubsequences: false).joined(separator: " ")
         }
@@ -21,7 +21,9 @@ package enum TextTable {
         var text = line("┌", "┬", "┐") + "│" + head.joined(separator: "│") + "│\n"
         if !rows.isEmpty { text += line("├", "┼", "┤") }
         for row in rows {
-            let cells = zip(row, widths).map { cell, width in " \(blanks(width - cell.count))\(cell) " }
+            let cells = zip(row, widths).map { cell, width in
+                alignsLeft ? " \(cell)\(blanks(width - cell.count)) " : " \(blanks(width - cell.count))\(cell) "
+            }
             text += "│\(cells.joined(separator: "│"))│\n"
         }
         return text + line("└", "┴", "┘")

@@ -1,4 +1,4 @@
-// What a restore needs from the program that runs it. Only etcdutl needs more than a disk. All functions of this module block.
+// What a restore needs from the program that runs it. Only the tools need more than a disk. All functions of this module block.
 
 package import EtcdBBolt
 package import EtcdBackup
@@ -13,7 +13,7 @@ package protocol RestoreHost {
     /// - Parameter total: the amount of work, in any unit; 0 if it is unknown.
     func showing<Result>(_ label: String, total: UInt64, _ step: (@escaping Advance) throws -> Result) rethrows -> Result
     /// Keeps members from a database until the result is released.
-    func lockShared(_ path: String) throws(BBoltError) -> AnyObject?
+    func lockShared(_ path: String) throws(BBoltError) -> SharedLock?
     /// Is asked only for an encrypted file.
     func backupKey() throws -> BackupKey?
     /// See `Installation.Handover`.
@@ -28,7 +28,7 @@ package struct SilentHost: RestoreHost {
     package func showing<Result>(_ label: String, total: UInt64, _ step: (@escaping Advance) throws -> Result) rethrows -> Result {
         try step { _ in }
     }
-    package func lockShared(_ path: String) -> AnyObject? { nil }
+    package func lockShared(_ path: String) -> SharedLock? { nil }
     package func backupKey() -> BackupKey? { nil }
     package func handOver(_ path: String, toOwnerOf directories: [String]) {}
 }
@@ -49,13 +49,24 @@ package func bboltText(_ error: BBoltError) -> String {
     }
 }
 
+extension SharedLock {
+    package static func take(_ path: String) throws(BBoltError) -> SharedLock {
+        do throws(FileError) {
+            if let lock = try SharedLock(path) { return lock }
+        } catch {
+            throw .file(error)
+        }
+        throw .locked(path: path)
+    }
+}
+
 /// A database that is opened for reading. Its lock can be shared with other readers, but not with a member.
-package final class SharedDatabase {
+package final class SharedDatabase: Sendable {
     /// bbolt reports a smaller file as an invalid database.
     private static let sizeMin: UInt64 = 4096
 
     package let database: Database
-    private let lock: AnyObject?
+    private let lock: SharedLock?
 
     package init(_ path: String, _ host: any RestoreHost) throws(BBoltError) {
         lock = try host.lockShared(path)

@@ -22,7 +22,7 @@ extension Unicode.Scalar {
 extension [UInt8] {
     /// Escapes the display controls that JSON allows in strings.
     /// - Parameter start: the position from which the bytes are valid JSON strings in UTF-8.
-    mutating func escapeDisplayControls(from start: Int) {
+    package mutating func escapeDisplayControls(from start: Int) {
         guard let first = self[start...].firstIndex(where: { $0 >= 0x7f }) else { return }
         let rest = String(decoding: self[first...], as: UTF8.self)
         guard rest.unicodeScalars.contains(where: \.isDisplayControl) else { return }

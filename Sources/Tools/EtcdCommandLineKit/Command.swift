@@ -41,6 +41,10 @@ package struct Invocation: Sendable {
     package func int(_ name: String) -> Int64 { (try? GoNumber.int(string(name), base: 0)) ?? 0 }
     package func unsigned(_ name: String) -> UInt64 { (try? GoNumber.unsigned(string(name), base: 0)) ?? 0 }
     package func duration(_ name: String) -> Duration { Duration(goText: string(name)) ?? .zero }
+    /// The values of a `stringArray`.
+    package func all(_ name: String) -> [String] {
+        changed.contains(name) ? string(name).split(separator: "\0", omittingEmptySubsequences: false).map(String.init) : []
+    }
     package func list(_ name: String) -> [String] {
         let text = string(name)
         return text.isEmpty ? [] : text.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmingWhiteSpace)
@@ -84,6 +88,8 @@ package struct Command: Sendable {
     package var choices: [String] = []
     /// Whether all words after the first argument are arguments, even if they look like flags.
     package var stopsAtArguments = false
+    /// The exit code for a command line that cannot be parsed.
+    package var usageExitCode: Int32 = ExitCode.error
     package var run: (@Sendable (Invocation) async throws -> Void)?
 
     package init(

@@ -6,6 +6,8 @@ import EtcdGoCompatibility
 package struct Flag: Sendable {
     package enum Kind: Sendable {
         case bool, string, int, uint, duration, stringList
+        /// Each use of the flag adds one value, in which a comma is text.
+        case stringArray
     }
 
     package let name: String
@@ -43,7 +45,7 @@ package struct Flag: Sendable {
     var typeWord: String {
         switch kind {
         case .bool: ""
-        case .string: "string"
+        case .string, .stringArray: "string"
         case .int: "int"
         case .uint: "uint"
         case .duration: "duration"
@@ -58,14 +60,14 @@ package struct Flag: Sendable {
         case .string: defaultText.isEmpty
         case .int, .uint: defaultText == "0" || defaultText.isEmpty
         case .duration: defaultText == "0s" || defaultText.isEmpty
-        case .stringList: defaultText.isEmpty
+        case .stringList, .stringArray: defaultText.isEmpty
         }
     }
 
     /// The error message for an invalid value; nil if the value is valid.
     package func problem(with text: String) -> String? {
         switch kind {
-        case .string, .stringList: return nil
+        case .string, .stringList, .stringArray: return nil
         case .bool:
             return GoNumber.bool(text) == nil ? "strconv.ParseBool: parsing \"\(text)\": invalid syntax" : nil
         case .int:

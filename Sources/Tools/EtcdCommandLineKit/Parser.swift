@@ -50,6 +50,9 @@ package enum Parser {
             }
             if flag.kind == .stringList, changed.contains(flag.name) {
                 values[flag.name, default: ""] += "," + value
+            } else if flag.kind == .stringArray, changed.contains(flag.name) {
+                // No word of a command line has a zero byte.
+                values[flag.name, default: ""] += "\0" + value
             } else {
                 values[flag.name] = value
             }

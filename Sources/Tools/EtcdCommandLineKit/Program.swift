@@ -75,7 +75,7 @@ package enum Program {
         case .failure(let message, let path):
             Terminal.error("Error: \(message)\n")
             if let path { Terminal.error(Help.usage(path) + "\n") }
-            throw CommandExit(1)
+            throw CommandExit(path?.last?.usageExitCode ?? ExitCode.error)
         case .run(let invocation):
             handleSignalsInContainer()
             ProgressLine.enable(forFormat: format(invocation))

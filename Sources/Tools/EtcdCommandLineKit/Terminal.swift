@@ -1,6 +1,7 @@
 // Standard output, error and input, without buffering.
 
 import EtcdBase
+import EtcdFileIO
 import Synchronization
 
 #if canImport(Glibc)
@@ -97,12 +98,23 @@ package enum Terminal {
     /// All of standard input.
     package static func readAll() -> [UInt8] {
         var all: [UInt8] = []
+        try? readPieces(of: nil) { all += $0 }
+        return all
+    }
+
+    /// Reads a file or a pipe to its end.
+    /// - Parameter path: nil for standard input.
+    package static func readPieces(of path: String?, _ take: ([UInt8]) throws -> Void) throws {
+        let input: Int32 = path.map { open($0, O_RDONLY | O_CLOEXEC) } ?? 0
+        guard input >= 0 else { throw systemError("open", path ?? "") }
+        defer { if path != nil { close(input) } }
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while true {
-            let count = chunk.withUnsafeMutableBytes { read(0, $0.baseAddress, $0.count) }
+            let count = chunk.withUnsafeMutableBytes { read(input, $0.baseAddress, $0.count) }
+            if count == 0 { return }
             if count < 0, errno == EINTR { continue }
-            guard count > 0 else { return all }
-            all += chunk[..<count]
+            guard count > 0 else { throw systemError("read", path ?? "/dev/stdin") }
+            try take(Array(chunk[..<count]))
         }
     }
 

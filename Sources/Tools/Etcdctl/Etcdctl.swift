@@ -41,8 +41,9 @@ package enum Etcdctl {
             + ConcurrencyCommands.all + AuthCommands.all
             + [MirrorCommand.command, CheckCommand.command, TopCommand.command, UndoCommand.command, versionCommand, completion, options]
         root.commands.append(KubernetesCommand.command { try Settings.configuration($0, logger: nil) })
+        root.commands += [DiffCommand.command, ExportCommand.command, ImportCommand.command, ListCommand.command, SizeCommand.command]
         root.commands.sort { $0.name < $1.name }
-        root.additions = ["history", "kubernetes", "top", "undo"]
+        root.additions = ["diff", "du", "export", "history", "import", "kubernetes", "ls", "top", "undo"]
         root.addHelp(
             "Prints the help text of a command", group: "utility", text: { Help.text($0) + footer }, usage: { Help.usage($0) })
         return root
@@ -114,12 +115,12 @@ package enum Etcdctl {
 
     private static let exits = [
         ("0", "success"),
-        ("1", "an error, an unhealthy member, a failed check, a lost lock or lease, keys that undo has left, or lost output"),
-        ("2", "no connection, or invalid credentials"),
-        ("3", "invalid input of a transaction or a watch"),
+        ("1", "an error, an unhealthy member, a failed check, a lost lock or lease, keys that were left or differ, or lost output"),
+        ("2", "no connection, invalid credentials, or another error of diff"),
+        ("3", "invalid input of a transaction, a watch or an import"),
         ("4", "unsupported output format or combination of options"),
-        ("5", "an interrupted watch or undo, or a snapshot that was not saved"),
-        ("6", "a file could not be read or written"), ("128", "invalid arguments"),
+        ("5", "an interrupted watch, undo or import, or a snapshot that was not saved"),
+        ("6", "a file could not be read or written, or is damaged"), ("128", "invalid arguments"),
     ]
 
     /// The manual pages of the program and of each command.

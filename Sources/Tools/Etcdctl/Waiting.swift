@@ -100,8 +100,8 @@ final class Signals: Sendable {
     }
 }
 
-/// Shows a `ProgressLine` during long work.
-enum Progress {
+extension Progress {
+    /// Shows a `ProgressLine` during long work.
     static func showing<T>(_ text: @escaping @Sendable () -> String, during body: () async throws -> T) async rethrows
         -> T
     {

@@ -37,22 +37,6 @@ struct LockWait {
     }
 }
 
-/// A lock that other readers can share, but no member.
-final class SharedLock {
-    private let descriptor: Int32
-
-    init(_ path: String, _ wait: LockWait) throws(BBoltError) {
-        descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .file(systemError("open", path)) }
-        try wait.run { () throws(BBoltError) in
-            if flock(descriptor, LOCK_SH | LOCK_NB) == 0 { return }
-            throw errno == EWOULDBLOCK ? .locked(path: path) : .file(systemError("flock", path))
-        }
-    }
-
-    deinit { if descriptor >= 0 { close(descriptor) } }
-}
-
 /// Opens a database with the exclusive lock of a member. A failure ends the program like a panic, as in Go's etcdutl.
 func openBackend<R: ~Copyable>(
     _ path: String,

@@ -18,7 +18,9 @@ extension Invocation: RestoreHost {
         return try step(progress.advance)
     }
 
-    package func lockShared(_ path: String) throws(BBoltError) -> AnyObject? { try SharedLock(path, LockWait(self)) }
+    package func lockShared(_ path: String) throws(BBoltError) -> SharedLock? {
+        try LockWait(self).run { () throws(BBoltError) in try SharedLock.take(path) }
+    }
 
     package func backupKey() throws -> BackupKey? { try BackupKey(file: string(BackupCommands.keyFlag.name)) }
 

@@ -1,8 +1,6 @@
 """A line of progress appears only on a terminal, after a second, and with output for people."""
 
-import contextlib
 import os
-import pty
 import subprocess
 from pathlib import Path
 
@@ -10,23 +8,10 @@ import pytest
 
 import harness
 from support.operating import save
+from support.terminal import on_terminal
 
 ERASE = "\r\x1b[K"
 CTL, UTL = (Path(harness.OURS).parent / name for name in ("etcdctl", "etcdutl"))
-
-
-def on_terminal(command, **variables):
-    reader, terminal = pty.openpty()
-    text = b""
-    with subprocess.Popen(command, stdout=terminal, stderr=terminal, env={**os.environ, **variables}) as process:
-        os.close(terminal)
-        # Linux reports the end of a terminal as an error.
-        with contextlib.suppress(OSError):
-            while piece := os.read(reader, 4096):
-                text += piece
-    os.close(reader)
-    assert process.returncode == 0, text
-    return text.decode().replace("\r\n", "\n")
 
 
 def slowly(call, path):
@@ -57,3 +42,10 @@ def test_etcdutl_shows_a_slow_step(member, tmp_path, form, is_shown):
     *lines, result = on_terminal([*slowly("pread64", snapshot), *command]).split(ERASE)
     assert result == subprocess.check_output(command, text=True)
     assert "checking the hash: 0 %" in lines if is_shown else lines == []
+
+
+def test_etcdctl_shows_the_reading_of_a_source(member, tmp_path):
+    member.put("a", "1")
+    snapshot = save(member, tmp_path / "s.db")
+    *lines, result = on_terminal([*slowly("pread64", snapshot), CTL, "get", "a", "--from", snapshot]).split(ERASE)
+    assert result == "a\n1\n" and "checking the hash: 0 %" in lines

@@ -47,7 +47,7 @@ struct PrefixSizeTests {
         #expect(try view.prefixSizes(depth: 2).map(\.keys).reduce(0, +) == 6)
     }
 
-    @Test("deleted keys do not count, and the largest prefix comes first")
+    @Test("deleted keys count only as history, and the largest prefix comes first")
     func order() throws {
         let committer = try Committer(path: "db", fileSystem: SimulatedDisk(seed: 1))
         var backend = try Backend(reader: committer.beginRead())
@@ -61,7 +61,8 @@ struct PrefixSizeTests {
         _ = store.deleteRange(KeyRange(key: "c/2"), in: &backend)
         _ = store.end()
         let sizes = try store.currentView(backend).prefixSizes(depth: 1)
-        #expect(sizes.map(\.prefix) == ["b/", "c/", "a/"] && sizes.map(\.keys) == [1, 1, 1])
+        #expect(sizes.map(\.prefix) == ["c/", "b/", "a/"] && sizes.map(\.keys) == [1, 1, 1])
+        #expect(sizes.map { $0.bytes / 100 } == [1, 10, 0] && sizes.map { $0.historyBytes / 100 } == [50, 0, 0])
     }
 
     @Test("of any number of prefixes, a limited number is returned, with the largest ones")

@@ -99,9 +99,9 @@ import Testing
         #expect(rates.map(\.puts) == [6, 0] && rates.map(\.reads) == [0, 6])
         #expect(
             UsageTable.prefixes(rates).lines() == [
-                "KEYS   SIZE  PUTS/S  DELETES/S  READS/S  WATCHES  PREFIX",
-                "   7  700 B     6.0          0        0        2  a/",
-                "   -      -       0          0      6.0        0  b/",
+                "KEYS   SIZE  PUTS/S  DELETES/S  READS/S  WATCHES  HISTORY  PREFIX",
+                "   7  700 B     6.0          0        0        2      0 B  a/",
+                "   -      -       0          0      6.0        0        -  b/",
             ])
         let json = try JSONSerialization.jsonObject(with: Data(rates[1].json.utf8)) as? [String: Any]
         #expect(json?["prefix"] as? String == "b/" && json?["keys"] is NSNull && json?["reads_per_second"] as? Double == 6)

@@ -1,5 +1,6 @@
 // The line that shows the progress of a long step.
 
+import EtcdCommandLineKit
 import Testing
 
 @testable import Etcdutl

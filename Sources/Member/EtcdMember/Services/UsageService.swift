@@ -149,6 +149,7 @@ extension StoreView {
         func usage(_ size: PrefixSize) -> PrefixUsage {
             var usage = PrefixUsage()
             (usage.keys, usage.storedBytes) = (UInt64(size.keys), UInt64(size.bytes))
+            usage.historyBytes = UInt64(size.historyBytes)
             if let count = watchers.removeValue(forKey: size.prefix) {
                 usage.watchers = UInt64(count * watched.watchers / watched.keys.count)
             }

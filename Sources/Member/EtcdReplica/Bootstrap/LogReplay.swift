@@ -25,6 +25,7 @@ package struct LogReplay: ~Copyable {
 
     package var revision: Int64 { applier.state.latestRevision }
     package var appliedIndex: LogIndex { applier.appliedIndex }
+    package var view: StoreView { applier.state.view }
     package var membership: Membership { applier.state.membership }
 
     /// Applies an entry. Does nothing if the database has its changes already.

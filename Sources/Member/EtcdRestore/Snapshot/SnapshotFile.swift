@@ -56,6 +56,7 @@ package final class SnapshotFile {
     ]
 
     package let sizeBytes: UInt64
+    package private(set) var isJSON: Bool = false
     private let file: any File
     private var packing: Packing = .plain
 
@@ -80,6 +81,7 @@ package final class SnapshotFile {
             packing = .zip(try snapshot(among: try ZipArchive(file).entries()))
         } else {
             try refuseForeign(head)
+            isJSON = head.starts(with: "{\"".utf8)
         }
     }
 

@@ -72,6 +72,18 @@ struct Survivor {
         return alarms.contains { $0.alarm == .corrupt && $0.memberID == member } ? "the member has a CORRUPT alarm" : nil
     }
 
+    /// The entries of the log after those that the member's own database has applied.
+    func unappliedEntries() throws -> [Entry] {
+        guard let log, let applied = database?.meta.consistentIndex else { throw RestoreError(summary.logDamage ?? "") }
+        guard applied < max(summary.end.index, summary.commit) else { return [] }
+        let read = try WriteAheadLog.inspect(files.disk, files.layout.wal, after: applied).entries
+        let entries = read.filter { log.term(at: $0.index) == $0.term }
+        guard entries.first?.index == applied + 1, entries.last?.index == summary.end.index, summary.commit <= summary.end.index else {
+            throw RestoreError("it does not continue the database, which has applied entry \(applied)")
+        }
+        return entries
+    }
+
     /// The database of `base`, with the entries that lead from there to the end of this log; nil if the log lacks one of them.
     func continuing(_ base: Survivor) -> RecoveredState? {
         guard let (file, path, meta) = base.database else { return nil }

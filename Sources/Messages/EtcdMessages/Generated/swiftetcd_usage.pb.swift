@@ -166,6 +166,9 @@ package nonisolated struct Swiftetcd_PrefixUsage: Sendable {
 
   package var watchers: UInt64 = 0
 
+  /// the size of the earlier revisions that are not compacted, estimated if there are many
+  package var historyBytes: UInt64 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -459,7 +462,7 @@ nonisolated extension Swiftetcd_PrefixUsageResponse: SwiftProtobuf.Message, Swif
 
 nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PrefixUsage"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}prefix\0\u{1}keys\0\u{3}stored_bytes\0\u{1}puts\0\u{1}deletes\0\u{1}reads\0\u{1}watchers\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}prefix\0\u{1}keys\0\u{3}stored_bytes\0\u{1}puts\0\u{1}deletes\0\u{1}reads\0\u{1}watchers\0\u{3}history_bytes\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -474,6 +477,7 @@ nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobu
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.deletes) }()
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.reads) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.watchers) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.historyBytes) }()
       default: break
       }
     }
@@ -501,6 +505,9 @@ nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobu
     if self.watchers != 0 {
       try visitor.visitSingularUInt64Field(value: self.watchers, fieldNumber: 7)
     }
+    if self.historyBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.historyBytes, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -512,6 +519,7 @@ nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobu
     if lhs.deletes != rhs.deletes {return false}
     if lhs.reads != rhs.reads {return false}
     if lhs.watchers != rhs.watchers {return false}
+    if lhs.historyBytes != rhs.historyBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

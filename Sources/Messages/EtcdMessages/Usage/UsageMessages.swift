@@ -96,6 +96,7 @@ package struct ClientUsage: Sendable, Equatable {
 package struct PrefixUsage: Sendable, Equatable {
     package var keys: UInt64 = 0
     package var storedBytes: UInt64 = 0
+    package var historyBytes: UInt64 = 0
     package var puts: UInt64 = 0
     package var deletes: UInt64 = 0
     package var reads: UInt64 = 0
@@ -106,6 +107,7 @@ package struct PrefixUsage: Sendable, Equatable {
     package mutating func add(_ other: PrefixUsage) {
         keys += other.keys
         storedBytes += other.storedBytes
+        historyBytes += other.historyBytes
         puts += other.puts
         deletes += other.deletes
         reads += other.reads
@@ -122,6 +124,7 @@ package struct PrefixUsage: Sendable, Equatable {
         writer.field(5, deletes)
         writer.field(6, reads)
         writer.field(7, watchers)
+        writer.field(8, historyBytes)
         return writer.bytes
     }
 }

@@ -22,6 +22,24 @@ package struct StoredKeys: Sendable {
         try self.init(reader, rowsPerChunk: RestoreChunk.rowsMaxDefault, unconfirmed: unconfirmed)
     }
 
+    /// Only some of the keys, for a store that is only read. All rows are checked.
+    /// - Parameter didRead: counts the bytes of the rows.
+    package init(_ reader: ReadTransaction, in range: KeyRange, didRead: (Int) -> Void) throws(MVCCError) {
+        var (loader, index) = (RowLoader(), KeyIndex())
+        var newest: Int64 = 0
+        try reader.forEachRow(after: nil) { (mark, value) throws(MVCCError) in
+            guard let row = IndexRow(mark, value: value) else { throw .corruptRow(mark.revision) }
+            if range.contains(Bytes(copying: row.key)) { loader.add(row, to: &index) }
+            newest = mark.main
+            didRead(value.count)
+            return true
+        }
+        leases = loader.finish(&index)
+        unconfirmed = index.finishLoading(unconfirmed: [])
+        self.newest = newest
+        self.index = index
+    }
+
     init(_ reader: ReadTransaction, rowsPerChunk: Int, unconfirmed: [ClosedRange<Int64>]? = nil) throws(MVCCError) {
         var loader = RowLoader(rowsPerChunk: rowsPerChunk)
         try loader.addRows(of: reader, after: nil, to: &index)

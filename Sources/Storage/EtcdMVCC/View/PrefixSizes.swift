@@ -11,6 +11,9 @@ package struct PrefixSize: Sendable, Equatable {
     package fileprivate(set) var keys = 0
     /// The size of the keys and their values.
     package fileprivate(set) var bytes = 0
+    /// The size of their earlier revisions, and of those of deleted keys.
+    package fileprivate(set) var historyBytes: Int = 0
+    fileprivate var oldRows: Int = 0
 
     package init(prefix: Bytes, keys: Int = 0, bytes: Int = 0) {
         self.prefix = prefix
@@ -55,8 +58,7 @@ struct PrefixSums {
     init(depth: Int) { self.depth = depth }
 
     /// Adds the next key.
-    /// - Returns: the number of keys that have the same prefix, including this one.
-    mutating func add(_ key: UnsafeRawBufferPointer) -> Int {
+    mutating func add(_ key: UnsafeRawBufferPointer) {
         while let last = open.last, !last.prefix.withUnsafeBytes({ key.starts(with: $0) }) {
             open.removeLast()
             complete.append(last)
@@ -66,15 +68,24 @@ struct PrefixSums {
         if open.last?.prefix.count != length {
             open.append(PrefixSize(prefix: Bytes(copying: UnsafeRawBufferPointer(rebasing: key[..<length]))))
         }
-        open[open.count - 1].keys += 1
-        return open[open.count - 1].keys
+    }
+
+    /// Counts a row of the last key.
+    /// - Returns: the number of such rows that have the same prefix, including this one.
+    mutating func countRow(isCurrent: Bool) -> Int {
+        let last = open.count - 1
+        if isCurrent { open[last].keys += 1 } else { open[last].oldRows += 1 }
+        return isCurrent ? open[last].keys : open[last].oldRows
     }
 
     /// Adds to the size of the prefix of the last key.
-    mutating func add(bytes: Int) { open[open.count - 1].bytes += bytes }
+    mutating func add(bytes: Int, isCurrent: Bool) {
+        if isCurrent { open[open.count - 1].bytes += bytes } else { open[open.count - 1].historyBytes += bytes }
+    }
 
     private mutating func cut() {
-        complete.sort { ($0.bytes, $0.keys) > ($1.bytes, $1.keys) }
+        complete.removeAll { $0.keys + $0.oldRows == 0 }
+        complete.sort { ($0.bytes + $0.historyBytes, $0.keys) > ($1.bytes + $1.historyBytes, $1.keys) }
         if complete.count > Self.countMax { complete.removeSubrange(Self.countMax...) }
     }
 
@@ -87,30 +98,55 @@ struct PrefixSums {
     }
 }
 
-extension StoreView {
+/// Chooses the rows to read.
+private struct RowSample {
     /// The first rows of each prefix are always read, up to `firstRowsMax` for all prefixes together. So the sizes of small
     /// prefixes are exact.
     private static let firstRowsMax = 20_000, firstRowsOfPrefix = 32
     /// The number of other rows that are read to estimate the sizes of large prefixes.
     private static let sampledRowsMax = 20_000
 
+    private let stride: Int
+    private var firstRows: Int = 0
+    private var otherRows: Int = 0
+
+    init(rows: Int) { stride = max(1, rows / Self.sampledRowsMax) }
+
+    /// The number of rows that the next one stands for; 0 if it is not read.
+    mutating func weight(positionInPrefix position: Int) -> Int {
+        if position <= Self.firstRowsOfPrefix, firstRows < Self.firstRowsMax {
+            firstRows += 1
+            return 1
+        }
+        otherRows += 1
+        return otherRows % stride == 0 ? stride : 0
+    }
+}
+
+extension StoreView {
     /// The prefixes with the most data, largest first. Their sizes are estimated if the store has many keys. Waits for the disk and
     /// visits all keys, so it should run on a separate thread.
     package func prefixSizes(depth: Int) throws(MVCCError) -> [PrefixSize] {
-        let stride = max(1, index.liveCount / Self.sampledRowsMax)
+        var oldRows = 0
+        index.forEachHistory { oldRows += $0.older.count }
+        var (current, old) = (RowSample(rows: index.liveCount), RowSample(rows: oldRows))
         var sums = PrefixSums(depth: depth)
-        var (firstRows, position) = (0, 0)
         var reader = try rowReader()
         var failure: MVCCError?
-        index.forEach(KeyRange(key: [0], end: [0]), skipsDead: true) { key, history in
-            guard let revision = history.revision(at: latestRevision) else { return true }
-            let isFirst = sums.add(key) <= Self.firstRowsOfPrefix && firstRows < Self.firstRowsMax
-            if isFirst { firstRows += 1 } else { position += 1 }
-            guard isFirst || position % stride == 0 else { return true }
-            do throws(BBoltError) {
-                _ = try reader.withValue(at: revision) { sums.add(bytes: $0.count * (isFirst ? 1 : stride)) }
-            } catch {
-                failure = damageLog.record(MVCCError(error))
+        index.forEach(KeyRange(key: [0], end: [0])) { key, history in
+            sums.add(key)
+            let latest = history.mark(at: latestRevision)
+            history.forEachMark { mark in
+                guard !mark.isTombstone, mark.main <= latestRevision, history.needsRow(mark, compactedAt: compactRevision) else { return }
+                let isCurrent = mark == latest
+                let position = sums.countRow(isCurrent: isCurrent)
+                let weight = isCurrent ? current.weight(positionInPrefix: position) : old.weight(positionInPrefix: position)
+                guard weight > 0, failure == nil else { return }
+                do throws(BBoltError) {
+                    _ = try reader.withValue(at: mark.revision) { sums.add(bytes: $0.count * weight, isCurrent: isCurrent) }
+                } catch {
+                    failure = damageLog.record(MVCCError(error))
+                }
             }
             return failure == nil
         }

@@ -66,10 +66,18 @@ enum HistoryCommand {
         history.add(calls)
         let values = call.bool("values")
         if printer.format == .json { return Terminal.out(history.json(values: values)) }
-        let draw = printer.format == .table ? TextTable.drawing : KeyHistory.text
+        let draw = printer.format == .table ? { TextTable.drawing($0, $1) } : KeyHistory.text
         let (header, rows) = history.table(callers: !logs.isEmpty, values: values)
         Terminal.out(draw(header, rows))
-        if rows.isEmpty { Terminal.error("No change of this key is known. With --prefix, it is taken as the beginning of keys.\n") }
+        let isCompacted: Bool = history.start > 1 && backups == nil
+        if isCompacted {
+            Terminal.error(
+                "The revisions before \(history.start) are compacted, which hides their changes. --from reads them from backups.\n")
+        }
+        if rows.isEmpty {
+            let period: String = isCompacted ? "since that compaction" : "is known"
+            Terminal.error("No change of this key \(period). With --prefix, it is taken as the beginning of keys.\n")
+        }
         if history.unconfirmed.isEmpty { return }
         Terminal.out("\nCalls that may have made the changes without a caller:\n")
         let unconfirmed = history.unconfirmedTable

@@ -18,16 +18,20 @@ enum KeyCommands {
         long: """
             Reads a key, the keys from <key> up to but not including [range_end], or all keys with a prefix. The simple format
             has one line for each key and one for its value. A missing key is not an error: nothing is printed.
+
+            --from reads a file or a directory, and needs no cluster. With --match or --kubernetes-namespace, <key> can be left out.
             """,
         example: """
               etcdctl get greeting
               etcdctl get --prefix /config/ --keys-only
               etcdctl get a c --sort-by MODIFY --order DESCEND --limit 5
               etcdctl get --prefix '' --count-only --write-out=fields
+              etcdctl get --match '/registry/configmaps/*' --decode --from /backup
             """,
-        flags: KeyRequests.getFlags,
+        flags: KeyRequests.getFlags + GetCommand.flags,
         group: "kv"
     ) { call in
+        if GetCommand.flags.contains(where: { call.changed.contains($0.name) }) { return try await GetCommand.run(call) }
         let request = try KeyRequests.get(call)
         let context = try await connect(call)
         let response: Etcdserverpb_RangeResponse

@@ -48,8 +48,9 @@ enum KeyRequests {
     /// A single zero byte. As the end of a range it means that the range has no end.
     static let zeroByte = Data([0])
 
-    static func get(_ call: Invocation) throws(CommandExit) -> Etcdserverpb_RangeRequest {
-        let words = call.arguments
+    /// - Parameter words: replace the arguments.
+    static func get(_ call: Invocation, words: [String]? = nil) throws(CommandExit) -> Etcdserverpb_RangeRequest {
+        let words = words ?? call.arguments
         guard !words.isEmpty else {
             throw badArguments("get command needs one argument as key and an optional argument as range_end")
         }

@@ -40,6 +40,7 @@ enum TopCommand {
     private static let prefixOrders: [Order<PrefixRates>] = [
         ("size", { Double($0.storedBytes ?? 0) }), ("keys", { Double($0.keys ?? 0) }), ("puts", { $0.puts }),
         ("deletes", { $0.deletes }), ("reads", { $0.reads }), ("watches", { Double($0.watchers) }),
+        ("history", { Double($0.historyBytes ?? 0) }),
     ]
 
     private static let queueOrders: [Order<QueueRates>] = [
@@ -71,9 +72,9 @@ enum TopCommand {
         "",
         "Shows the size and the use of each key prefix",
         long: """
-            Shows for each prefix: the number of keys, the size of keys and values, puts, deletes and reads per second, and open
-            watches. Each part of a prefix ends with a slash. In a large store, sizes are estimates, and a line instead of a number
-            means that the prefix is not among the largest ones.
+            Shows for each prefix: the number of keys, the size of keys and values, puts, deletes and reads per second, open
+            watches, and the size of the earlier revisions that are not compacted. Each part of a prefix ends with a slash. In a large
+            store, sizes are estimates, and a line instead of a number means that the prefix is not among the largest ones.
             """,
         example: "  etcdctl top prefixes --depth 2",
         flags: [Flag("depth", nil, .uint, "2", "the number of parts in a prefix"), sortFlag(prefixOrders)]

@@ -89,8 +89,11 @@ package struct Printer: Sendable {
     }
 
     func rangeFields(_ response: Etcdserverpb_RangeResponse) -> String {
-        header(response.header) + response.kvs.map { fields("", $0) }.joined()
-            + "\"More\" : \(response.more)\n\"Count\" : \(response.count)\n"
+        header(response.header) + response.kvs.map { fields("", $0) }.joined() + rangeEnding(response)
+    }
+
+    func rangeEnding(_ response: Etcdserverpb_RangeResponse) -> String {
+        "\"More\" : \(response.more)\n\"Count\" : \(response.count)\n"
     }
 
     package func put(_ response: Etcdserverpb_PutResponse) throws -> [UInt8] {

@@ -78,6 +78,7 @@ package struct PrefixRates: Sendable, Equatable {
     /// The number and the size of the keys in the store; nil if the prefix is not among the largest ones.
     package var keys: UInt64?
     package var storedBytes: UInt64?
+    package var historyBytes: UInt64?
     // Per second.
     package var puts = 0.0
     package var deletes = 0.0
@@ -99,10 +100,11 @@ package struct PrefixRates: Sendable, Equatable {
             for usage in response.prefixes {
                 let prefix = Array(usage.prefix)
                 var rates = all[prefix] ?? PrefixRates(prefix: prefix)
-                if usage.keys > 0 {
+                if usage.keys > 0 || usage.historyBytes > 0 {
                     // All members have the same keys, but some may lag.
                     rates.keys = max(rates.keys ?? 0, usage.keys)
                     rates.storedBytes = max(rates.storedBytes ?? 0, usage.storedBytes)
+                    rates.historyBytes = max(rates.historyBytes ?? 0, usage.historyBytes)
                 }
                 if usage.hasRequests {
                     let last = earlier[prefix] ?? least
@@ -171,11 +173,12 @@ package struct UsageTable: Sendable {
 
     package static func prefixes(_ rates: [PrefixRates]) -> UsageTable {
         UsageTable(
-            header: ["KEYS", "SIZE", "PUTS/S", "DELETES/S", "READS/S", "WATCHES", "PREFIX"],
+            header: ["KEYS", "SIZE", "PUTS/S", "DELETES/S", "READS/S", "WATCHES", "HISTORY", "PREFIX"],
             rows: rates.map { prefix in
                 [
                     prefix.keys.map { "\($0)" } ?? "-", prefix.storedBytes.map { humanizedBytes($0) } ?? "-", number(prefix.puts),
                     number(prefix.deletes), number(prefix.reads), "\(prefix.watchers)",
+                    prefix.historyBytes.map { humanizedBytes($0) } ?? "-",
                     prefix.prefix.isEmpty ? "(none)" : printable(prefix.prefix),
                 ]
             })
@@ -230,7 +233,8 @@ extension PrefixRates {
     package var json: String {
         "{\"prefix\":\(KeyText.json(Bytes(prefix))),\"keys\":\(keys.map { "\($0)" } ?? "null"),"
             + "\"bytes\":\(storedBytes.map { "\($0)" } ?? "null"),\"puts_per_second\":\(rounded(puts)),"
-            + "\"deletes_per_second\":\(rounded(deletes)),\"reads_per_second\":\(rounded(reads)),\"watches\":\(watchers)}"
+            + "\"deletes_per_second\":\(rounded(deletes)),\"reads_per_second\":\(rounded(reads)),\"watches\":\(watchers),"
+            + "\"history_bytes\":\(historyBytes.map { "\($0)" } ?? "null")}"
     }
 }
 

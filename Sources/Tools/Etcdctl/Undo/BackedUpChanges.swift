@@ -48,7 +48,7 @@ final class BackedUpChanges {
             return nil
         }
         since = call.changed.contains("since") ? try Moment(call.string("since"), flag: "--since") : nil
-        backups = try await BackupStates.read(call)
+        backups = try await BackupStates.read(call.string("from"), call)
         let (all, name): ([BackupHistory], String) = (backups.histories, call.string("history"))
         let candidates: [BackupHistory] = name.isEmpty ? all.candidates(for: .newest) : all.filter { $0.isNamed(name) }
         guard candidates.count == 1 else {

@@ -9,23 +9,23 @@ import EtcdClient
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdMessages
+import EtcdRestore
 import FoundationEssentials
 import SwiftProtobuf
 
 struct HistorySearch {
-    private enum Verdict {
-        /// `isExact` is false if only keys could be compared that have not changed since.
-        case same(isExact: Bool)
-        /// Nothing shows that the history is the cluster's, and nothing contradicts it.
-        case unknown(String)
-        case different(String)
-    }
-
-    /// The number of keys whose values are compared, too. A script can write the same keys at the same revisions in two histories.
-    private static let comparedValuesMax = 32
-
     let backups: BackupStates
     let cluster: ClusterHistory
+
+    static func run<Value>(_ cluster: ClusterHistory, _ call: Invocation, _ body: (HistorySearch) async throws -> Value) async throws
+        -> Value
+    {
+        guard try KeySource(call).kind == .backup else { throw badArguments("a time needs --from with a member's --backup-to") }
+        let start = ContinuousClock.now
+        return try await Progress.showing({ "reading the backups, \(Progress.seconds(since: start))" }) {
+            try await body(HistorySearch(backups: try await BackupStates.read(call.string("from"), call), cluster: cluster))
+        }
+    }
 
     /// - Parameters:
     ///   - revisions: the newest first, because its store usually has the older ones, too.
@@ -34,7 +34,7 @@ struct HistorySearch {
         var (history, store) = try await find(.revision(revisions.min() ?? 0), name: name)
         var states: [StoreState] = []
         for revision in revisions {
-            let found = try await backups.store(at: revision, of: history, reusing: store)
+            let found = try await backups.store(at: .revision(revision), of: history, reusing: store)
             let state = found.state(at: revision)
             if case .different(let reason) = try await compare(state, of: history) { throw refusal(Self.foreign, [history.line(reason)]) }
             store = found
@@ -69,17 +69,17 @@ struct HistorySearch {
     private static let foreign = "are not of this cluster's history"
 
     /// - Returns: the history, and its newest state if that was restored.
-    private func find(_ target: RestoreTarget, name: String) async throws -> (BackupHistory, RestoredStore?) {
+    private func find(_ target: RestoreTarget, name: String) async throws -> (BackupHistory, OfflineStore?) {
         let all = backups.histories
         guard !all.isEmpty else {
             throw CommandExit(ExitCode.error, "the backups in \(backups.path) have no log, or it is missing or damaged")
         }
-        let own = all.filter { $0.clusterID == cluster.clusterID }
+        let own = all.filter { $0.clusterID == cluster.header.clusterID }
         let candidates = name.isEmpty ? (own.isEmpty ? all : own.candidates(for: target)) : all.filter { $0.isNamed(name) }
         guard name.isEmpty || candidates.count == 1 else {
             throw refusal("must have exactly one history that begins with \(name.quoted)", all.map { $0.line() })
         }
-        var matches: [(history: BackupHistory, store: RestoredStore?, isExact: Bool)] = []
+        var matches: [(history: BackupHistory, store: OfflineStore?, isExact: Bool)] = []
         var (lines, differing): ([String], Int) = ([], 0)
         for history in candidates {
             let (verdict, store) = try await judge(history)
@@ -102,9 +102,11 @@ struct HistorySearch {
         throw refusal("do not show which history is this cluster's. If you know, name it with --history", lines)
     }
 
-    private func judge(_ history: BackupHistory) async throws -> (Verdict, RestoredStore?) {
-        guard history.clusterID == cluster.clusterID else {
-            return (.different("its files are of cluster \(hex(history.clusterID)), and this is cluster \(hex(cluster.clusterID))"), nil)
+    private func judge(_ history: BackupHistory) async throws -> (Agreement, OfflineStore?) {
+        guard history.clusterID == cluster.header.clusterID else {
+            return (
+                .different("its files are of cluster \(hex(history.clusterID)), and this is cluster \(hex(cluster.header.clusterID))"), nil
+            )
         }
         // The backup may have grown since the command began.
         let (last, latest) = (history.lastRevision, try await cluster.currentRevision())
@@ -117,9 +119,9 @@ struct HistorySearch {
         {
             return (.unknown("it has ended, and the cluster may have been restored to an earlier moment"), nil)
         }
-        let store: RestoredStore
+        let store: OfflineStore
         do {
-            store = try await backups.store(at: last, of: history)
+            store = try await backups.store(at: .revision(last), of: history)
         } catch let error as CommandExit where error.code == ExitCode.error {
             return (.unknown(error.message ?? ""), nil)
         }
@@ -130,43 +132,8 @@ struct HistorySearch {
         CommandExit(ExitCode.error, "the backups in \(backups.path) \(text):\(lines.joined())")
     }
 
-    // MARK: Comparing
-
-    /// Keys outside of the prefix are compared, too, because a deleted prefix has none.
-    private func compare(_ backup: StoreState, of history: BackupHistory) async throws -> Verdict {
-        var (interval, isExact) = (KeyInterval.all, !(try await cluster.isCompacted(backup.revision)))
-        while true {
-            do {
-                return try await compare(backup, of: history, in: interval, isExact: isExact)
-            } catch let error as ClientError where error.matches(.permissionDenied) && interval != cluster.interval {
-                interval = cluster.interval
-            } catch let error as ClientError where error.matches(.compacted) && isExact {
-                isExact = false
-            }
-        }
-    }
-
-    /// - Parameter isExact: whether the cluster still has the revision. Otherwise only the keys count that have not changed since.
-    private func compare(_ backup: StoreState, of history: BackupHistory, in interval: KeyInterval, isExact: Bool) async throws -> Verdict {
-        func difference(_ key: Bytes) -> Verdict { .different("\(Data(key.array).quoted) differs at revision \(backup.revision)") }
-        let present = cluster.state(at: isExact ? backup.revision : 0)
-        var comparison = StateComparison(backup, present, in: interval)
-        // Histories with a common beginning differ in their newest values.
-        var newest: [KeyDifference] = []
-        func trim() { newest = Array(newest.sorted { $0.after > $1.after }.prefix(Self.comparedValuesMax)) }
-        while let key = try await comparison.nextKey() {
-            guard isExact || key.after != 0 && key.after <= backup.revision else { continue }
-            guard key.before == key.after else { return difference(key.key) }
-            newest.append(key)
-            if newest.count == 2 * Self.comparedValuesMax { trim() }
-        }
-        trim()
-        for key in newest {
-            guard let pair = try await present.pairs([key.key])[0], pair.modRevision == key.after else { continue }
-            guard try await backup.pairs([key.key])[0]?.value == pair.value else { return difference(key.key) }
-        }
-        // All clusters that were restored from one backup have its keys.
-        if isExact || newest.contains(where: { $0.after > history.firstRevision }) { return .same(isExact: isExact) }
-        return .unknown("the cluster has none of its writes any more, so nothing can be compared")
+    /// All clusters that were restored from one backup have its keys.
+    private func compare(_ state: StoreState, of history: BackupHistory) async throws -> Agreement {
+        try await cluster.agreement(with: state, origin: history.firstRevision)
     }
 }

@@ -1,5 +1,6 @@
 // history --prefix: the revisions that have changed keys with a prefix.
 
+import EtcdBase
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 import EtcdMessages
@@ -24,10 +25,10 @@ struct PrefixHistory: Sendable {
             throw badArguments("--\(name) works only for one key, and not with --prefix")
         }
         do {
-            let (history, start, latest): (PrefixHistory, Int64, Int64) = try await read(KeyInterval(prefix: prefix), backups, call)
+            let (history, start, latest): (PrefixHistory, Int64, Int64) = try await read(KeyInterval(prefix: Bytes(prefix)), backups, call)
             let printer = try Context.printer(call)
             if printer.format == .json { return Terminal.out(history.json(prefix, start: start, latest: latest)) }
-            let draw = printer.format == .table ? TextTable.drawing : KeyHistory.text
+            let draw = printer.format == .table ? { TextTable.drawing($0, $1) } : KeyHistory.text
             let header: [String] = ["revision"] + (backups == nil ? [] : ["backed up"]) + ["created", "updated", "deleted", "keys"]
             Terminal.out(draw(header, history.rows(printer, hasTimes: backups != nil)))
             if start > 1, backups == nil {
@@ -43,7 +44,7 @@ struct PrefixHistory: Sendable {
         _ interval: KeyInterval, _ backups: BackedUpChanges?, _ call: Invocation
     ) async throws -> (PrefixHistory, Int64, Int64) {
         if let backups { return try await backups.reduce(in: interval, into: PrefixHistory()) { $0.add($1, time: $2) } }
-        let cluster = try await ClusterHistory(call, interval)
+        let cluster = try await ClusterHistory(call, KeySelection(interval))
         let (history, start) = try await cluster.reduce(from: 1, through: cluster.latest, needsPuts: true, into: PrefixHistory()) {
             $0.add($1, time: nil)
         }

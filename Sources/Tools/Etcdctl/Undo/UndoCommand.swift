@@ -14,7 +14,8 @@ enum UndoCommand {
         "Puts back what a revision has changed",
         long: """
             Gives the keys that a revision has changed the values and leases that they had before it, and deletes those that it has
-            created. "etcdctl history --prefix" finds the revision. If it is compacted, --from reads the old values from backups.
+            created. "etcdctl history --prefix" finds the revision. If it is compacted, --from reads the old values from backups,
+            or from a snapshot file that has the revision before it.
 
             --since and --until also take a time, such as '10m ago' or 2026-12-17T14:05:00Z. The cluster keeps no times, so this needs
             --from. The backups know them to the second.
@@ -22,8 +23,9 @@ enum UndoCommand {
             A key is left as it is if it was changed or deleted later, or if its old lease has ended. Such keys are listed, and the
             exit code is then 1.
 
-            The keys are written in many transactions, so clients can see a part of them. An interrupted command can be repeated.
-            With --since, it first prints the last revision that it takes: give that to the repeated command as --until.
+            The keys are written in the order of their creation and in many transactions, so clients can see a part of them.
+            An interrupted command can be repeated. With --since, it first prints the last revision that it takes: give that
+            to the repeated command as --until.
             """,
         example: """
               etcdctl undo --since 8 --prefix greeting --dry-run
@@ -32,12 +34,14 @@ enum UndoCommand {
               etcdctl undo 8 --from /backup
               etcdctl undo --since '10m ago' --prefix /app/ --from /backup --dry-run
             """,
-        flags: [
-            Flag("prefix", nil, .string, "", "undo only the changes of keys with this prefix"),
+        flags: KeySelection.flags + [
             Flag("dry-run", nil, .bool, "", "show what would be done, and write nothing"),
             Flag("since", nil, .bool, "", "also undo all later revisions", takesArgument: true),
             Flag("until", nil, .string, "", "with --since: the last revision to undo, or a time (default: the latest)"),
-            Flag("from", nil, .string, "", "a member's --backup-to, for times, and for revisions that are compacted"),
+            Flag(
+                "from", nil, .string, "",
+                "for compacted revisions: a snapshot file, a data directory, or a --backup-to, which also has times"),
+            KeySource.walFlag,
             Flag("history", nil, .string, "", "with --from: the history of this cluster, if the backups do not show it"),
             Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),
         ] + BackupStates.bucketFlags,
@@ -47,13 +51,14 @@ enum UndoCommand {
         let printer = try Context.printer(call)
         guard [.simple, .json].contains(printer.format) else { throw printer.unsupported() }
         do {
-            let cluster = try await ClusterHistory(call, KeyInterval(prefix: Data(word: call.string("prefix"))))
+            let cluster = try await ClusterHistory(call, try KeySelection(call))
             let (first, last): (Int64, Int64?) = try await revisions(since, until, cluster, call)
             guard last ?? first <= cluster.latest else {
                 throw CommandExit(ExitCode.error, "revision \(last ?? first) is in the future: the cluster is at \(cluster.latest)")
             }
-            let report = UndoReport(printer, revisions: first...(last ?? cluster.latest), isDryRun: call.bool("dry-run"))
-            try await undo(cluster, report, isOpenEnded: last == nil, hasTime: since.isTime || until?.isTime == true, call)
+            let writer = KeyWriter(cluster, WriteReport(printer, call))
+            try await undo(
+                first...(last ?? cluster.latest), writer, isOpenEnded: last == nil, hasTime: since.isTime || until?.isTime == true, call)
         } catch let error as ClientError where error.matches(.permissionDenied) {
             throw failed(error).wrapped { "\($0). The user must be allowed to read all keys, or those of --prefix" }
         } catch {
@@ -69,10 +74,6 @@ enum UndoCommand {
         let since: Moment = try Moment(call.arguments[0], flag: "--since")
         if case .revision(...1) = since {
             throw badArguments("\(call.arguments[0].quoted) is not the revision of a change: those are numbers from 2 on")
-        }
-        // An empty variable in a script must not widen the command to all keys.
-        if call.changed.contains("prefix"), call.string("prefix").isEmpty {
-            throw badArguments("empty string is passed to --prefix option")
         }
         try BackupStates.checkFlags(call)
         let until: Moment? = call.changed.contains("until") ? try Moment(call.string("until"), flag: "--until") : nil
@@ -100,7 +101,7 @@ enum UndoCommand {
             switch moment {
             case .revision(let revision): return revision
             case .time(let time, let text):
-                let revision: Int64 = try await searching(cluster, call) {
+                let revision: Int64 = try await HistorySearch.run(cluster, call) {
                     try await $0.revision(at: time, text, name: call.string("history"))
                 }
                 Terminal.error("At \(timeText(time)), the cluster was at revision \(revision).\n")
@@ -116,73 +117,41 @@ enum UndoCommand {
         return (first, last)
     }
 
-    private static func searching<Value>(
-        _ cluster: ClusterHistory, _ call: Invocation, _ body: (HistorySearch) async throws -> Value
-    ) async throws -> Value {
-        let start = ContinuousClock.now
-        return try await Progress.showing({ "reading the backups, \(Progress.seconds(since: start))" }) {
-            try await body(HistorySearch(backups: try await BackupStates.read(call), cluster: cluster))
-        }
-    }
-
+    /// - Parameters:
+    ///   - isOpenEnded: whether the same command would take more revisions the next time.
+    ///   - hasTime: whether the revisions were given as times.
     private static func undo(
-        _ cluster: ClusterHistory, _ report: UndoReport, isOpenEnded: Bool, hasTime: Bool, _ call: Invocation
+        _ revisions: ClosedRange<Int64>, _ writer: consuming KeyWriter, isOpenEnded: Bool, hasTime: Bool, _ call: Invocation
     ) async throws {
-        let revisions = report.revisions
-        let (before, after) = try await states(around: revisions, cluster, hasTime: hasTime, call)
-        var scope = UndoScope()
-        var comparison = StateComparison(before, after, in: cluster.interval)
-        while let difference = try await comparison.next(1).first { scope.add(difference) }
-        if scope.interval == nil, !call.bool("since") {
-            let keys = call.changed.contains("prefix") ? "key with the prefix \(Data(word: call.string("prefix")).quoted)" : "key"
-            throw CommandExit(ExitCode.error, "revision \(revisions.lowerBound) has changed no \(keys)")
+        let (first, last, selection) = (revisions.lowerBound, revisions.upperBound, writer.cluster.selection)
+        let states = try await UndoStates(around: revisions, writer.cluster, hasTime: hasTime, call)
+        try await writer.checkNamespaces(
+            advice: "Use --since with the revision that has begun the deletion: \"etcdctl history\" of the Namespace's key shows it"
+        ) { try await states.before.pairs([$0])[0].map { Bytes($0.value) } }
+        let differences = try await states.differences(in: selection)
+        if differences.isEmpty, !call.bool("since") {
+            throw CommandExit(ExitCode.error, "revision \(first) has changed no key" + (selection.isEverything ? "" : " that is selected"))
         }
-        report.begin(scope, isOpenEnded: isOpenEnded, hasTime: hasTime)
-        var run = UndoRun(cluster, before: before, after: after, report: report)
+        if let warning = states.warning { writer.report.warn(warning) }
         // A time such as '10m ago' would mean other revisions the next time.
-        let until: [String] =
-            hasTime
-            ? ["--since=\(revisions.lowerBound) --until=\(revisions.upperBound) in place of its times"]
-            : isOpenEnded ? ["--until=\(revisions.upperBound)"] : []
-        let interruption = Interruption(exitCode: ExitCode.interrupted) { [isDryRun = report.isDryRun] in
-            if !isDryRun { Terminal.error("\nError: interrupted. \(incomplete(adding: until))\n") }
-        }
-        defer { interruption.end() }
-        do {
-            if let interval = scope.interval { try await run.run(in: interval) }
-        } catch {
-            let exit = failed(error)
-            run.report.end(written: run.written, error: exit.message)
+        let until: [String] = hasTime ? ["--since=\(first) --until=\(last) in place of its times"] : isOpenEnded ? ["--until=\(last)"] : []
+        let lead = hasTime ? "To repeat this command, use" : "The last revision to undo is \(last). To repeat this command, add"
+        let text = summary(of: differences, revisions) + until.map { "\(lead) \($0)\n" }.joined()
+        writer.report.begin(text, fields: "\"since\":\(first),\"until\":\(last),")
+        @Sendable func advice(after error: (any Error)?) -> String {
             let isCompacted = (error as? ClientError)?.matches(.compacted) == true
-            throw exit.wrapped { "\($0). \(incomplete(adding: until + (isCompacted && !hasTime ? ["--from"] : [])))" }
+            let flags = until + (isCompacted && !hasTime ? ["--from"] : [])
+            return "The undo is incomplete: repeat the command" + (flags.isEmpty ? "" : " with " + flags.joined(separator: " and "))
         }
-        run.report.end(written: run.written, error: nil)
-        if run.report.left > 0 {
-            throw CommandExit(ExitCode.error, "\(run.report.left) of the keys \(report.isDryRun ? "would be" : "were") left as they are")
-        }
+        var run = UndoRun(states, differences)
+        try await writer.run(keys: differences.count, advice: advice) { try await run.run(&$0) }
     }
 
-    private static func incomplete(adding flags: [String]) -> String {
-        "The undo is incomplete: repeat the command" + (flags.isEmpty ? "" : " with " + flags.joined(separator: " and "))
-    }
-
-    /// The states before and after the revisions. Each comes from the cluster, unless it is compacted.
-    private static func states(
-        around revisions: ClosedRange<Int64>, _ cluster: ClusterHistory, hasTime: Bool, _ call: Invocation
-    ) async throws -> (before: StoreState, after: StoreState) {
-        let (old, new, path) = (revisions.lowerBound - 1, revisions.upperBound, call.string("from"))
-        guard try await cluster.isCompacted(old) else {
-            if !path.isEmpty, !hasTime { Terminal.error("The cluster still has revision \(old), so the backups are not read.\n") }
-            return (cluster.state(at: old), cluster.state(at: new))
-        }
-        guard !path.isEmpty else {
-            throw CommandExit(
-                ExitCode.error,
-                "the state before revision \(revisions.lowerBound) is compacted. --from reads it from the directory of a member's --backup-to"
-            )
-        }
-        let wanted = try await cluster.isCompacted(new) ? [new, old] : [old]
-        let states = try await searching(cluster, call) { try await $0.states(at: wanted, name: call.string("history")) }
-        return wanted.count == 2 ? (states[1], states[0]) : (states[0], cluster.state(at: new))
+    private static func summary(of differences: [KeyDifference], _ revisions: ClosedRange<Int64>) -> String {
+        let (first, last) = (revisions.lowerBound, revisions.upperBound)
+        let subject = first == last ? "Revision \(first)" : "Revisions \(first) to \(last)"
+        let deleted = differences.count { $0.after == 0 }
+        let created = differences.count { $0.before == 0 }
+        return "\(subject) deleted \(deleted), updated \(differences.count - deleted - created) and created \(created) keys.\n"
     }
 }

@@ -1,17 +1,20 @@
 // Counts the work of a long step, and estimates the time left.
 
-import EtcdCommandLineKit
 import Synchronization
 
-final class Progress: Sendable {
+package final class Progress: Sendable {
     private let done: Atomic<UInt64> = Atomic(0)
+
+    package init() {}
+
+    package var amount: UInt64 { done.load(ordering: .relaxed) }
 
     /// Runs a step that prints nothing itself, and erases the line afterwards.
     /// - Parameters:
     ///   - label: short enough for a narrow terminal, because a line that wraps cannot be erased.
     ///   - total: the amount of work, in any unit; 0 if it is unknown.
     ///   - measure: the work done, for a step that cannot call `advance`. Called on another thread.
-    static func show<Result, Failure>(
+    package static func show<Result, Failure>(
         _ label: String, total: UInt64 = 0, measure: (@Sendable () -> UInt64)? = nil, _ step: (Progress) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         let progress = Progress()
@@ -20,7 +23,7 @@ final class Progress: Sendable {
         return try step(progress)
     }
 
-    func show(_ label: String, total: UInt64, measure: (@Sendable () -> UInt64)? = nil) -> ProgressLine {
+    package func show(_ label: String, total: UInt64, measure: (@Sendable () -> UInt64)? = nil) -> ProgressLine {
         let start = ContinuousClock.now
         return ProgressLine {
             let done = self.done.max(measure?() ?? 0, ordering: .relaxed).newValue
@@ -28,9 +31,9 @@ final class Progress: Sendable {
         }
     }
 
-    func advance(by amount: Int) { done.add(UInt64(amount), ordering: .relaxed) }
+    package func advance(by amount: Int) { done.add(UInt64(amount), ordering: .relaxed) }
 
-    static func line(_ label: String, done: UInt64, total: UInt64, elapsed: Duration) -> String {
+    package static func line(_ label: String, done: UInt64, total: UInt64, elapsed: Duration) -> String {
         let seconds = elapsed / .seconds(1)
         guard total > 0 else { return "\(label): \(clock(seconds)) so far" }
         // A total can be an estimate, and a step that still runs is not complete.

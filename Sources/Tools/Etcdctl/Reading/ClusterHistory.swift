@@ -8,17 +8,16 @@ import FoundationEssentials
 import SwiftProtobuf
 import Synchronization
 
-struct ClusterHistory: Sendable {
+struct ClusterHistory: KeyReader {
     let client: Client
     /// A client that refuses responses of more than `wholeResponseBytesMax`.
     private let limitedClient: Client
     /// The limit for each request, and for the silence of a watch.
     let timeout: Duration
-    /// The revision of the store when the command began.
-    let latest: Int64
-    let clusterID: UInt64
+    let header: Etcdserverpb_ResponseHeader
     /// The keys that the command is about. The user may have no permission for others.
-    let interval: KeyInterval
+    let selection: KeySelection
+    private let isSerializable: Bool
 
     /// Go etcd needs a minute to cut the events of 100,000 deletions into fragments. So fragments are asked for only after a response
     /// was larger than this.
@@ -26,31 +25,32 @@ struct ClusterHistory: Sendable {
     /// Leaves Go etcd the time for a fragment.
     private static let timeoutDefault = Duration.seconds(120)
 
-    init(_ call: Invocation, _ interval: KeyInterval) async throws {
+    init(_ call: Invocation, _ selection: KeySelection) async throws {
         // Refusals are expected, because they are the only way to learn a member's limits. So they are not logged.
         client = try await connect(call, logger: Settings.isOn("debug", call) ? "etcd-client" : nil).client
         var limited = client.configuration
         limited.responseBytesMax = min(limited.responseBytesMax, Self.wholeResponseBytesMax)
         limitedClient = try Client(limited)
         timeout = Settings.isSet("command-timeout", call) ? Settings.duration("command-timeout", call) : Self.timeoutDefault
+        isSerializable = call.string("consistency") == "s"
         // This request has the usual time limit, so that the command fails soon if no member can be reached.
-        let header = try await client.call(.range, Self.probe(interval, at: 0)).header
-        (latest, clusterID, self.interval) = (header.revision, header.clusterID, interval)
+        header = try await client.call(.range, Self.probe(selection, at: 0, isSerializable)).header
+        self.selection = selection
     }
 
     // MARK: States
 
-    private static func probe(_ interval: KeyInterval, at revision: Int64) -> Etcdserverpb_RangeRequest {
-        .with { ($0.key, $0.revision, $0.countOnly) = (Data(interval.start.array), revision, true) }
+    private static func probe(_ selection: KeySelection, at revision: Int64, _ isSerializable: Bool) -> Etcdserverpb_RangeRequest {
+        .with { ($0.key, $0.revision, $0.countOnly, $0.serializable) = (selection.intervals[0].start.data, revision, true, isSerializable) }
     }
 
     func currentRevision() async throws -> Int64 {
-        try await client.call(.range, Self.probe(interval, at: 0), timeout: timeout).header.revision
+        try await client.call(.range, Self.probe(selection, at: 0, isSerializable), timeout: timeout).header.revision
     }
 
     func isCompacted(_ revision: Int64) async throws -> Bool {
         do throws(ClientError) {
-            _ = try await client.call(.range, Self.probe(interval, at: revision), timeout: timeout)
+            _ = try await client.call(.range, Self.probe(selection, at: revision, isSerializable), timeout: timeout)
             return false
         } catch {
             guard error.matches(.compacted) else { throw error }
@@ -58,11 +58,23 @@ struct ClusterHistory: Sendable {
         }
     }
 
-    func state(at revision: Int64) -> StoreState { StoreState(revision: revision) { try await read($0[...]) } }
+    private func range(_ request: Etcdserverpb_RangeRequest, with client: Client) async throws -> Etcdserverpb_RangeResponse {
+        var request = request
+        request.serializable = isSerializable
+        return try await client.call(.range, request, timeout: timeout)
+    }
 
-    private func read(_ requests: ArraySlice<Etcdserverpb_RangeRequest>) async throws -> [Etcdserverpb_RangeResponse] {
+    func page(_ request: Etcdserverpb_RangeRequest) async throws -> Etcdserverpb_RangeResponse? {
+        do {
+            return try await range(request, with: limitedClient)
+        } catch let error as ClientError where error.needsSmallerRequest {
+            return nil
+        }
+    }
+
+    func read(_ requests: ArraySlice<Etcdserverpb_RangeRequest>) async throws -> [Etcdserverpb_RangeResponse] {
         guard let first = requests.first else { return [] }
-        if requests.count == 1 { return [try await client.call(.range, first, timeout: timeout)] }
+        if requests.count == 1 { return [try await range(first, with: client)] }
         do {
             let operations = requests.map { request in Etcdserverpb_RequestOp.with { $0.requestRange = request } }
             let responses = try await client.call(.txn, .with { $0.success = operations }, timeout: timeout).responses
@@ -78,11 +90,26 @@ struct ClusterHistory: Sendable {
 
     // MARK: Events
 
-    /// Passes the events of the revisions from `first` to `last` to `add`, as far as they are not compacted.
+    /// Passes the events of the revisions from `first` to `last` to `add`, as far as they are not compacted, one interval after
+    /// the other.
     /// - Parameter needsPuts: if false, `add` may get only deletions.
     /// - Returns: the result, and the revision at which it begins. That is above `first` after a compaction.
     func reduce<Value: Sendable>(
         from first: Int64, through last: Int64, needsPuts: Bool, into empty: Value,
+        _ add: @escaping @Sendable (inout Value, Mvccpb_Event) -> Void
+    ) async throws -> (value: Value, start: Int64) {
+        var result = (value: empty, start: first)
+        for interval in selection.intervals {
+            result = try await reduce(interval, from: result.start, through: last, needsPuts: needsPuts, into: result.value) {
+                if case let key = Bytes($1.kv.key), interval.contains(key), selection.contains(key) { add(&$0, $1) }
+            }
+        }
+        return result
+    }
+
+    /// - Parameter add: may also get events outside of the interval.
+    private func reduce<Value: Sendable>(
+        _ interval: KeyInterval, from first: Int64, through last: Int64, needsPuts: Bool, into empty: Value,
         _ add: @escaping @Sendable (inout Value, Mvccpb_Event) -> Void
     ) async throws -> (value: Value, start: Int64) {
         // A watch does not say when it has sent the past. Progress reports do, but those of old releases can overtake the events. Each
@@ -95,7 +122,7 @@ struct ClusterHistory: Sendable {
             let needsReports = !watchesAll || start == last
             var request = Etcdserverpb_WatchCreateRequest()
             let watched = needsReports ? interval : .all
-            (request.key, request.rangeEnd) = (Data(watched.start.array), watched.rangeEnd)
+            (request.key, request.rangeEnd) = (Data(watched.start.array), watched.range.end.data)
             (request.startRevision, request.fragment) = (start, needsFragments)
             if needsReports, !needsPuts { request.filters = [.noput] }
             // Go etcd sends a thousand revisions at once. With their values they often exceed the limit, and would always be slow.
@@ -151,7 +178,7 @@ struct ClusterHistory: Sendable {
             guard !response.canceled else { return }
             try collection.state.withLock { state in
                 state.responses += 1
-                for event in response.events where event.kv.modRevision <= last && interval.contains(Bytes(event.kv.key)) {
+                for event in response.events where event.kv.modRevision <= last {
                     add(&state.value, event)
                 }
                 if let reached = response.events.last?.kv.modRevision {
@@ -183,5 +210,14 @@ struct ClusterHistory: Sendable {
             if !collection.state.withLock({ $0.isComplete }) { throw error }
         }
         return collection.state.withLock { $0.value }
+    }
+}
+
+extension ClientError {
+    func matches(_ known: EtcdError) -> Bool { message.hasSuffix(known.message) }
+
+    /// Whether a member or the client has refused a message because of its size. Members don't tell their limits.
+    var needsSmallerRequest: Bool {
+        matches(.tooManyOps) || matches(.requestTooLarge) || code == .resourceExhausted && message.contains("larger than max")
     }
 }

@@ -1,7 +1,6 @@
-// undo --from and history --from: restore past states from continuous backups into temporary files.
+// Restores past states from continuous backups into temporary files.
 
 import EtcdBBolt
-import EtcdBackend
 import EtcdBackup
 import EtcdBase
 import EtcdClient
@@ -14,19 +13,20 @@ import EtcdS3
 import SwiftProtobuf
 
 struct BackupStates: Sendable {
-    let histories: [BackupHistory]
-    let directory: BackupDirectory
-    private let catalog: BackupCatalog
+    private let reading: BackupReading
     private let disk = POSIXFileSystem()
 
+    var histories: [BackupHistory] { reading.histories }
+    private var directory: BackupDirectory { reading.backup }
+    private var catalog: BackupCatalog { reading.catalog }
     var path: String { directory.path }
 
     static let bucketFlags: [Flag] =
         [Flag("backup-instance-role", nil, .bool, "", "with --from=s3://: ask the machine's metadata service for credentials")]
         + BucketAccess.readingFlags.map { Flag($0.name, nil, .string, "", $0.usage) }
 
-    static func read(_ call: Invocation) async throws -> BackupStates {
-        let (path, keyPath): (String, String) = (call.string("from"), call.string("backup-key-file"))
+    static func read(_ path: String, _ call: Invocation) async throws -> BackupStates {
+        let keyPath: String = call.string("backup-key-file")
         let access = BucketAccess(usesInstanceRole: call.bool("backup-instance-role"), BucketAccess.readingFlags, text: call.string)
         if let problem = access.problem { throw badArguments(problem) }
         return try await onThread { Result { try BackupStates(path: path, keyPath: keyPath, access: access) } }.get()
@@ -37,22 +37,14 @@ struct BackupStates: Sendable {
         for name in ["from", "history"] where call.changed.contains(name) && call.string(name).isEmpty {
             throw badArguments("empty string is passed to --\(name) option")
         }
-        for name in ["history", "backup-key-file"] + bucketFlags.map(\.name)
-        where call.changed.contains(name) && !call.changed.contains("from") {
-            throw badArguments("--\(name) needs --from")
-        }
+        if call.changed.contains("from") { return }
+        try call.refuse(["history", "wal-dir", "backup-key-file"] + bucketFlags.map(\.name), "needs --from")
     }
 
     /// - Parameter keyPath: empty if the backups are not encrypted.
     private init(path: String, keyPath: String, access: BucketAccess) throws(CommandExit) {
         do {
-            // Reading needs no salt.
-            let key =
-                keyPath.isEmpty ? nil : try BackupKey(contents: try POSIXFileSystem().contents(of: keyPath).array, path: keyPath) { [] }
-            directory = try BackupDirectory(location: path, key: key, access: access)
-            catalog = try directory.catalog()
-            histories = directory.histories(in: catalog)
-            try directory.requireAnswers()
+            reading = try BackupDirectory(location: path, key: BackupKey(file: keyPath), access: access).reading()
         } catch let problem as BucketURL.Problem {
             throw badArguments("--from \(problem.text)")
         } catch {
@@ -61,14 +53,27 @@ struct BackupStates: Sendable {
         if histories.isEmpty, let error = catalog.keyError { throw CommandExit(ExitCode.error, error.description) }
         if let text = catalog.withheldText { Terminal.error("Warning: ignoring \(text)\n") }
         for (_, error) in catalog.damaged where !error.isWithheld { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
-        guard !histories.isEmpty else { throw CommandExit(ExitCode.error, "\(path) has no backups: --from takes a member's --backup-to") }
+        guard !histories.isEmpty else {
+            throw CommandExit(ExitCode.error, "\(path) has no backups with a log, as a member's --backup-to has them")
+        }
     }
 
-    /// A store that has the state at `revision`.
+    /// The history that a restore would take, or that the flag names.
+    func history(for target: RestoreTarget, _ call: Invocation, flag: String) throws(CommandExit) -> BackupHistory {
+        let choice = "--\(flag) must name exactly one history in \(path):" + histories.map { $0.line() }.joined()
+        guard call.changed.contains(flag) else {
+            do { return try reading.choice(for: target) } catch { throw CommandExit(ExitCode.error, "\(error). \(choice)") }
+        }
+        let named = histories.filter { $0.isNamed(call.string(flag)) }
+        guard named.count == 1 else { throw CommandExit(ExitCode.error, choice) }
+        return named[0]
+    }
+
+    /// A store that has the wanted state.
     /// - Parameter known: a store of the same history, which is returned if it has that state.
-    func store(at revision: Int64, of history: BackupHistory, reusing known: RestoredStore? = nil) async throws -> RestoredStore {
-        if let known, known.view.compactRevision <= revision, revision <= known.revision { return known }
-        return try await withDatabasePath { try restore(revision, of: history, to: $0) }
+    func store(at target: RestoreTarget, of history: BackupHistory, reusing known: OfflineStore? = nil) async throws -> OfflineStore {
+        if let known, case .revision(let revision) = target, known.has(revision) { return known }
+        return try await withDatabasePath { try restore(target, of: history, to: $0) }
     }
 
     /// Applies the log of a history, and passes each change of a key in `interval` to `add`, with the time of its revision.
@@ -107,7 +112,7 @@ struct BackupStates: Sendable {
     private func withDatabasePath<Value: Sendable>(_ body: @escaping @Sendable (String) throws -> Value) async throws -> Value {
         @Sendable func run() throws -> Value {
             // A database stays readable without its name.
-            try withScratchFolder(in: temporaryDirectory, named: "etcdctl-undo", exitCodes: (ExitCode.io, ExitCode.interrupted)) { folder in
+            try withScratchFolder(in: temporaryDirectory, named: "etcdctl", exitCodes: (ExitCode.io, ExitCode.interrupted)) { folder in
                 try directory.answering { try body(folder + "/db") }
             }
         }
@@ -118,9 +123,15 @@ struct BackupStates: Sendable {
         }
     }
 
-    private func restore(_ revision: Int64, of history: BackupHistory, to target: String) throws -> RestoredStore {
+    private func restore(_ target: RestoreTarget, of history: BackupHistory, to file: String) throws -> OfflineStore {
+        let wanted: String =
+            switch target {
+            case .revision(let revision): "revision \(revision)"
+            case .time(let time): "the state at \(timeText(time))"
+            case .newest: "the newest state"
+            }
         func refusal(_ reason: String) -> CommandExit {
-            CommandExit(ExitCode.error, "cannot read revision \(revision) from history \(history.name) in \(path): \(reason)")
+            CommandExit(ExitCode.error, "cannot read \(wanted) from history \(history.name) in \(path): \(reason)")
         }
         var checked = catalog
         let found: HistoryPlan
@@ -130,19 +141,23 @@ struct BackupStates: Sendable {
                     Terminal.error("Warning: ignoring a file of the backups: \(error)\n")
                 }
             }
-            found = try directory.checkedPlan(for: .revision(revision), in: history, &checked)
+            found = try directory.checkedPlan(for: target, in: history, &checked)
         } catch {
-            throw refusal(Self.text(of: error))
+            throw refusal(error.text { "\(timeText($0.time)), revision \($0.revision)" })
         }
         // A restore only warns of this, because it may be the last resort. Here the wrong values would enter a sound cluster.
         if case .snapshot(let member) = found.corruptPart {
             throw refusal("only the files of member \(hex(member)) have it, and that member has found its data corrupt")
         }
-        let reached: Int64 = try replay(found.plan, onto: target)
-        guard reached == revision else { throw refusal("its log leads to revision \(reached)") }
-        var options = DatabaseOptions()
-        options.readOnly = true
-        return try RestoredStore(try Database.open(target, fileSystem: disk, options: options), revision: revision)
+        if found.unreachableEntries > 0 {
+            let earlier = found.plan.mark.map { ". Revision \($0.revision) can be read" } ?? ""
+            throw refusal(
+                "files are missing or damaged, so no full snapshot leads to the last \(found.unreachableEntries) entries" + earlier)
+        }
+        for text in found.warnings(revisionFlag: "--rev", timeText: timeText) { Terminal.error("Warning: \(text)\n") }
+        let reached: Int64 = try replay(found.plan, onto: file)
+        if case .revision(let revision) = target, reached != revision { throw refusal("its log leads to revision \(reached)") }
+        return try OfflineStore(database: file, keys: KeyInterval.all.range, SilentHost(disk))
     }
 
     /// - Returns: the revision that the plan leads to.
@@ -154,16 +169,6 @@ struct BackupStates: Sendable {
         options.noSync = true
         return try RestoreSource.backup(plan, in: directory).write(to: target, options: options, SilentHost(disk), didChange: didChange)
             .revision
-    }
-
-    private static func text(of obstacle: RestoreObstacle) -> String {
-        switch obstacle.reason {
-        case .noSnapshot: "there is no full snapshot"
-        case .tooOld(let first): "the oldest full snapshot is of revision \(first.revision)"
-        case .revisionNotReached: "the backup ends before it"
-        case .unreadable(let error): error.description
-        default: "files up to it are missing or damaged. \"etcdutl backup verify\" says more"
-        }
     }
 }
 
@@ -191,32 +196,5 @@ extension BackupHistory {
     func line(_ remark: String? = nil) -> String {
         "\n  history \(name): \(timeText(firstTime)) to \(timeText(lastTime)), revisions \(firstRevision) to \(lastRevision)"
             + (remark.map { ": \($0)" } ?? "")
-    }
-}
-
-struct RestoredStore: Sendable {
-    /// The newest revision in the store.
-    let revision: Int64
-    private let database: Database
-    private let reader: ReadTransaction
-    fileprivate let view: StoreView
-
-    fileprivate init(_ database: Database, revision: Int64) throws {
-        (self.database, reader, self.revision) = (database, database.beginRead(), revision)
-        var store = Store()
-        _ = try store.restore(reader)
-        view = store.currentView(try Backend(reader: reader))
-    }
-
-    func state(at revision: Int64) -> StoreState {
-        StoreState(revision: revision) { requests in
-            // Otherwise the whole file would end up in the memory of the process.
-            defer { reader.dropResidentPages() }
-            return try requests.map { request in
-                let encoded: [UInt8] = try request.serializedBytes()
-                let body = try view.range(try RangeRequest(decoding: Bytes(encoded))).body
-                return try Etcdserverpb_RangeResponse(serializedBytes: body.array)
-            }
-        }
     }
 }

@@ -1,33 +1,9 @@
-// Decides what undo does with a key. Nothing here reads a cluster or a file.
+// Decides what undo and import do with a key. Nothing here reads a cluster or a file.
 
 import EtcdBase
 import EtcdMessages
 import FoundationEssentials
 import SwiftProtobuf
-
-/// The keys from `start` up to, but without, `end`.
-struct KeyInterval: Sendable, Equatable {
-    var start: Bytes
-    /// Nil if all later keys belong to the interval.
-    var end: Bytes?
-
-    static let all = KeyInterval(prefix: Data())
-
-    init(prefix: Data) {
-        var (key, end) = (prefix, Data())
-        KeyRequests.setPrefix(&key, &end)
-        (start, self.end) = (Bytes(key), end == Data([0]) ? nil : Bytes(end))
-    }
-
-    init(only key: Bytes) { (start, end) = (key, Self.successor(of: key)) }
-
-    static func successor(of key: Bytes) -> Bytes { Bytes(key.array + [0]) }
-
-    func contains(_ key: Bytes) -> Bool { key >= start && end.map { key < $0 } ?? true }
-
-    /// The end as requests have it.
-    var rangeEnd: Data { Data(end?.array ?? [0]) }
-}
 
 /// A key that differs between two states of the store.
 struct KeyDifference: Sendable, Equatable {
@@ -35,9 +11,11 @@ struct KeyDifference: Sendable, Equatable {
     /// The revisions of the key's last change in both states; 0 if it does not exist, as in comparisons of transactions.
     var before: Int64
     var after: Int64
+    /// The revision that has created the key, in the earlier state that has it.
+    var creation: Int64
 }
 
-enum UndoAction: Sendable, Equatable {
+enum KeyAction: Sendable, Equatable {
     enum Reason: Sendable, Equatable {
         case changed(revision: Int64)
         /// The revision is nil if it was not looked up.
@@ -45,6 +23,9 @@ enum UndoAction: Sendable, Equatable {
         case changedMeanwhile
         case leaseEnded(Int64)
         case tooLarge
+        case otherValue
+        case otherLease
+        case leaseMissing(Int64)
     }
 
     case put(value: Data, lease: Int64)
@@ -77,13 +58,28 @@ enum UndoAction: Sendable, Equatable {
             self = .delete
         }
     }
+
+    /// - Parameters:
+    ///   - lease: the lease that the key is to get.
+    ///   - endedLeases: contains that lease if the cluster lacks it.
+    init(importing pair: Mvccpb_KeyValue, lease: Int64, present: Mvccpb_KeyValue?, overwrites: Bool, endedLeases: Set<Int64>) {
+        if let present, present.value == pair.value, present.lease == lease || present.lease == pair.lease {
+            self = .keep
+        } else if let present, !overwrites {
+            self = .leave(present.value == pair.value ? .otherLease : .otherValue)
+        } else if endedLeases.contains(lease) {
+            self = .leave(.leaseMissing(lease))
+        } else {
+            self = .put(value: pair.value, lease: lease)
+        }
+    }
 }
 
-struct UndoStep: Sendable {
+struct KeyStep: Sendable {
     var key: Bytes
     /// The key is written only if this is still the revision of its last change; 0 if it must not exist.
     var expected: Int64
-    var action: UndoAction
+    var action: KeyAction
 
     var isWrite: Bool {
         switch action {
@@ -92,10 +88,10 @@ struct UndoStep: Sendable {
         }
     }
 
-    func leaving(_ reason: UndoAction.Reason) -> UndoStep { UndoStep(key: key, expected: expected, action: .leave(reason)) }
+    func leaving(_ reason: KeyAction.Reason) -> KeyStep { KeyStep(key: key, expected: expected, action: .leave(reason)) }
 
     /// The transaction that makes all these writes, or none.
-    static func transaction(_ writes: ArraySlice<UndoStep>) -> Etcdserverpb_TxnRequest {
+    static func transaction(_ writes: ArraySlice<KeyStep>) -> Etcdserverpb_TxnRequest {
         var request = Etcdserverpb_TxnRequest()
         for step in writes {
             let key = Data(step.key.array)
@@ -107,32 +103,5 @@ struct UndoStep: Sendable {
             }
         }
         return request
-    }
-}
-
-/// The keys of an interval that were deleted. If there are too many, the interval shrinks, and the rest must be read in another pass.
-struct Deletions: Sendable {
-    private(set) var interval: KeyInterval
-    /// The last deletion of each key.
-    private(set) var revisions: [Bytes: Int64] = [:]
-    private var bytes = 0
-    private let bytesMax: Int
-
-    /// About what a dictionary needs for an entry, besides the bytes of the key.
-    private static let entryBytes = 128
-
-    /// - Parameter bytesMax: the default has room for 100,000 usual keys, so that a second pass is rare.
-    init(in interval: KeyInterval, bytesMax: Int = 24 << 20) { (self.interval, self.bytesMax) = (interval, bytesMax) }
-
-    mutating func add(_ key: Bytes, at revision: Int64) {
-        guard interval.contains(key), revisions.updateValue(revision, forKey: key) == nil else { return }
-        bytes += key.count + Self.entryBytes
-        guard bytes > bytesMax, revisions.count > 1 else { return }
-        let dropped = revisions.keys.sorted().dropFirst(revisions.count / 2)
-        interval.end = dropped.first
-        for key in dropped {
-            revisions[key] = nil
-            bytes -= key.count + Self.entryBytes
-        }
     }
 }

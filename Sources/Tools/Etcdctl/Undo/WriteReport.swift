@@ -1,56 +1,44 @@
-// The output of undo. It is printed as the work goes on, also in JSON, so that no list of keys has to stay in memory.
+// The output of undo and import. It is printed as the work goes on, unless it is a table.
 
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdGoCompatibility
 import FoundationEssentials
 
-/// What the undone revisions have done, all in all.
-struct UndoScope {
-    private(set) var created = 0, updated = 0, deleted = 0
-    /// From the first to the last of these keys; nil if there is none.
-    private(set) var interval: KeyInterval?
-
-    /// Keys must be added in their order.
-    mutating func add(_ difference: KeyDifference) {
-        if difference.before == 0 { created += 1 } else if difference.after == 0 { deleted += 1 } else { updated += 1 }
-        let start = interval?.start ?? difference.key
-        interval = KeyInterval(only: difference.key)
-        interval?.start = start
-    }
-}
-
-struct UndoReport {
+struct WriteReport {
     let printer: Printer
-    let revisions: ClosedRange<Int64>
     let isDryRun: Bool
-    private var put = 0, deleted = 0, unchanged = 0
-    private(set) var left = 0
+    /// The revisions of the command's own transactions.
+    var written: Set<Int64> = []
+    private let command: String
+    private var put = 0, deleted = 0, unchanged = 0, left = 0
     private var warnings: [String] = []
+    private var remedies: Set<String> = []
+    private var rows: [[String]] = []
     private var hasKeys = false
 
-    init(_ printer: Printer, revisions: ClosedRange<Int64>, isDryRun: Bool) {
-        (self.printer, self.revisions, self.isDryRun) = (printer, revisions, isDryRun)
+    init(_ printer: Printer, _ call: Invocation) {
+        self.printer = printer
+        command = call.command.name
+        isDryRun = call.bool("dry-run")
     }
 
-    /// - Parameters:
-    ///   - isOpenEnded: whether the same command would take more revisions the next time.
-    ///   - hasTime: whether the revisions were given as times.
-    func begin(_ scope: UndoScope, isOpenEnded: Bool, hasTime: Bool) {
-        let (first, last) = (revisions.lowerBound, revisions.upperBound)
-        if printer.format == .json {
-            return Terminal.out("{\"since\":\(first),\"until\":\(last),\"dry_run\":\(isDryRun),\"keys\":[")
-        }
-        let subject = first == last ? "Revision \(first)" : "Revisions \(first) to \(last)"
-        Terminal.out("\(subject) deleted \(scope.deleted), updated \(scope.updated) and created \(scope.created) keys.\n")
-        if hasTime { return Terminal.out("To repeat this command, use --since=\(first) --until=\(last) in place of its times\n") }
-        if isOpenEnded { Terminal.out("The last revision to undo is \(last). To repeat this command, add --until=\(last)\n") }
+    /// - Parameter fields: the first ones of the JSON object, each with its comma.
+    func begin(_ text: String = "", fields: String = "") {
+        Terminal.out(printer.format == .json ? "{\(fields)\"dry_run\":\(isDryRun),\"keys\":[" : text)
     }
 
-    mutating func add(_ steps: some Sequence<UndoStep>) {
+    /// Nil if no key was left.
+    var leftText: String? {
+        if left == 0 { return nil }
+        return (["\(left) of the keys \(isDryRun ? "would be" : "were") left as they are"] + remedies.sorted()).joined(separator: ". ")
+    }
+
+    mutating func add(_ steps: some Sequence<KeyStep>) {
         var text = ""
         for step in steps {
             let action: String
-            var reason: UndoAction.Reason?
+            var reason: KeyAction.Reason?
             switch step.action {
             case .put: (action, put) = ("put", put + 1)
             case .delete: (action, deleted) = ("delete", deleted + 1)
@@ -59,10 +47,13 @@ struct UndoReport {
                 unchanged += 1
                 continue
             }
+            if let remedy = reason?.remedy { remedies.insert(remedy) }
             let key = Data(step.key.array)
             if printer.format == .json {
                 text += "\(hasKeys ? "," : ""){\"key\":\"\(key.base64EncodedString())\",\"action\":\"\(action)\""
                 text += reason.map { ",\"reason\":\"\($0.name)\",\"message\":\(jsonText($0.text))}" } ?? "}"
+            } else if printer.format == .table {
+                rows.append([action, printer.quoted(key), reason?.text ?? ""])
             } else {
                 text += "\(action) \(printer.quoted(key))\(reason.map { ": \($0.text)" } ?? "")\n"
             }
@@ -72,7 +63,7 @@ struct UndoReport {
     }
 
     /// Lists a key again that was put, but should have been left.
-    mutating func retract(_ step: UndoStep) {
+    mutating func retract(_ step: KeyStep) {
         put -= 1
         add([step])
     }
@@ -83,15 +74,18 @@ struct UndoReport {
         Terminal.error("Warning: \(text)\n")
     }
 
-    /// - Parameters:
-    ///   - written: the revisions of the command's own transactions.
-    ///   - error: why the work has ended early.
-    func end(written: Set<Int64>, error: String?) {
+    /// - Parameter error: why the work has ended early.
+    func end(error: String?) {
         var range: (first: Int64, last: Int64)?
         if let first = written.min(), let last = written.max() { range = (first, last) }
-        let counts = "\(put) put back, \(deleted) deleted, \(unchanged) already as before, \(left) left."
+        let counts =
+            command == "undo"
+            ? "\(put) put back, \(deleted) deleted, \(unchanged) already as before, \(left) left."
+            : "\(put) put, \(unchanged) already the same, \(left) left."
         // After `| head`, nobody reads the last line.
-        defer { if Terminal.outputFailure != nil, error == nil, !isDryRun { Terminal.error("The undo has run to its end: \(counts)\n") } }
+        defer {
+            if Terminal.outputFailure != nil, error == nil, !isDryRun { Terminal.error("The \(command) has run to its end: \(counts)\n") }
+        }
         if printer.format == .json {
             var text = "],\"put\":\(put),\"deleted\":\(deleted),\"unchanged\":\(unchanged),\"left\":\(left)"
             if let range { text += ",\"first_written\":\(range.first),\"last_written\":\(range.last)" }
@@ -99,6 +93,7 @@ struct UndoReport {
             if let error { text += ",\"error\":\(jsonText(error))" }
             return Terminal.out(text + "}\n")
         }
+        if printer.format == .table { Terminal.out(TextTable.drawing(["action", "key", "reason"], rows)) }
         if isDryRun { return Terminal.out("Dry run, nothing was written. It would be: \(counts)\n") }
         let revisions = range.map {
             $0.first == $0.last ? " Written at revision \($0.last)." : " Written at revisions \($0.first) to \($0.last)."
@@ -107,13 +102,22 @@ struct UndoReport {
     }
 }
 
-extension UndoAction.Reason {
+extension KeyAction.Reason {
     fileprivate var name: String {
         switch self {
         case .changed, .changedMeanwhile: "changed"
         case .deleted: "deleted"
-        case .leaseEnded: "lease_ended"
+        case .leaseEnded, .leaseMissing: "lease_ended"
         case .tooLarge: "too_large"
+        case .otherValue, .otherLease: "differs"
+        }
+    }
+
+    fileprivate var remedy: String? {
+        switch self {
+        case .otherValue, .otherLease: "--overwrite replaces those that differ"
+        case .leaseMissing: "--without-leases makes keys with a lease permanent"
+        default: nil
         }
     }
 
@@ -124,6 +128,9 @@ extension UndoAction.Reason {
         case .changedMeanwhile: "changed while this command ran"
         case .leaseEnded(let lease): "its lease \(leaseText(lease)) has ended"
         case .tooLarge: "too large for --max-request-bytes of etcdctl or of the member"
+        case .otherValue: "its value differs in the cluster"
+        case .otherLease: "its lease differs in the cluster"
+        case .leaseMissing(let lease): "the cluster lacks its lease \(leaseText(lease))"
         }
     }
 }

@@ -1,0 +1,99 @@
+// What the commands that go through keys share: their output, their progress and their errors.
+
+import EtcdBase
+import EtcdClient
+import EtcdCommandLineKit
+import EtcdGoCompatibility
+import EtcdMessages
+import FoundationEssentials
+
+final class DataOutput {
+    static let decodeFlags: [Flag] = [
+        Flag("decode", nil, .bool, "", "show the values of Kubernetes as text, and JSON indented"),
+        Flag("show-secrets", nil, .bool, "", "also show the data of Kubernetes' Secrets"),
+    ]
+    private static let bufferBytes: Int = 64 << 10
+
+    let printer: Printer
+    /// Counts the keys that were read.
+    let progress: Progress = Progress()
+    private var line: ProgressLine?
+    private var buffer: [UInt8] = []
+    private var rows: [[String]] = []
+    private var hasItems: Bool = false
+
+    private init(_ printer: Printer) { self.printer = printer }
+
+    static func run(_ call: Invocation, formats: [Printer.Format] = [.simple, .table, .json], _ body: (DataOutput) async throws -> Void)
+        async throws
+    {
+        let output = DataOutput(try Context.printer(call))
+        guard formats.contains(output.printer.format) else { throw output.printer.unsupported() }
+        defer { output.end() }
+        do {
+            try await body(output)
+        } catch let error as ClientError where error.matches(.permissionDenied) {
+            throw failed(error).wrapped { "\($0). The user must be allowed to read all keys, or those of the prefix" }
+        } catch let error as ClientError where error.matches(.compacted) {
+            throw failed(error).wrapped { "\($0) while it was read. Repeat the command, or read a file of \"etcdctl snapshot save\"" }
+        } catch {
+            throw failed(error)
+        }
+    }
+
+    /// Opens `--from` for a command whose arguments are prefixes.
+    func open(_ call: Invocation) async throws -> (StoreState, KeySelection) {
+        let selection = try KeySelection(call, arguments: call.arguments)
+        let state = try await KeySource(call).open(selection)
+        begin()
+        return (state, selection)
+    }
+
+    /// Shows the progress from now on.
+    func begin() { line = ProgressLine { [progress] in "reading keys: \(progress.amount) so far" } }
+
+    /// Prints all that is left, so that a message can follow.
+    func end() {
+        line?.end()
+        Terminal.out(bytes: exchange(&buffer, with: []))
+    }
+
+    /// Ends the output. A mistyped prefix must not pass for an empty or an unchanged one.
+    func noteIfEmpty() {
+        end()
+        if progress.amount == 0 { Terminal.error("No key is selected.\n") }
+    }
+
+    func write(_ text: String) throws { try write(bytes: Array(text.utf8)) }
+
+    func write(bytes: [UInt8]) throws {
+        buffer += bytes
+        guard buffer.count >= Self.bufferBytes else { return }
+        if Terminal.isOutputTerminal { line?.end() }
+        Terminal.out(bytes: exchange(&buffer, with: []))
+        try Terminal.checkOutput()
+    }
+
+    func name(_ key: Bytes) -> String { printer.isHex ? printer.quoted(key.data) : key.printable }
+
+    /// Adds an item of a list, in the form for the output format.
+    func add(simple: @autoclosure () -> String, rows: @autoclosure () -> [[String]], json: @autoclosure () throws -> String) throws {
+        switch printer.format {
+        case .json: try write((hasItems ? "," : "") + json())
+        case .table: self.rows += rows()
+        default: try write(simple())
+        }
+        hasItems = true
+    }
+
+    /// Ends a list.
+    func finish(header: [String], json: String) throws {
+        if printer.format == .json { try write(json + "\n") }
+        if printer.format == .table { try write(TextTable.drawing(header, rows, alignsLeft: true)) }
+    }
+
+    /// The rows of a table for cells whose last one has several lines.
+    static func rows(_ cells: [String], _ lines: [String]) -> [[String]] {
+        [cells + [lines.first ?? ""]] + lines.dropFirst().map { line in cells.map { _ in "" } + [line] }
+    }
+}

@@ -1,0 +1,45 @@
+// The command export. `ExportReader` reads its output.
+
+import EtcdBase
+import EtcdCommandLineKit
+import EtcdMessages
+
+enum ExportCommand {
+    static let command: Command = Command(
+        "export",
+        "[options] [prefix]",
+        "Prints the keys of one revision as JSON lines",
+        long: """
+            Prints a header, a line for each key with its value and its lease, and the number of keys. Text stays text, and other bytes
+            are in base64. "etcdctl import" reads the output. If the export fails, the last line is missing, and import refuses it.
+
+            Nothing is hidden, not even Secrets. Users, roles and old revisions are not exported, so this is no backup.
+            """,
+        example: """
+              etcdctl export /app/ > app.jsonl
+              etcdctl export --match '/app/*/config' --from /backup --at '10m ago'
+            """,
+        flags: KeySelection.flags + KeySource.flags,
+        group: "kv"
+    ) { call in
+        try await DataOutput.run(call, formats: [.simple, .json]) { output in
+            let (state, selection) = try await output.open(call)
+            var cursor = StoreState.Cursor(state, selection, needsValues: true)
+            try output.write("{\"etcd_export\":\(ExportReader.version),\"revision\":\(state.revision)}\n")
+            while let pair = try await cursor.next() {
+                try output.write(line(pair))
+                output.progress.advance(by: 1)
+            }
+            try output.write("{\"count\":\(output.progress.amount)}\n")
+            output.noteIfEmpty()
+        }
+    }
+
+    /// The lease is text, because many tools round numbers of 64 bits.
+    static func line(_ pair: Mvccpb_KeyValue) -> String {
+        let others: KeyValuePairs<String, JSONValue?> = [
+            "lease": pair.lease == 0 ? nil : .string(leaseText(pair.lease)), "create_revision": .signed(pair.createRevision),
+        ]
+        return JSONValue.object([Bytes(pair.key).member("key"), Bytes(pair.value).member("value")], others).line + "\n"
+    }
+}

@@ -1,0 +1,85 @@
+// The command import: adds the keys of an export, a snapshot or a backup to a running cluster.
+
+import EtcdBase
+import EtcdCommandLineKit
+import EtcdMessages
+import FoundationEssentials
+
+enum ImportCommand {
+    static let command: Command = Command(
+        "import",
+        "[options] {<file> | - | --from <source>}",
+        "Adds the keys of an export, a snapshot or a backup",
+        long: """
+            Adds the keys that the cluster lacks, in the order of their creation. It deletes nothing. <file> or standard input has the
+            output of "etcdctl export", or lines such as {"key":"a","value":"1"}. All input is checked before the first write.
+
+            A key is left as it is if it differs in the cluster, if the cluster lacks its lease, or if another client changes it
+            while the command runs. Such keys are listed, and the exit code is then 1.
+
+            The keys are written in many transactions, so clients can see a part of them. An interrupted command can be repeated.
+            """,
+        example: """
+              etcdctl import app.jsonl --dry-run
+              echo '{"key":"/app/mode","value":"fast"}' | etcdctl import - --overwrite --dry-run
+            """,
+        flags: KeySelection.flags + KeySource.flags + [
+            Flag("overwrite", nil, .bool, "", "also replace the keys that differ"),
+            Flag("without-leases", nil, .bool, "", "write all keys without a lease, so that they never expire"),
+            Flag("dry-run", nil, .bool, "", "show what would be done, and write nothing"),
+        ],
+        group: "kv"
+    ) { call in
+        guard call.arguments.count + (call.changed.contains("from") ? 1 : 0) == 1 else {
+            throw badArguments("import command needs either a file, - for standard input, or --from. --prefix selects keys")
+        }
+        if !call.arguments.isEmpty { try call.refuse(KeySource.flags.map(\.name), "needs --from") }
+        try await DataOutput.run(call) { output in
+            let selection = try KeySelection(call)
+            let source = try KeySource(call)
+            var writer = KeyWriter(try await ClusterHistory(call, selection), WriteReport(output.printer, call))
+            let keys = try await read(source, selection, call, output)
+            try await writer.checkNamespaces(advice: "Take a state from before its deletion", source: keys.namespace)
+            if keys.entries.isEmpty, !selection.isEverything { throw CommandExit(ExitCode.error, "no key of the source is selected") }
+            writer.report.begin()
+            try await writer.run(keys: keys.entries.count, advice: { _ in "The import is incomplete: repeat the command" }) { writer in
+                var rest = keys.entries[...]
+                while !rest.isEmpty { try await writeBatch(&rest, of: keys, &writer, call) }
+            }
+        }
+    }
+
+    private static func read(_ source: KeySource, _ selection: KeySelection, _ call: Invocation, _ output: DataOutput) async throws
+        -> ImportedKeys
+    {
+        let state = call.arguments.isEmpty ? try await source.open(selection) : nil
+        output.begin()
+        defer { output.end() }
+        if let state { return try await ImportedKeys(state, selection, output.progress) }
+        return try await onThread { [progress = output.progress] in
+            Result { try ImportedKeys(path: call.arguments[0], selection, progress) }
+        }.get()
+    }
+
+    private static func writeBatch(
+        _ rest: inout ArraySlice<ImportedKeys.Entry>, of keys: ImportedKeys, _ writer: inout KeyWriter, _ call: Invocation
+    ) async throws {
+        var pairs: [Mvccpb_KeyValue] = []
+        var bytes = 0
+        while pairs.count < writer.batchKeys, bytes < KeyWriter.batchBytes, let entry = rest.popFirst() {
+            let pair = try await keys.pair(entry)
+            pairs.append(pair)
+            bytes += 2 * pair.key.count + pair.value.count
+        }
+        let (keepsLeases, overwrites) = (!call.bool("without-leases"), call.bool("overwrite"))
+        let present = try await writer.cluster.state(at: 0).pairs(pairs.map { Bytes($0.key) })
+        let ended = keepsLeases ? try await writer.endedLeases(among: Set(pairs.map(\.lease))) : []
+        let steps = zip(pairs, present).map { pair, present in
+            let action = KeyAction(
+                importing: pair, lease: keepsLeases ? pair.lease : 0, present: present, overwrites: overwrites, endedLeases: ended)
+            let step = KeyStep(key: Bytes(pair.key), expected: present?.modRevision ?? 0, action: action)
+            return step.isWrite && step.expected > writer.cluster.latest ? step.leaving(.changedMeanwhile) : step
+        }
+        try await writer.take(steps, bytes: max(bytes, present.reduce(0) { $0 + ($1?.value.count ?? 0) }))
+    }
+}

@@ -1,0 +1,148 @@
+// The keys that a command is about. A key must fit each kind of condition that is given, and one condition of that kind.
+
+import EtcdBase
+import EtcdCommandLineKit
+import EtcdGoCompatibility
+import EtcdMessages
+import FoundationEssentials
+
+/// The keys from `start` up to, but without, `end`.
+struct KeyInterval: Sendable, Equatable {
+    var start: Bytes
+    /// Nil if all later keys belong to the interval.
+    var end: Bytes?
+
+    static let all: KeyInterval = KeyInterval(prefix: Bytes())
+
+    init(_ range: KeyRange) {
+        start = range.key
+        end = range.isUnbounded ? nil : range.isSingleKey ? Self.successor(of: range.key) : range.end
+    }
+
+    init(prefix: Bytes) { self.init(KeyRange(prefix: prefix)) }
+
+    init(only key: Bytes) { self.init(KeyRange(key: key)) }
+
+    static func successor(of key: Bytes) -> Bytes { Bytes(key.array + [0]) }
+
+    var range: KeyRange { KeyRange(key: start, end: end ?? [0]) }
+
+    func contains(_ key: Bytes) -> Bool { key >= start && end.map { key < $0 } ?? true }
+
+    func intersection(_ other: KeyInterval) -> KeyInterval? {
+        var common = self
+        common.start = max(start, other.start)
+        common.end = [end, other.end].compactMap(\.self).min()
+        return common.contains(common.start) ? common : nil
+    }
+}
+
+/// A whole key, in which `*` stands for any bytes.
+struct KeyPattern: Sendable {
+    private let parts: [Bytes]
+
+    init(_ text: String) {
+        parts = text.rawBytes.split(separator: UInt8(ascii: "*"), omittingEmptySubsequences: false).map { Bytes(Array($0)) }
+    }
+
+    var interval: KeyInterval { parts.count == 1 ? KeyInterval(only: parts[0]) : KeyInterval(prefix: parts[0]) }
+
+    func matches(_ key: Bytes) -> Bool {
+        guard parts.count > 1, let last = parts.last else { return key == parts[0] }
+        guard key.starts(with: parts[0]) else { return false }
+        var rest = key.dropFirst(parts[0].count)
+        // The earliest place of a part leaves the most room for the later ones, so no choice has to be taken back.
+        for part in parts.dropFirst().dropLast() {
+            guard let place = (0...rest.count).first(where: { rest.dropFirst($0).starts(with: part) }) else { return false }
+            rest = rest.dropFirst(place + part.count)
+        }
+        return rest.count >= last.count && rest.dropFirst(rest.count - last.count) == last
+    }
+}
+
+struct KeySelection: Sendable {
+    static let prefixFlag: Flag = Flag("prefix", nil, .stringArray, "", "only keys with this prefix; can be repeated")
+    static let filterFlags: [Flag] = [
+        Flag("match", nil, .stringArray, "", "only keys that fit this pattern, in which * stands for any text; can be repeated"),
+        Flag("kubernetes-namespace", nil, .stringArray, "", "only this Namespace and its objects; can be repeated"),
+        Flag("kubernetes-prefix", nil, .string, KubernetesKeys.usualPrefix, "the API server's --etcd-prefix"),
+    ]
+    static let flags: [Flag] = [prefixFlag] + filterFlags
+    static let all: KeySelection = KeySelection(.all)
+
+    /// They contain all selected keys, are in order, and do not overlap. There is at least one.
+    private(set) var intervals: [KeyInterval]
+    private(set) var prefixes: [Bytes] = []
+    private(set) var namespaces: [Bytes] = []
+    private(set) var kubernetes: KubernetesKeys = KubernetesKeys()
+    private var patterns: [KeyPattern] = []
+
+    init(_ interval: KeyInterval) { intervals = [interval] }
+
+    /// Reads `filterFlags`.
+    init(_ call: Invocation, within bounds: [KeyInterval]) throws(CommandExit) {
+        try call.refuseEmpty(Self.filterFlags)
+        patterns = call.all("match").map(KeyPattern.init)
+        namespaces = call.all("kubernetes-namespace").map { Bytes($0.rawBytes) }
+        kubernetes = KubernetesKeys(prefix: call.string("kubernetes-prefix"))
+        var common = bounds
+        for others in [patterns.map(\.interval), namespaces.isEmpty ? [] : [KeyInterval(prefix: kubernetes.root)]] where !others.isEmpty {
+            common = common.flatMap { others.compactMap($0.intersection) }
+        }
+        if common.isEmpty {
+            throw badArguments("no key can fit the prefix, --match and --kubernetes-namespace together. A pattern describes a whole key")
+        }
+        intervals = []
+        for next in common.sorted(by: { $0.start < $1.start }) {
+            if let last = intervals.last, last.contains(next.start) {
+                intervals[intervals.count - 1].end = last.end.flatMap { end in next.end.map { max(end, $0) } }
+            } else {
+                intervals.append(next)
+            }
+        }
+    }
+
+    /// Reads `flags`.
+    /// - Parameter arguments: further prefixes.
+    init(_ call: Invocation, arguments: [String] = []) throws(CommandExit) {
+        try call.refuseEmpty([Self.prefixFlag])
+        let prefixes = (arguments + call.all("prefix")).map { Bytes($0.rawBytes) }
+        try self.init(call, within: prefixes.isEmpty ? [.all] : prefixes.map(KeyInterval.init(prefix:)))
+        self.prefixes = prefixes
+    }
+
+    /// Whether the intervals may have keys that are not selected.
+    var isFiltered: Bool { !patterns.isEmpty || !namespaces.isEmpty }
+    var isEverything: Bool { !isFiltered && intervals == [.all] }
+
+    /// From the first to the last key that a command may need. A Namespace is looked at even if it is not selected.
+    var bounds: KeyRange {
+        namespaces.isEmpty
+            ? KeyRange(key: intervals[0].start, end: intervals[intervals.count - 1].range.end) : KeyRange(prefix: kubernetes.root)
+    }
+
+    func contains(_ key: Bytes) -> Bool {
+        guard intervals.contains(where: { $0.contains(key) }) else { return false }
+        guard patterns.isEmpty || patterns.contains(where: { $0.matches(key) }) else { return false }
+        return namespaces.isEmpty || kubernetes.namespace(of: key).map(namespaces.contains) == true
+    }
+
+    /// The length of the shortest of `prefixes` that the key has.
+    func prefixLength(of key: Bytes) -> Int { prefixes.lazy.filter(key.starts).map(\.count).min() ?? 0 }
+}
+
+extension Bytes {
+    func starts(with other: Bytes) -> Bool { prefix(other.count) == other }
+}
+
+extension Invocation {
+    /// An empty variable in a script must not widen a command to all keys, or turn it to the cluster.
+    func refuseEmpty(_ flags: [Flag]) throws(CommandExit) {
+        for flag in flags where all(flag.name).contains("") { throw badArguments("empty string is passed to --\(flag.name) option") }
+    }
+
+    /// - Parameter reason: follows the name of the first of these flags that is given.
+    func refuse(_ names: [String], _ reason: String) throws(CommandExit) {
+        if let name = names.first(where: changed.contains) { throw badArguments("--\(name) \(reason)") }
+    }
+}

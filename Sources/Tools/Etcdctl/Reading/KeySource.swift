@@ -1,0 +1,194 @@
+// Where a command reads keys: the cluster, a snapshot file, the directory of a stopped member, or a backup.
+
+import EtcdBBolt
+import EtcdBackup
+import EtcdBase
+import EtcdCommandLineKit
+import EtcdFileIO
+import EtcdGoCompatibility
+import EtcdRestore
+import EtcdS3
+import EtcdServerLog
+
+struct KeySource: Sendable {
+    enum Kind: Equatable {
+        case cluster, file, backup
+        case member(DataDirectory)
+    }
+
+    static let fromFlag: Flag = Flag(
+        "from", nil, .string, "", "read a snapshot file, the data directory of a stopped member, or a member's --backup-to")
+    /// Each source of a command has its own.
+    static let stateFlags: [Flag] = [
+        Flag("rev", nil, .int, "0", "read the state at this revision"),
+        Flag("at", nil, .string, "", "for a backup: read the state at this time, such as 2026-12-17T14:05:00Z or '10m ago'"),
+        Flag("history", nil, .string, "", "for a backup: the history to read, if there are several"),
+        walFlag,
+    ]
+    static let walFlag: Flag = Flag("wal-dir", nil, .string, "", "for a data directory: the member's --wal-dir")
+    static let accessFlags: [Flag] =
+        [
+            Flag("backup-key-file", nil, .string, "", "the key of encrypted backups and snapshots"),
+            Flag("skip-hash-check", nil, .bool, "", "read a snapshot file although its hash is wrong or cut off"),
+        ] + BackupStates.bucketFlags
+    static let flags: [Flag] = [fromFlag] + stateFlags + accessFlags
+
+    let kind: Kind
+    /// The path, or "the cluster".
+    let name: String
+    private let call: Invocation
+    private let side: String
+
+    /// The source that `--from` names.
+    init(_ call: Invocation) throws {
+        try call.refuseEmpty([Self.fromFlag])
+        try self.init(call.changed.contains("from") ? call.string("from") : nil, call)
+        try Self.checkAccessFlags(call, for: [self])
+    }
+
+    /// - Parameters:
+    ///   - path: nil for the cluster.
+    ///   - side: the beginning of the names of this source's `stateFlags`.
+    init(_ path: String?, _ call: Invocation, side: String = "") throws {
+        self.call = call
+        self.side = side
+        name = path ?? "the cluster"
+        do {
+            kind = try path.map { try Self.kind(of: $0, wal: call.string(side + "wal-dir")) } ?? .cluster
+        } catch {
+            throw failed(error, ExitCode.io)
+        }
+        if kind != .backup { try call.refuse([side + "at", side + "history"], "needs a member's --backup-to as the source, not \(name)") }
+        if call.int(side + "rev") < 0 { throw badArguments("--\(side)rev must not be negative") }
+        if call.changed.contains(side + "rev") { try call.refuse([side + "at"], "and --\(side)rev exclude each other") }
+        if case .member = kind { return }
+        try call.refuse([side + "wal-dir"], "needs a data directory as the source, not \(name)")
+    }
+
+    static func checkAccessFlags(_ call: Invocation, for sources: [KeySource]) throws(CommandExit) {
+        let kinds = sources.map(\.kind)
+        if !kinds.contains(.file) { try call.refuse(["skip-hash-check"], "needs a snapshot file as the source") }
+        if kinds.contains(.backup) { return }
+        let names = BackupStates.bucketFlags.map(\.name) + (kinds.contains(.file) ? [] : ["backup-key-file"])
+        try call.refuse(names, "needs a backup as the source")
+    }
+
+    private static func kind(of path: String, wal: String) throws -> Kind {
+        if path.hasPrefix("http://") || path.hasPrefix("https://") {
+            throw badArguments("a cluster is named by --endpoints, not as a source")
+        }
+        let disk = POSIXFileSystem()
+        // The reader of backups names what is wrong with a URL.
+        if path.contains("://") { return .backup }
+        guard let status = try disk.status(path) else { throw CommandExit(ExitCode.io, "stat \(path): no such file or directory") }
+        if !status.isDirectory { return .file }
+        let whole = DataDirectory(path, wal: wal)
+        let inner = DataDirectory(member: path, snapshots: path + "/snap", wal: wal.isEmpty ? path + "/wal" : wal)
+        return try [whole, inner].first { try disk.exists($0.snapshots) }.map(Kind.member) ?? .backup
+    }
+
+    /// The state that the flags ask for. Only the selected keys can be read from it.
+    func open(_ selection: KeySelection) async throws -> StoreState {
+        let reader: any KeyReader =
+            switch kind {
+            case .cluster: try await ClusterHistory(call, selection)
+            case .backup: try await restoredBackup()
+            case .file, .member: try await store(selection)
+            }
+        let revision = call.int(side + "rev")
+        return revision == 0 ? reader.state(at: reader.latest) : try await state(at: revision, of: reader)
+    }
+
+    /// Throws if the source lacks the revision.
+    func state(at revision: Int64, of reader: any KeyReader) async throws -> StoreState {
+        if revision <= reader.latest, try await !reader.isCompacted(revision) { return reader.state(at: revision) }
+        let cause = revision > reader.latest ? "is a future revision" : "has been compacted"
+        let oldest = try await reader.oldestRevision()
+        throw CommandExit(
+            ExitCode.error, "required revision \(cause): \(name) has revisions \(oldest) to \(reader.latest), not \(revision)")
+    }
+
+    private func restoredBackup() async throws -> OfflineStore {
+        var target: RestoreTarget = call.int(side + "rev") > 0 ? .revision(call.int(side + "rev")) : .newest
+        if call.changed.contains(side + "at") {
+            let clock = LogClock.system
+            target = .time(
+                try TypedTime.parse(call.string(side + "at"), flag: "--\(side)at", now: clock.now(), localOffset: clock.offsetSeconds))
+        }
+        let start = ContinuousClock.now
+        let (history, store) = try await Progress.showing({ "reading the backups, \(Progress.seconds(since: start))" }) {
+            let backups = try await BackupStates.read(name, call)
+            let history = try backups.history(for: target, call, flag: side + "history")
+            return (history, try await backups.store(at: target, of: history))
+        }
+        Terminal.error("From history \(history.name) of the backups: revision \(store.latest).\n")
+        return store
+    }
+
+    /// Opens a snapshot file or a data directory.
+    func store(_ selection: KeySelection) async throws -> OfflineStore {
+        do {
+            return try await onThread { Result { try read(selection.bounds) } }.get()
+        } catch let error where !(error is CommandExit) {
+            throw CommandExit(ExitCode.io, "cannot read \(name): \(error)")
+        }
+    }
+
+    private func read(_ range: KeyRange) throws -> OfflineStore {
+        if case .member(let directory) = kind {
+            let store = try OfflineStore(directory, self)
+            if store.uncertainEntries > 0 {
+                Terminal.error(
+                    "Warning: the last \(store.uncertainEntries) entries of the log in \(name) are left out: "
+                        + "the member had not recorded them as committed\n")
+            }
+            return store
+        }
+        let file = try SnapshotFile(name, self)
+        guard file.isPlain else {
+            // A database stays readable without its name.
+            return try withScratchFolder(in: temporaryDirectory, named: "etcdctl", exitCodes: (ExitCode.io, ExitCode.interrupted)) {
+                try check(try file.unpack(to: $0 + "/db", self))
+                return try OfflineStore(database: $0 + "/db", keys: range, self)
+            }
+        }
+        if file.isJSON { throw badArguments("\(name) is no snapshot. An export is read by: etcdctl import \(name.shellWord) --dry-run") }
+        let store = try OfflineStore(database: name, keys: range, self)
+        try check(
+            file.isBareDatabase ? .nothing : showing("checking the hash", total: file.sizeBytes) { try file.copy(to: nil, didRead: $0) })
+        return store
+    }
+
+    private func check(_ ending: SnapshotFile.Ending) throws(CommandExit) {
+        let problem: String
+        switch ending {
+        case .nothing:
+            return Terminal.error(
+                "Warning: \(name) has no hash, so a changed value would not be noticed. A database without its log may lack the last writes\n"
+            )
+        case .hash(let expected, let computed):
+            if expected == computed { return }
+            problem = "\(name) is damaged: it does not have the sha256 hash that is recorded at its end"
+        case .cut: problem = "\(name) is damaged: by its size, it is cut off, or bytes were added"
+        }
+        guard call.bool("skip-hash-check") else { throw CommandExit(ExitCode.io, problem + ". --skip-hash-check reads it all the same") }
+        Terminal.error("Warning: \(problem)\n")
+    }
+}
+
+extension KeySource: RestoreHost {
+    var disk: any FileSystem { POSIXFileSystem() }
+
+    func showing<Result>(_ label: String, total: UInt64, _ step: (@escaping Advance) throws -> Result) rethrows -> Result {
+        let progress = Progress()
+        let line = progress.show(label, total: total)
+        defer { line.end() }
+        return try step(progress.advance)
+    }
+
+    func lockShared(_ path: String) throws(BBoltError) -> SharedLock? { try SharedLock.take(path) }
+
+    func backupKey() throws -> BackupKey? { try BackupKey(file: call.string("backup-key-file")) }
+
+    func handOver(_ path: String, toOwnerOf directories: [String]) {}
+}
