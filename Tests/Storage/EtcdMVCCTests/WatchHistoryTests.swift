@@ -76,4 +76,15 @@ struct WatchHistoryTests {
         #expect(parts.allSatisfy { $0.isPostponed == $0.ends.isEmpty })
         #expect(try view.history(Array(requests[5...]))[0].ends.count == 11)
     }
+
+    @Test("a scan ends when all responses are full")
+    func fullResponses() throws {
+        let view = try Self.view(Array(repeating: ["a"], count: 1500), valueSize: 1)
+        let requests = [2, 102].map { Self.request("a", from: $0) }
+        var cost = ReadCost()
+        let parts = try view.history(requests, cost: &cost)
+        #expect(parts.map(\.next) == [1002, 1102] && parts.map(\.ends.count) == [1200, 1200])
+        // Each fifth revision has two rows. The store has 1,800.
+        #expect(cost.keys == 1322)
+    }
 }

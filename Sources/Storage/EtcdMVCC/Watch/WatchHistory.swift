@@ -72,8 +72,10 @@ extension StoreView {
         let watchers = requests.map(UnsyncedWatcher.init)
         var table = WatchTable<UnsyncedWatcher>()
         var first = Int64.max
+        var watchersWithRoom = 0
         for watcher in watchers where watcher.request.from >= compactRevision {
             table.insert(watcher)
+            watchersWithRoom += 1
             first = min(first, watcher.request.from)
         }
         var events = SharedEvents()
@@ -107,6 +109,8 @@ extension StoreView {
                         if main != watcher.lastRevision {
                             if watcher.revisions == Self.revisionsMax || watcher.bytes > Self.partBytesMax {
                                 watcher.next = main
+                                watchersWithRoom -= 1
+                                if watchersWithRoom == 0 { stoppedAt = main }
                                 return
                             }
                             watcher.revisions += 1
