@@ -42,6 +42,7 @@ let compiledForSize: Set<String> =
     : [
         "EtcdBackup", "EtcdBackupWriter", "EtcdCertificates", "EtcdCommandLineKit", "EtcdCondition", "EtcdDataDirectory", "EtcdKubernetes",
         "EtcdMemberTasks", "EtcdProgram", "EtcdRestore", "EtcdS3", "EtcdServerConfiguration", "EtcdStatusPage", "Etcdctl", "Etcdutl",
+        "EtcdBackupThread", "EtcdProfiling", "EtcdServiceLookup",
     ]
 
 func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -252,7 +253,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdThreads", "EtcdGoCompatibility", "EtcdMessages", "EtcdServiceLookup", "EtcdClient",
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
             "EtcdHTTPClient", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdMVCC", "EtcdMembership",
-            "EtcdCondition", "EtcdWireFormat", "EtcdS3", "EtcdKubernetes", "EtcdRestore", "EtcdAdmission",
+            "EtcdCondition", "EtcdWireFormat", "EtcdS3", "EtcdKubernetes", "EtcdRestore", "EtcdAdmission", "EtcdStateMachine",
         ]),
     module(
         "Etcdutl", in: "Tools",

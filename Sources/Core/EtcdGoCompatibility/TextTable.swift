@@ -2,18 +2,20 @@
 
 package enum TextTable {
     /// The table as text, with centred titles in capitals.
-    /// - Parameter rows: each with as many cells as `header`.
-    package static func drawing(_ header: [String], _ rows: [[String]], alignsLeft: Bool = false) -> String {
+    /// - Parameters:
+    ///   - rows: each with as many cells as `header`.
+    ///   - widthMax: a longer cell exceeds its column.
+    package static func drawing(_ header: [String], _ rows: [[String]], alignsLeft: Bool = false, widthMax: Int = .max) -> String {
         let titles = header.map {
             $0.uppercased().split(separator: "_", omittingEmptySubsequences: false).joined(separator: " ")
         }
         let widths = titles.indices.map { column in
-            max(titles[column].count, rows.map { $0[column].count }.max() ?? 0)
+            max(titles[column].count, min(widthMax, rows.map { $0[column].count }.max() ?? 0))
         }
         func line(_ left: String, _ middle: String, _ right: String) -> String {
             left + widths.map { String(repeating: "─", count: $0 + 2) }.joined(separator: middle) + right + "\n"
         }
-        func blanks(_ count: Int) -> String { String(repeating: " ", count: count) }
+        func blanks(_ count: Int) -> String { String(repeating: " ", count: max(0, count)) }
         let head = zip(titles, widths).map { title, width -> String in
             let free = width - title.count
             return " \(blanks(free / 2))\(title)\(blanks(free - free / 2)) "

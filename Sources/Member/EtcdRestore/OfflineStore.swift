@@ -55,7 +55,7 @@ package struct OfflineStore: Sendable {
             entries = try member.unappliedEntries()
         } catch {
             throw RestoreError(
-                "its log cannot be read: \(error)\nIf the log is elsewhere, give --wal-dir. The file \(path) can be read alone, "
+                "its log is missing or damaged: \(error)\nIf the log is elsewhere, give --wal-dir. The file \(path) can be read alone, "
                     + "but may lack the last writes")
         }
         let reader = file.database.beginRead()
@@ -66,6 +66,9 @@ package struct OfflineStore: Sendable {
             while let entry = rest.first, entry.index <= summary.commit || replay.membership.voters.map(\.id) == [summary.memberID] {
                 try replay.apply(entry)
                 rest.removeFirst()
+            }
+            guard replay.membership.local != nil || replay.membership.removed.contains(summary.memberID) else {
+                throw RestoreError("its database does not list the member of the log, which is of another cluster, or has not caught up")
             }
             return (replay.view, rest.count { !$0.data.isEmpty })
         }

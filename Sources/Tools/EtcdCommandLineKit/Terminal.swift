@@ -134,11 +134,17 @@ package enum Terminal {
         }
     }
 
-    /// Prints a prompt to standard output and reads a line without echoing it. As in Go's tools, white space around the line is
+    private static let isOutputData: Atomic<Bool> = Atomic(false)
+
+    /// From now on, prompts go to standard error. Go's tools print them to standard output, where they would end up in a file.
+    package static func reserveOutputForData() { isOutputData.store(true, ordering: .relaxed) }
+
+    /// Prints a prompt and reads a line without echoing it. As in Go's tools, white space around the line is
     /// removed. Empty at the end of input.
     package static func readSecret(_ prompt: String, from input: Int32 = 0) -> String {
-        out(prompt)
-        defer { out("\n") }
+        func show(_ text: String) { if isOutputData.load(ordering: .relaxed) { error(text) } else { out(text) } }
+        show(prompt)
+        defer { show("\n") }
         return hidingInput(of: input) { readLine(from: input) ?? "" }.trimmingWhiteSpace
     }
 

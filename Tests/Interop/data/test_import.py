@@ -30,6 +30,7 @@ def test_an_export_and_its_import_keep_every_byte(tmp_path, kind):
         leased = [base64.b64decode(key) for key, _, lease in before if lease]
         delete(member, "")
         assert b"cut off" in run(member, "import", "-", stdin=export[:export.rindex(b"{")], code=3).stderr
+        assert b"also in line 2" in run(member, "import", "-", stdin=export * 2, code=3).stderr
         assert parsed(member, "import", "-", "--dry-run", stdin=export)["put"] == len(before) and not state(member)
         assert order(parsed(member, "import", "-", stdin=export)) == sorted(created, key=created.get)
         assert contents(member) == before
@@ -39,7 +40,7 @@ def test_an_export_and_its_import_keep_every_byte(tmp_path, kind):
         write(member, {b"step": b"newer"})
         assert left(parsed(member, "import", "-", stdin=export, code=1)) == dict.fromkeys(leased, "lease_ended") | {b"step": "differs"}
         assert leased and state(member)[b"step"] == b"newer"
-        run(member, "import", "-", "--overwrite", "--without-leases", stdin=export)
+        assert run(member, "import", "-", "--overwrite", "--without-leases", stdin=export).stdout.count(b": replaces") == 1
         assert state(member) == values and not any(lease for _, _, lease in contents(member))
         assert parsed(member, "import", "-", "--without-leases", stdin=export)["unchanged"] == len(before)
 
@@ -69,14 +70,16 @@ def test_changes_during_an_import_stay(tmp_path):
     keys = [b"/%02d" % number + b"k" * 70_000 for number in range(12)]
     (tmp_path / "in").write_text("".join(json.dumps({"key": key.decode(), "value": "old"}) for key in keys))
     with start(tmp_path, "ours", "--max-txn-ops=1") as member:
+        write(member, {keys[10]: b"old"})
         process, output = stalled(member, "import", tmp_path / "in", "--overwrite", "-w", "json")
         with process, output:
-            harness.wait_for(lambda: state(member))
-            # The command has read the first of these keys already, and not the second.
-            for key in (keys[2], keys[11]):
-                write(member, {key: b"new"})
-            assert left(json.load(output)) == {keys[2]: "changed", keys[11]: "changed"} and process.wait() == 1
-        assert list(state(member).values()) == [b"old"] * 2 + [b"new"] + [b"old"] * 8 + [b"new"]
+            harness.wait_for(lambda: keys[0] in state(member))
+            # The command has read the first of these keys already, and not the others.
+            changes = {keys[2]: b"new", keys[10]: None, keys[11]: b"new"}
+            for key, value in changes.items():
+                write(member, {key: value})
+            assert left(json.load(output)) == dict.fromkeys(changes, "changed") and process.wait() == 1
+        assert list(state(member).values()) == [b"old"] * 2 + [b"new"] + [b"old"] * 7 + [b"new"]
 
 
 def test_a_compaction_or_a_refusal_fails_an_export(tmp_path):
@@ -94,6 +97,8 @@ def test_a_compaction_or_a_refusal_fails_an_export(tmp_path):
             run(member, *line.split())
         assert b'"count"' not in run(member, "export", "/a/", "/b", "--user=app:secret", code=1).stdout
         assert parsed(member, "du", "--match=/a/*1", "--match=/c", "--user=app:secret")["total"]["keys"] == 3
+        assert run(member, "get", "/c", "--raw", "--user=app", stdin=b"secret\n").stdout == b""
+        assert "ETCDCTL_PASSWORD" in refusal(member, "import", "-", "--user=app", code=128)
 
 
 def test_a_namespace_comes_back_in_the_order_of_creation(member, tmp_path):
@@ -134,3 +139,14 @@ def test_undo_from_a_snapshot(member, tmp_path):
         for key, cause in ((b"/x", '"/kept" differs'), (b"/kept", "no member in common")):
             compact(other, write(other, {key: b""}))
             assert cause in refusal(other, "undo", 3, "--from", source)
+
+
+def test_undo_refuses_the_snapshot_of_a_cluster_with_the_same_beginning(member, tmp_path):
+    (tmp_path / "other").mkdir()
+    with start(tmp_path / "other") as other:
+        for each in (member, other):
+            each.put("common", "")
+            each.put("a", each.endpoint)
+        run(other, "snapshot", "save", tmp_path / "s.db")
+    compact(member, delete(member, "a"))
+    assert "no member in common" in refusal(member, "undo", 4, "--from", tmp_path / "s.db")

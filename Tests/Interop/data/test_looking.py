@@ -66,13 +66,15 @@ def test_secrets_show_only_on_request(member):
     metadata = {"name": "db", "annotations": {"last-applied": "hunter2"}}
     secret = kubernetes_object(b"Secret", (1, message((1, b"db"), (12, entry))), (2, entry))
     text = json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {"password": "hunter2"}}).encode()
-    write(member, {b"protobuf": secret, b"json": text, b"malformed": secret + b"\xff"})
+    write(member, {b"protobuf": secret, b"json": text, b"malformed": secret + b"\xff", b"cut": text.replace(b" ", b"")[:-1]})
     for words in (["get", "--match=*", "--decode"], ["diff", "cluster", "--rev=1", "--decode"], ["diff", "cluster", "--rev=1", "--values"]):
         code = int(words[0] == "diff")
         for form in ("simple", "table", "json"):
             hidden = run(member, *words, "-w", form, code=code).stdout
             assert b"password" in hidden and b"hunter2" not in hidden and base64.b64encode(secret) not in hidden
         assert run(member, *words, "--show-secrets", code=code).stdout.count(b"hunter2") >= 4
+    write(member, {b"json": text.replace(b"hunter2", b"hunter3").replace(b"db", b"other")})
+    assert b"the hidden data differ" in run(member, "diff", "cluster", "--rev=2", "--decode", code=1).stdout
 
 
 def test_control_characters_do_not_reach_a_terminal(member, tmp_path):

@@ -16,6 +16,7 @@ import pytest
 from cluster import Cluster
 from harness import wait_for
 from support.keys import fill, parsed, run
+from test_etcdctl_ours import OURS, call
 from test_undo import compact, start, write
 
 GOLDEN = Path(__file__).resolve().parents[2] / "Golden"
@@ -49,7 +50,7 @@ def test_every_source_answers_as_the_member_did(tmp_path, seed):
             words = ["get", "--prefix", "/", "--limit=9", "-w", form]
             assert run(member, *words, "--match=*").stdout == run(member, *words).stdout
         run(member, "snapshot", "save", snapshot)
-        assert b"Stop it first" in run(None, "ls", "--from", member.directory, code=6).stderr
+        assert b"in use" in run(None, "ls", "--from", member.directory, code=6).stderr
         member.stop()
     sources = [member.directory, snapshot, backup]
     if seed == 2:
@@ -141,3 +142,40 @@ def test_damage_is_named(tmp_path):
         got = run(None, "export", "--from", tmp_path / name, code=1 if name == "backup" else 6)
         assert got.stdout == b"" and cause in got.stderr, name
     assert run(None, "get", "b", "--raw", "--from", snapshot, "--skip-hash-check").stdout == b"sound"
+
+
+def test_a_log_must_fit_its_database(member, tmp_path):
+    member.put("a", "1")
+    shutil.copytree(member.directory / "member/wal", tmp_path / "older")
+    member.put("a", "2")
+    member.stop()
+    (tmp_path / "other").mkdir()
+    with start(tmp_path / "other") as other:
+        for _ in range(9):
+            other.put("a", "foreign")
+    # Go etcd has no such file, whose checksums would show both.
+    (member.directory / "member/key-index").unlink(missing_ok=True)
+    for log, cause in ((tmp_path / "older", b"lacks entry"), (other.directory / "member/wal", b"another cluster")):
+        assert cause in run(None, "get", "a", "--from", member.directory, "--wal-dir", log, code=6).stderr
+
+
+def test_a_damaged_backup_never_passes_for_an_earlier_state(tmp_path):
+    backup = tmp_path / "backup"
+    with start(tmp_path, "ours", f"--backup-to={backup}") as member:
+        wait_for(lambda: "saved full backup" in member.log())
+        member.put("a", "1")
+        member.stop()
+        member.start()
+        member.put("a", "2")
+        member.stop()
+    codes = set()
+    for path in backup.iterdir():
+        whole = path.read_bytes()
+        for place in range(0, len(whole), len(whole) // 8 + 1):
+            for content in (whole[:place], whole[:place] + bytes([whole[place] ^ 1]) + whole[place + 1:]):
+                path.write_bytes(content)
+                got = call(OURS, "unix://no-member:0", "get", "a", f"--from={backup}")
+                assert got.stdout == ("" if got.returncode else "a\n2\n"), (path, place, got.stderr)
+                codes.add(got.returncode)
+        path.write_bytes(whole)
+    assert 1 in codes

@@ -120,6 +120,7 @@ struct DataTests {
                 1: 3
             """
         #expect(DecodedValue(object("ConfigMap", body)).lines.joined(separator: "\n") == expected)
+        #expect(DecodedValue(#"{"metadata":{"managedFields":[]}}"#).withoutManagedFields.tree.line == #"{"metadata":{}}"#)
         #expect(DecodedValue("k8s:enc:kms:v2:vault:a:b").lines == ["encrypted: kms:v2:vault", "bytes: 24"])
         #expect(DecodedValue(#"{"a":[1,{}]}"#).lines == ["{", "  \"a\": [", "    1,", "    {}", "  ]", "}"])
     }

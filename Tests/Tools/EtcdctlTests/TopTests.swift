@@ -100,7 +100,7 @@ import Testing
         #expect(
             UsageTable.prefixes(rates).lines() == [
                 "KEYS   SIZE  PUTS/S  DELETES/S  READS/S  WATCHES  HISTORY  PREFIX",
-                "   7  700 B     6.0          0        0        2      0 B  a/",
+                "   7  700 B     6.0          0        0        2        -  a/",
                 "   -      -       0          0      6.0        0        -  b/",
             ])
         let json = try JSONSerialization.jsonObject(with: Data(rates[1].json.utf8)) as? [String: Any]

@@ -74,7 +74,12 @@ struct Survivor {
 
     /// The entries of the log after those that the member's own database has applied.
     func unappliedEntries() throws -> [Entry] {
-        guard let log, let applied = database?.meta.consistentIndex else { throw RestoreError(summary.logDamage ?? "") }
+        guard let log, let meta = database?.meta else { throw RestoreError(summary.logDamage ?? "") }
+        let applied = meta.consistentIndex
+        if let sign = try WriteAheadLog.signOfLoss(files.disk, files.layout.wal, log, options: .init()) { throw RestoreError(sign) }
+        guard DatabasePosition(log, meta) == .covered else {
+            throw RestoreError("it lacks entry \(applied), which the database has applied")
+        }
         guard applied < max(summary.end.index, summary.commit) else { return [] }
         let read = try WriteAheadLog.inspect(files.disk, files.layout.wal, after: applied).entries
         let entries = read.filter { log.term(at: $0.index) == $0.term }

@@ -169,6 +169,9 @@ package nonisolated struct Swiftetcd_PrefixUsage: Sendable {
   /// the size of the earlier revisions that are not compacted, estimated if there are many
   package var historyBytes: UInt64 = 0
 
+  /// false at members that do not know history_bytes
+  package var countsHistory: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -462,7 +465,7 @@ nonisolated extension Swiftetcd_PrefixUsageResponse: SwiftProtobuf.Message, Swif
 
 nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PrefixUsage"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}prefix\0\u{1}keys\0\u{3}stored_bytes\0\u{1}puts\0\u{1}deletes\0\u{1}reads\0\u{1}watchers\0\u{3}history_bytes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}prefix\0\u{1}keys\0\u{3}stored_bytes\0\u{1}puts\0\u{1}deletes\0\u{1}reads\0\u{1}watchers\0\u{3}history_bytes\0\u{3}counts_history\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -478,6 +481,7 @@ nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobu
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.reads) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.watchers) }()
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.historyBytes) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.countsHistory) }()
       default: break
       }
     }
@@ -508,6 +512,9 @@ nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobu
     if self.historyBytes != 0 {
       try visitor.visitSingularUInt64Field(value: self.historyBytes, fieldNumber: 8)
     }
+    if self.countsHistory != false {
+      try visitor.visitSingularBoolField(value: self.countsHistory, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -520,6 +527,7 @@ nonisolated extension Swiftetcd_PrefixUsage: SwiftProtobuf.Message, SwiftProtobu
     if lhs.reads != rhs.reads {return false}
     if lhs.watchers != rhs.watchers {return false}
     if lhs.historyBytes != rhs.historyBytes {return false}
+    if lhs.countsHistory != rhs.countsHistory {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -125,6 +125,7 @@ package struct PrefixUsage: Sendable, Equatable {
         writer.field(6, reads)
         writer.field(7, watchers)
         writer.field(8, historyBytes)
+        writer.field(9, keys > 0 || historyBytes > 0)
         return writer.bytes
     }
 }

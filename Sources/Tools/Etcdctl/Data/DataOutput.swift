@@ -3,6 +3,7 @@
 import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMessages
 import FoundationEssentials
@@ -21,6 +22,7 @@ final class DataOutput {
     private var buffer: [UInt8] = []
     private var rows: [[String]] = []
     private var hasItems: Bool = false
+    private var namesFile: Bool = false
 
     private init(_ printer: Printer) { self.printer = printer }
 
@@ -29,6 +31,7 @@ final class DataOutput {
     {
         let output = DataOutput(try Context.printer(call))
         guard formats.contains(output.printer.format) else { throw output.printer.unsupported() }
+        Terminal.reserveOutputForData()
         defer { output.end() }
         do {
             try await body(output)
@@ -44,6 +47,7 @@ final class DataOutput {
     /// Opens `--from` for a command whose arguments are prefixes.
     func open(_ call: Invocation) async throws -> (StoreState, KeySelection) {
         let selection = try KeySelection(call, arguments: call.arguments)
+        namesFile = call.arguments.contains { (try? POSIXFileSystem().status($0))?.isDirectory == false }
         let state = try await KeySource(call).open(selection)
         begin()
         return (state, selection)
@@ -61,7 +65,9 @@ final class DataOutput {
     /// Ends the output. A mistyped prefix must not pass for an empty or an unchanged one.
     func noteIfEmpty() {
         end()
-        if progress.amount == 0 { Terminal.error("No key is selected.\n") }
+        if progress.amount == 0 {
+            Terminal.error("No key is selected." + (namesFile ? " The argument is a prefix: --from reads a file.\n" : "\n"))
+        }
     }
 
     func write(_ text: String) throws { try write(bytes: Array(text.utf8)) }
@@ -89,8 +95,11 @@ final class DataOutput {
     /// Ends a list.
     func finish(header: [String], json: String) throws {
         if printer.format == .json { try write(json + "\n") }
-        if printer.format == .table { try write(TextTable.drawing(header, rows, alignsLeft: true)) }
+        if printer.format == .table { try write(Self.table(header, rows)) }
     }
+
+    /// One long value must not make all rows as long.
+    static func table(_ header: [String], _ rows: [[String]]) -> String { TextTable.drawing(header, rows, alignsLeft: true, widthMax: 120) }
 
     /// The rows of a table for cells whose last one has several lines.
     static func rows(_ cells: [String], _ lines: [String]) -> [[String]] {

@@ -50,7 +50,12 @@ enum DiffCommand {
         guard 1...2 ~= call.arguments.count else { throw badArguments("diff command needs one or two sources as arguments") }
         let sources = try zip(call.arguments + ["cluster"], ["", "to-"]).map { try KeySource($0 == "cluster" ? nil : $0, call, side: $1) }
         try KeySource.checkAccessFlags(call, for: sources)
-        return (try await sources[0].open(selection), try await sources[1].open(selection))
+        let isOneCluster = sources.allSatisfy { $0.kind == .cluster }
+        if isOneCluster, call.int("rev") == 0, call.int("to-rev") == 0 {
+            throw badArguments("to compare the cluster with itself, give --rev")
+        }
+        let first = try await sources[0].open(selection)
+        return (first, try await isOneCluster ? sources[1].state(of: first.reader) : sources[1].open(selection))
     }
 
     private static func compare(_ call: Invocation, _ output: DataOutput) async throws -> Bool {
@@ -94,11 +99,17 @@ enum DiffCommand {
         func text(_ pair: Mvccpb_KeyValue?) -> [String] {
             guard let value = pair.map({ Bytes($0.value) }) else { return [] }
             let decoded = DecodedValue(value, showsSecrets: call.bool("show-secrets"))
-            return call.bool("decode") || decoded.mayBeSecret && !call.bool("show-secrets") ? decoded.lines : value.lines
+            return call.bool("decode") || decoded.mayBeSecret && !call.bool("show-secrets")
+                ? decoded.withoutManagedFields.lines : value.lines
         }
         var lines = LineChanges.between(text(old), text(new))
+        if !call.bool("show-secrets"), let old, let new,
+            DecodedValue.secrets(in: Bytes(old.value)) != DecodedValue.secrets(in: Bytes(new.value))
+        {
+            lines.append("(the hidden data differ)")
+        }
         if lines.isEmpty, old?.value != new?.value {
-            lines = ["(the difference is in the encoding, in encrypted data, or in a hidden Secret)"]
+            lines = ["(the difference is in the encoding, in managedFields, or is encrypted or hidden)"]
         }
         if let old, let new, old.lease != new.lease {
             lines.append("(lease: " + [old.lease, new.lease].map { $0 == 0 ? "none" : leaseText($0) }.joined(separator: ", then ") + ")")

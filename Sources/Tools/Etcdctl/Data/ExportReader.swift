@@ -51,7 +51,7 @@ package struct ExportReader {
         }
         if let version = fields["etcd_export"] {
             guard version == .unsigned(Self.version) else {
-                throw invalid(line, "this etcdctl reads only version \(Self.version) of exports")
+                throw invalid(line, "the version is \(version.line), and this etcdctl reads only \(Self.version)")
             }
             guard keysAfterHeader == nil else { throw invalid(line, "the export before this one is cut off: its closing count is missing") }
             try allow(["etcd_export", "revision"])
@@ -154,7 +154,8 @@ private struct ObjectSplitter {
         case (_, "\n"): throw invalid(line, "a closing quote is missing. Within text, a new line is written as \\n")
         case (.object, "\""), (.escape, _): place = .string
         case (.object, "}"): place = .between
-        case (.object, "{"): throw invalid(firstLine, "a closing brace is missing, or a field is an object and not text in quotes")
+        case (.object, "{"):
+            throw invalid(firstLine, "a closing brace is missing, or a field is an object. \"etcdctl export\" shows the expected form")
         case (.string, "\""): place = .object
         case (.string, "\\"): place = .escape
         default: break

@@ -42,6 +42,7 @@ struct GetCommand {
         if request.key.isEmpty { throw CommandExit(ExitCode.error, "etcdserver: key is not provided") }
         if request.rangeEnd.isEmpty { try call.refuse(filters, "needs --prefix, a range, or no key at all") }
         if request.countOnly, printer.format != .fields { throw badArguments("--count-only is only for `--write-out=fields`") }
+        if printer.format == .protobuf, isForTerminal { throw badArguments("protobuf is binary: send it to a file or a pipe") }
         if call.bool("raw") { try call.refuse(["decode", "keys-only", "hex"], "and --raw exclude each other") }
         if call.bool("decode") {
             try call.refuse(["keys-only"], "and --decode exclude each other")
@@ -73,8 +74,8 @@ struct GetCommand {
     private mutating func readAtOnce(_ state: StoreState, _ selection: KeySelection) async throws {
         var whole = request
         if selection.isFiltered {
-            whole.key = selection.bounds.key.data
-            whole.rangeEnd = selection.bounds.end.data
+            whole.key = selection.span.key.data
+            whole.rangeEnd = selection.span.end.data
             (whole.limit, whole.countOnly) = (0, false)
         }
         let response = try await state.reader.read([whole])[0]

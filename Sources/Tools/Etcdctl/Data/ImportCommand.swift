@@ -1,6 +1,7 @@
 // The command import: adds the keys of an export, a snapshot or a backup to a running cluster.
 
 import EtcdBase
+import EtcdClient
 import EtcdCommandLineKit
 import EtcdMessages
 import FoundationEssentials
@@ -34,6 +35,10 @@ enum ImportCommand {
             throw badArguments("import command needs either a file, - for standard input, or --from. --prefix selects keys")
         }
         if !call.arguments.isEmpty { try call.refuse(KeySource.flags.map(\.name), "needs --from") }
+        let user = Settings.text("user", call)
+        if call.arguments == ["-"], !user.isEmpty, !user.contains(":"), Settings.text("password", call).isEmpty {
+            throw badArguments("standard input has the keys, so the password cannot be asked for. Set ETCDCTL_PASSWORD, or name a file")
+        }
         try await DataOutput.run(call) { output in
             let selection = try KeySelection(call)
             let source = try KeySource(call)
@@ -74,12 +79,27 @@ enum ImportCommand {
         let (keepsLeases, overwrites) = (!call.bool("without-leases"), call.bool("overwrite"))
         let present = try await writer.cluster.state(at: 0).pairs(pairs.map { Bytes($0.key) })
         let ended = keepsLeases ? try await writer.endedLeases(among: Set(pairs.map(\.lease))) : []
+        let deleted = try await deletedMeanwhile(among: zip(pairs, present).filter { $1 == nil }.map { Bytes($0.0.key) }, &writer)
         let steps = zip(pairs, present).map { pair, present in
             let action = KeyAction(
                 importing: pair, lease: keepsLeases ? pair.lease : 0, present: present, overwrites: overwrites, endedLeases: ended)
             let step = KeyStep(key: Bytes(pair.key), expected: present?.modRevision ?? 0, action: action)
-            return step.isWrite && step.expected > writer.cluster.latest ? step.leaving(.changedMeanwhile) : step
+            let hasChanged = step.expected > writer.cluster.latest || deleted.contains(step.key)
+            return step.isWrite && hasChanged ? step.leaving(.changedMeanwhile) : step
         }
         try await writer.take(steps, bytes: max(bytes, present.reduce(0) { $0 + ($1?.value.count ?? 0) }))
+    }
+
+    /// Those of the missing keys that existed when the command began.
+    private static func deletedMeanwhile(among missing: [Bytes], _ writer: inout KeyWriter) async throws -> Set<Bytes> {
+        let cluster = writer.cluster
+        // If all revisions since the start are of this command, nobody else has written.
+        guard !missing.isEmpty, try await cluster.currentRevision() - cluster.latest > writer.report.written.count else { return [] }
+        do {
+            return Set(try await cluster.state(at: cluster.latest).pairs(missing).compactMap { $0.map { Bytes($0.key) } })
+        } catch let error as ClientError where error.matches(.compacted) {
+            writer.report.warn("a compaction hides which keys were deleted while this command ran. They are put all the same")
+            return []
+        }
     }
 }

@@ -11,11 +11,9 @@ import SwiftProtobuf
 
 struct ImportedKeys {
     struct Entry {
-        let key: Bytes
         fileprivate let creation: Int64
-        fileprivate var line: Int = 0
-        /// The place of the encoded pair in the spool.
-        fileprivate var place: Range<Int> = 0..<0
+        /// The place in the spool, which has the encoded pair, or only the key if there is a `state`.
+        fileprivate let place: Range<Int>
     }
 
     /// The selected keys.
@@ -28,7 +26,7 @@ struct ImportedKeys {
         self.state = state
         var cursor = StoreState.Cursor(state, selection)
         while let pair = try await cursor.next() {
-            entries.append(Entry(key: Bytes(pair.key), creation: pair.createRevision))
+            entries.append(Entry(creation: pair.createRevision, place: try spool.append(Bytes(pair.key))))
             progress.advance(by: 1)
         }
         let keys = selection.namespaces.map(selection.kubernetes.key)
@@ -39,18 +37,21 @@ struct ImportedKeys {
     /// - Parameter path: "-" for standard input.
     init(path: String, _ selection: KeySelection, _ progress: Progress) throws {
         let wanted = selection.namespaces.map(selection.kubernetes.key)
+        if (try? POSIXFileSystem().status(path))?.isDirectory == true { throw badArguments("\(path) is a directory, which --from reads") }
         var reader = ExportReader()
+        var lines: [(key: Bytes, line: Int)] = []
         do {
             try Terminal.readPieces(of: path == "-" ? nil : path) { piece in
                 try reader.read(piece) { pair, line in
                     progress.advance(by: 1)
                     if wanted.contains(pair.key) { namespaces[pair.key] = pair.value }
                     guard selection.contains(pair.key) else { return }
-                    entries.append(Entry(key: pair.key, creation: pair.createRevision, line: line, place: try spool.append(pair.encoded())))
+                    lines.append((pair.key, line))
+                    entries.append(Entry(creation: pair.createRevision, place: try spool.append(pair.encoded())))
                 }
             }
             try reader.finish()
-            try refuseRepeatedKeys()
+            try Self.refuseRepeatedKeys(&lines)
         } catch let error as FileError {
             throw failed(error, ExitCode.io)
         } catch {
@@ -59,9 +60,9 @@ struct ImportedKeys {
         sortByCreation()
     }
 
-    private mutating func refuseRepeatedKeys() throws {
-        entries.sort { $0.key < $1.key }
-        for (first, second) in zip(entries, entries.dropFirst()) where first.key == second.key {
+    private static func refuseRepeatedKeys(_ lines: inout [(key: Bytes, line: Int)]) throws {
+        lines.sort { $0.key < $1.key }
+        for (first, second) in zip(lines, lines.dropFirst()) where first.key == second.key {
             throw CommandExit(ExitCode.invalidInput, "line \(second.line): the key \(quoted(first.key)) is also in line \(first.line)")
         }
     }
@@ -73,7 +74,9 @@ struct ImportedKeys {
 
     func pair(_ entry: Entry) async throws -> Mvccpb_KeyValue {
         guard let state else { return try Mvccpb_KeyValue(decoding: spool.read(entry.place)) }
-        guard let pair = try await state.pairs([entry.key])[0] else { throw CommandExit(ExitCode.io, "the source has lost a key") }
+        guard let pair = try await state.pairs([spool.read(entry.place)])[0] else {
+            throw CommandExit(ExitCode.io, "the source has lost a key")
+        }
         return pair
     }
 }

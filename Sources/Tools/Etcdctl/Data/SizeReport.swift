@@ -1,7 +1,6 @@
 // Adds up the sizes of keys for du, and formats them.
 
 import EtcdBase
-import EtcdGoCompatibility
 import EtcdMVCC
 
 struct SizeReport {
@@ -101,7 +100,7 @@ struct SizeReport {
                     row.name.isEmpty ? "(none)" : output.name(row.name),
                 ]
             }
-            if output.printer.format == .table { return "\n" + TextTable.drawing(header, cells, alignsLeft: true) }
+            if output.printer.format == .table { return "\n" + DataOutput.table(header, cells) }
             return "\n" + UsageTable(header: header, rows: cells).lines().joined(separator: "\n") + "\n"
         }
         var text = "Revision \(revision): \(humanSize(Int64(total.current))) in \(total.count) keys (█)"

@@ -104,7 +104,7 @@ package struct PrefixRates: Sendable, Equatable {
                     // All members have the same keys, but some may lag.
                     rates.keys = max(rates.keys ?? 0, usage.keys)
                     rates.storedBytes = max(rates.storedBytes ?? 0, usage.storedBytes)
-                    rates.historyBytes = max(rates.historyBytes ?? 0, usage.historyBytes)
+                    if usage.countsHistory { rates.historyBytes = max(rates.historyBytes ?? 0, usage.historyBytes) }
                 }
                 if usage.hasRequests {
                     let last = earlier[prefix] ?? least

@@ -54,7 +54,7 @@ struct BackupStates: Sendable {
         if let text = catalog.withheldText { Terminal.error("Warning: ignoring \(text)\n") }
         for (_, error) in catalog.damaged where !error.isWithheld { Terminal.error("Warning: ignoring a file of the backups: \(error)\n") }
         guard !histories.isEmpty else {
-            throw CommandExit(ExitCode.error, "\(path) has no backups with a log, as a member's --backup-to has them")
+            throw CommandExit(ExitCode.error, "\(path) has no backups with a log, and no folder member/snap")
         }
     }
 

@@ -115,11 +115,10 @@ struct KeySelection: Sendable {
     var isFiltered: Bool { !patterns.isEmpty || !namespaces.isEmpty }
     var isEverything: Bool { !isFiltered && intervals == [.all] }
 
-    /// From the first to the last key that a command may need. A Namespace is looked at even if it is not selected.
-    var bounds: KeyRange {
-        namespaces.isEmpty
-            ? KeyRange(key: intervals[0].start, end: intervals[intervals.count - 1].range.end) : KeyRange(prefix: kubernetes.root)
-    }
+    /// From the first to the last interval.
+    var span: KeyRange { KeyRange(key: intervals[0].start, end: intervals[intervals.count - 1].range.end) }
+    /// The keys that a command may need. A Namespace is looked at even if it is not selected.
+    var bounds: KeyRange { namespaces.isEmpty ? span : KeyRange(prefix: kubernetes.root) }
 
     func contains(_ key: Bytes) -> Bool {
         guard intervals.contains(where: { $0.contains(key) }) else { return false }

@@ -33,6 +33,8 @@ struct KeySource: Sendable {
         ] + BackupStates.bucketFlags
     static let flags: [Flag] = [fromFlag] + stateFlags + accessFlags
 
+    private static let kinds: String = "A source is a snapshot file, a member's --data-dir, or its --backup-to"
+
     let kind: Kind
     /// The path, or "the cluster".
     let name: String
@@ -80,7 +82,10 @@ struct KeySource: Sendable {
         let disk = POSIXFileSystem()
         // The reader of backups names what is wrong with a URL.
         if path.contains("://") { return .backup }
-        guard let status = try disk.status(path) else { throw CommandExit(ExitCode.io, "stat \(path): no such file or directory") }
+        guard let status = try disk.status(path) else {
+            throw CommandExit(ExitCode.io, "stat \(path): no such file or directory. \(kinds)")
+        }
+        if !status.isDirectory, status.sizeBytes == 0 { throw CommandExit(ExitCode.io, "\(path) is empty or a pipe, and no snapshot") }
         if !status.isDirectory { return .file }
         let whole = DataDirectory(path, wal: wal)
         let inner = DataDirectory(member: path, snapshots: path + "/snap", wal: wal.isEmpty ? path + "/wal" : wal)
@@ -95,6 +100,10 @@ struct KeySource: Sendable {
             case .backup: try await restoredBackup()
             case .file, .member: try await store(selection)
             }
+        return try await state(of: reader)
+    }
+
+    func state(of reader: any KeyReader) async throws -> StoreState {
         let revision = call.int(side + "rev")
         return revision == 0 ? reader.state(at: reader.latest) : try await state(at: revision, of: reader)
     }
@@ -136,6 +145,7 @@ struct KeySource: Sendable {
 
     private func read(_ range: KeyRange) throws -> OfflineStore {
         if case .member(let directory) = kind {
+            try requireUnused(directory.database)
             let store = try OfflineStore(directory, self)
             if store.uncertainEntries > 0 {
                 Terminal.error(
@@ -144,6 +154,7 @@ struct KeySource: Sendable {
             }
             return store
         }
+        try requireUnused(name)
         let file = try SnapshotFile(name, self)
         guard file.isPlain else {
             // A database stays readable without its name.
@@ -159,6 +170,13 @@ struct KeySource: Sendable {
         return store
     }
 
+    /// Nobody should stop a member only to look at its keys.
+    private func requireUnused(_ database: String) throws {
+        guard try SharedLock(database) == nil else { return }
+        throw CommandExit(
+            ExitCode.io, "\(name) is in use by a running member. Read the cluster itself, or a file of \"etcdctl snapshot save\"")
+    }
+
     private func check(_ ending: SnapshotFile.Ending) throws(CommandExit) {
         let problem: String
         switch ending {
@@ -171,7 +189,8 @@ struct KeySource: Sendable {
             problem = "\(name) is damaged: it does not have the sha256 hash that is recorded at its end"
         case .cut: problem = "\(name) is damaged: by its size, it is cut off, or bytes were added"
         }
-        guard call.bool("skip-hash-check") else { throw CommandExit(ExitCode.io, problem + ". --skip-hash-check reads it all the same") }
+        let advice = call.command.flags.contains { $0.name == "skip-hash-check" } ? ". --skip-hash-check reads it all the same" : ""
+        guard call.bool("skip-hash-check") else { throw CommandExit(ExitCode.io, problem + advice) }
         Terminal.error("Warning: \(problem)\n")
     }
 }

@@ -43,10 +43,17 @@ struct KeyWriter {
         } catch {
             let exit = failed(error)
             report.end(error: exit.message)
-            throw exit.wrapped { "\($0). \(advice(error))" }
+            throw exit.wrapped { "\($0). \(Self.obstacle(error))\(advice(error))" }
         }
         report.end(error: nil)
         if let text = report.leftText { throw CommandExit(ExitCode.error, text) }
+    }
+
+    /// What has to be done before the command is repeated.
+    private static func obstacle(_ error: any Error) -> String {
+        guard let error = error as? ClientError else { return "" }
+        if error.matches(.noSpace) { return "Make room first: \"etcdctl check cluster\" says how. " }
+        return error.matches(.permissionDenied) ? "Allow the user to read and write the selected keys first. " : ""
     }
 
     func endedLeases(among leases: Set<Int64>) async throws -> Set<Int64> {

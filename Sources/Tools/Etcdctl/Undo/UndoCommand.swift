@@ -136,7 +136,7 @@ enum UndoCommand {
         // A time such as '10m ago' would mean other revisions the next time.
         let until: [String] = hasTime ? ["--since=\(first) --until=\(last) in place of its times"] : isOpenEnded ? ["--until=\(last)"] : []
         let lead = hasTime ? "To repeat this command, use" : "The last revision to undo is \(last). To repeat this command, add"
-        let text = summary(of: differences, revisions) + until.map { "\(lead) \($0)\n" }.joined()
+        let text = summary(of: differences, first...states.after.revision) + until.map { "\(lead) \($0)\n" }.joined()
         writer.report.begin(text, fields: "\"since\":\(first),\"until\":\(last),")
         @Sendable func advice(after error: (any Error)?) -> String {
             let isCompacted = (error as? ClientError)?.matches(.compacted) == true

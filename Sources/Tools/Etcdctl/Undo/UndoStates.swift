@@ -54,13 +54,14 @@ struct UndoStates {
 
     private static func requireOwn(_ store: OfflineStore, at revision: Int64, _ cluster: ClusterHistory, _ path: String) async throws {
         let reason: String
-        switch try await cluster.agreement(with: store.state(at: revision), origin: 0) {
+        // Earlier writes prove nothing: a cluster that was restored from this one has them, too.
+        switch try await cluster.agreement(with: store.state(at: revision), origin: revision - 1) {
         case .same: return
         case .different(let difference): reason = difference
         case .unknown:
             let members = try await cluster.client.call(.memberList, .init(), timeout: cluster.timeout).members.map(\.id)
             if try store.memberIDs().contains(where: members.contains) { return }
-            reason = "they have no key and no member in common"
+            reason = "they have no member in common, and the cluster lacks its last write"
         }
         throw CommandExit(
             ExitCode.error, "\(path) is not of this cluster's history: \(reason). \"etcdctl import --from\" takes any snapshot")
@@ -70,7 +71,8 @@ struct UndoStates {
     var warning: String? {
         if after.revision == last { return nil }
         return "neither the snapshot nor the cluster has revision \(last). "
-            + "Keys that were deleted later, up to revision \(after.revision), are put back all the same"
+            + "Keys that were deleted later, up to revision \(after.revision), are put back all the same, "
+            + "and those that were updated are listed as left"
     }
 
     /// The keys that the revisions have changed, or may have, in the order of their creation.

@@ -2,7 +2,6 @@
 
 import EtcdBase
 import EtcdCommandLineKit
-import EtcdGoCompatibility
 import FoundationEssentials
 
 struct WriteReport {
@@ -48,14 +47,18 @@ struct WriteReport {
                 continue
             }
             if let remedy = reason?.remedy { remedies.insert(remedy) }
+            let replaces = command == "import" && step.isWrite && step.expected != 0
+            let remark: String? = replaces ? "replaces the key in the cluster" : reason?.text
             let key = Data(step.key.array)
             if printer.format == .json {
                 text += "\(hasKeys ? "," : ""){\"key\":\"\(key.base64EncodedString())\",\"action\":\"\(action)\""
-                text += reason.map { ",\"reason\":\"\($0.name)\",\"message\":\(jsonText($0.text))}" } ?? "}"
+                text +=
+                    reason.map { ",\"reason\":\"\($0.name)\",\"message\":\(jsonText($0.text))}" }
+                    ?? (replaces ? ",\"replaces\":true}" : "}")
             } else if printer.format == .table {
-                rows.append([action, printer.quoted(key), reason?.text ?? ""])
+                rows.append([action, printer.quoted(key), remark ?? ""])
             } else {
-                text += "\(action) \(printer.quoted(key))\(reason.map { ": \($0.text)" } ?? "")\n"
+                text += "\(action) \(printer.quoted(key))\(remark.map { ": \($0)" } ?? "")\n"
             }
             hasKeys = true
         }
@@ -93,11 +96,12 @@ struct WriteReport {
             if let error { text += ",\"error\":\(jsonText(error))" }
             return Terminal.out(text + "}\n")
         }
-        if printer.format == .table { Terminal.out(TextTable.drawing(["action", "key", "reason"], rows)) }
+        if printer.format == .table { Terminal.out(DataOutput.table(["action", "key", "reason"], rows)) }
         if isDryRun { return Terminal.out("Dry run, nothing was written. It would be: \(counts)\n") }
         let revisions = range.map {
             $0.first == $0.last ? " Written at revision \($0.last)." : " Written at revisions \($0.first) to \($0.last)."
         }
+        if error != nil, command == "import" { Terminal.out("Until the error: ") }
         Terminal.out(counts + (revisions ?? "") + "\n")
     }
 }
@@ -116,7 +120,7 @@ extension KeyAction.Reason {
     fileprivate var remedy: String? {
         switch self {
         case .otherValue, .otherLease: "--overwrite replaces those that differ"
-        case .leaseMissing: "--without-leases makes keys with a lease permanent"
+        case .leaseMissing: "--without-leases makes keys with a lease permanent, which is wrong for locks and Kubernetes' Events"
         default: nil
         }
     }

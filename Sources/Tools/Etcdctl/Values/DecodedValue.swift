@@ -16,6 +16,7 @@ package enum DecodedValue: Equatable {
     static let protobufMagic: Bytes = "k8s\0"
     private static let encryptedMagic: Bytes = "k8s:enc:"
     private static let cborMagic: Bytes = [0xD9, 0xD9, 0xF7]
+    private static let secretInJSON: KeyPattern = KeyPattern(#"*"kind":"Secret"*"#)
 
     package init(_ value: Bytes, showsSecrets: Bool = false) {
         func opaque(_ name: String, _ text: String) -> DecodedValue {
@@ -34,6 +35,8 @@ package enum DecodedValue: Equatable {
             self = opaque("undecoded", "CBOR")
         } else if let json = JSONValue(container: value) {
             self = .json(shown(json))
+        } else if !showsSecrets, Self.secretInJSON.matches(value) {
+            self = opaque("undecoded", "a Secret in malformed JSON")
         } else {
             self = .other(value)
         }
@@ -44,6 +47,19 @@ package enum DecodedValue: Equatable {
         case .protobuf(let object), .json(let object): object
         case .opaque, .other: nil
         }
+    }
+
+    /// The data of a Secret; nil for other values.
+    static func secrets(in value: Bytes) -> JSONValue? {
+        DecodedValue(value, showsSecrets: true).object.flatMap { $0.isSecret ? $0["data"] : nil }
+    }
+
+    /// They change with nearly every update, and bury the change itself.
+    var withoutManagedFields: DecodedValue {
+        guard var members = object?.members, let index = members.firstIndex(where: { $0.key == "metadata" }) else { return self }
+        guard let metadata = members[index].value.members else { return self }
+        members[index].value = .object(metadata.filter { $0.key != "managedFields" })
+        return if case .json = self { .json(.object(members)) } else { .protobuf(.object(members)) }
     }
 
     var mayBeSecret: Bool { if case .opaque = self { true } else { object?.isSecret == true } }
