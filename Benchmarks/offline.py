@@ -70,6 +70,7 @@ def compare(ours: Path, folder: Path, megabytes: int, rounds: int) -> float:
             "get of one key": ["get", KEY, source], "ls, which is the index": ["ls", source], "du": ["du", source],
             "get of all keys": ["get", "/", "--prefix", source], "export": ["export", source], "import of the export": ["import", export],
             "import --from, repeated": ["import", source], "diff with the cluster": ["diff", snapshot], "du of the cluster": ["du"],
+            "ls of the data directory": ["ls", f"--from={folder}/data"],
         }.items():
             seconds, heap = measure([ctl, "--endpoints", member.endpoint, *words], export if name == "export" else os.devnull)
             print(f"| {name} | {seconds:.1f} | {heap:.0f} |", flush=True)

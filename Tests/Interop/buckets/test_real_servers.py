@@ -42,6 +42,8 @@ def test_a_lost_machine_is_restored_from_its_bucket(tmp_path, server):
         harness.etcdctl(member, "compaction", str(revision + 1))
         done = tool("etcdctl", f"--endpoints={member.endpoint}", "undo", revision + 1, "--dry-run", f"--from={URL}", key)
         assert done.returncode == 0 and "The old values are from history" in done.stderr, done.stderr
+        done = tool("etcdctl", "diff", URL, URL, f"--rev={revision}", f"--to-rev={revision + 1}", key)
+        assert (done.returncode, done.stdout) == (1, "changed k\n"), done.stderr
         member.kill()
         assert "the backup failed" not in member.log() and "cannot abort" not in member.log() and "invalid file" not in member.log()
     shutil.rmtree(member.directory)

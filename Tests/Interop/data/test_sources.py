@@ -8,13 +8,13 @@ import shutil
 import tarfile
 import time
 import zipfile
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from cluster import Cluster
-from harness import wait_for
+from harness import etcdutl, wait_for
 from support.keys import fill, parsed, run
 from test_etcdctl_ours import OURS, call
 from test_undo import compact, start, write
@@ -70,7 +70,10 @@ def test_files_of_go_etcd(tmp_path, release):
     expected = json.loads((GOLDEN / release / "expected.json").read_text())["keys"]["kvs"]
     with tarfile.open(GOLDEN / release / "datadir-killed.tar.gz") as archive:
         archive.extractall(tmp_path)
-    for source in (GOLDEN / release / "snapshot.db.gz", next(tmp_path.rglob("member")).parent):
+    snapshot, killed = GOLDEN / release / "snapshot.db.gz", next(tmp_path.rglob("member")).parent
+    (tmp_path / "s.db").write_bytes(gzip.decompress(snapshot.read_bytes()))
+    etcdutl("snapshot", "restore", str(tmp_path / "s.db"), f"--data-dir={tmp_path / 'restored'}")
+    for source in (snapshot, killed, tmp_path / "restored"):
         pairs = parsed(None, "get", "--prefix", "", "--from", source)["kvs"]
         assert [{name: str(value) for name, value in pair.items()} for pair in pairs] == expected
 
@@ -110,7 +113,7 @@ def test_an_encrypted_backup_at_a_time(tmp_path):
         wait_for(lambda: "saved full backup" in member.log())
         member.put("a", "old")
         member.stop()
-        moment = datetime.now(timezone.utc).isoformat()
+        moment = datetime.now(UTC).isoformat()
         time.sleep(0.01)
         member.start()
         member.put("a", "new")
