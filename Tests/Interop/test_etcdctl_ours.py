@@ -21,8 +21,8 @@ import test_discovery
 import test_tls
 from cluster import Cluster, retry
 from harness import wait_for
+from support.keys import OURS, call, environment
 
-OURS = os.environ.get("CTL_UNDER_TEST", "")
 pytestmark = pytest.mark.skipif(not OURS, reason="CTL_UNDER_TEST names no etcdctl to test")
 
 # These values always differ: IDs, addresses, times, sizes and terms.
@@ -53,19 +53,6 @@ def masked(text):
 def errors(text):
     """The first `Error:` line. The log lines around it contain versions and source files."""
     return [line for line in masked(text).splitlines() if line.startswith("Error:")][:1]
-
-
-def environment(**more):
-    """The environment without the variables of these tests, because etcdctl would warn of them."""
-    kept = {key: value for key, value in harness.clean_environment().items() if not key.startswith("ETCDCTL_")}
-    return {**kept, **more}
-
-
-def call(program, member, *words, stdin=None, timeout=60, **variables):
-    endpoints = [] if "ETCDCTL_ENDPOINTS" in variables else ["--endpoints", member if isinstance(member, str) else member.endpoint]
-    return subprocess.run(
-        [program, *endpoints, *words], input=stdin if stdin is not None else "", text=True, errors="surrogateescape",
-        capture_output=True, timeout=timeout, env=environment(**variables))
 
 
 def ctl(member, *words, **more):

@@ -13,61 +13,10 @@ import pytest
 
 import harness
 from harness import wait_for
-from test_etcdctl_ours import OURS, call, ctl, environment
+from support.keys import OURS, both, call, compact, delete, encoded, environment, left, refusal, start, state, undo, write
+from test_etcdctl_ours import ctl
 
 pytestmark = pytest.mark.skipif(not OURS, reason="CTL_UNDER_TEST names no etcdctl to test")
-both = pytest.mark.parametrize("kind", ["ours", "go"])
-
-
-def start(folder, kind="ours", *flags):
-    # A short election timeout lets the member serve sooner.
-    extra = ["--heartbeat-interval=10", "--election-timeout=100", *flags]
-    return harness.Member(folder / "data", program=None if kind == "ours" else harness.go_program("etcd"), extra=extra)
-
-
-def encoded(data):
-    return base64.b64encode(data).decode()
-
-
-def write(member, changes, lease=0):
-    """Makes one revision and returns it. The value None deletes a key."""
-    operations = [
-        {"request_delete_range": {"key": encoded(key)}} if value is None
-        else {"request_put": {"key": encoded(key), "value": encoded(value), "lease": lease}} for key, value in changes.items()]
-    status, body = member.post("/v3/kv/txn", {"success": operations})
-    assert status == 200, body
-    return int(body["header"]["revision"])
-
-
-def delete(member, prefix):
-    return json.loads(ctl(member, "del", "--prefix", prefix, "-w", "json"))["header"]["revision"]
-
-
-def compact(member, revision):
-    assert member.post("/v3/kv/compaction", {"revision": revision, "physical": True})[0] == 200
-
-
-def state(member):
-    return {base64.b64decode(pair["key"]): base64.b64decode(pair.get("value", "")) for pair in member.all_keys()}
-
-
-def left(report):
-    return {base64.b64decode(line["key"]): line["reason"] for line in report["keys"] if line["action"] == "leave"}
-
-
-def undo(member, *words, **variables):
-    got = call(OURS, member, "undo", "-w", "json", *map(str, words), **variables)
-    assert got.stdout, got.stderr
-    report = json.loads(got.stdout)
-    assert "error" not in report and got.returncode == (1 if left(report) else 0), got.stderr
-    assert report["left"] == len(left(report))
-    return report
-
-
-def refusal(member, *words, code=1, **variables):
-    got = call(OURS, member, *map(str, words), **variables)
-    assert (got.returncode, got.stdout) == (code, ""), got.stderr
-    return got.stderr
 
 
 @both

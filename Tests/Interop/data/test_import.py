@@ -8,9 +8,24 @@ import random
 import subprocess
 
 import harness
-from support.keys import fill, kubernetes_object, message, parsed, run
-from test_etcdctl_ours import OURS, environment
-from test_undo import both, compact, delete, left, refusal, start, state, undo, write
+from support.keys import (
+    OURS,
+    both,
+    compact,
+    delete,
+    environment,
+    fill,
+    kubernetes_object,
+    left,
+    message,
+    parsed,
+    refusal,
+    run,
+    start,
+    state,
+    undo,
+    write,
+)
 
 
 def contents(member):

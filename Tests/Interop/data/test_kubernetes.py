@@ -13,8 +13,7 @@ import pytest
 
 import harness
 from harness import wait_for
-from support.keys import parsed, run
-from test_undo import compact
+from support.keys import compact, parsed, run
 
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAMS = ROOT / ".build-image/chart/node/bin"

@@ -3,10 +3,8 @@
 import base64
 import json
 
-from support.keys import kubernetes_object, message, parsed, run
+from support.keys import OURS, both, compact, delete, kubernetes_object, message, parsed, run, start, write
 from support.terminal import on_terminal
-from test_etcdctl_ours import OURS
-from test_undo import both, compact, delete, start, write
 
 
 @both

@@ -15,9 +15,7 @@ import pytest
 
 from cluster import Cluster
 from harness import etcdutl, wait_for
-from support.keys import fill, parsed, run
-from test_etcdctl_ours import OURS, call
-from test_undo import compact, start, write
+from support.keys import OURS, call, compact, fill, parsed, run, start, write
 
 GOLDEN = Path(__file__).resolve().parents[2] / "Golden"
 READS = [
