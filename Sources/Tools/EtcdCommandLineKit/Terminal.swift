@@ -96,9 +96,9 @@ package enum Terminal {
     }
 
     /// All of standard input.
-    package static func readAll() -> [UInt8] {
+    package static func readAll() throws -> [UInt8] {
         var all: [UInt8] = []
-        try? readPieces(of: nil) { all += $0 }
+        try readPieces(of: nil) { all += $0 }
         return all
     }
 

@@ -36,6 +36,12 @@ def test_names_and_sizes(tmp_path, kind):
         assert b"before 7 are compacted" in run(member, "history", "/b/gone").stderr
 
 
+def test_history_is_read_only_if_no_endpoint_may_be_go(member):
+    write(member, {b"a": b"1"})
+    report = parsed(member, "du", "--endpoints=unix://no-member:0", "--dial-timeout=500ms")
+    assert report["total"]["history_bytes"] is None and "no-member:0 has not said" in report["note"]
+
+
 def test_differences_and_mistakes(member, tmp_path):
     snapshot = tmp_path / "s.db"
     write(member, {b"a": b"1\n2\n3", b"b": b"gone", b"leased": b"", b"same": b"v"})

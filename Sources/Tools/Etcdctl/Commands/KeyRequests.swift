@@ -141,7 +141,8 @@ enum KeyRequests {
         } else if words.count > 1 {
             request.value = Data(word: words[1])
         } else {
-            let input = readsInput ? Terminal.readAll() : []
+            let input: [UInt8]
+            do { input = readsInput ? try Terminal.readAll() : [] } catch { throw badArguments("cannot read the value: \(error)") }
             if input.isEmpty { throw badArguments("put command needs 1 argument and input from stdin or 2 arguments") }
             request.value = Data(input)
         }

@@ -104,7 +104,7 @@ private struct Spool {
     private mutating func flush() throws {
         if file == nil {
             // The file stays usable without its name.
-            file = try withScratchFolder(in: temporaryDirectory, named: "etcdctl", exitCodes: (ExitCode.io, ExitCode.interrupted)) {
+            file = try withTemporaryFolder {
                 try POSIXFileSystem().open($0 + "/import", .createOrTruncate)
             }
         }

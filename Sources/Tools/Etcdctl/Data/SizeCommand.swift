@@ -62,7 +62,7 @@ enum SizeCommand {
     private typealias Puts = [Bytes: (count: Int, bytes: Int)]
 
     private static func measure(_ cluster: ClusterHistory, _ report: inout SizeReport, _ progress: Progress) async throws {
-        report.knowsHistory = await !isGo(cluster)
+        report.obstacle = await obstacle(in: cluster)
         var puts = report.knowsHistory ? try await puts(in: cluster, through: report.revision, progress) : [:]
         var cursor = StoreState.Cursor(cluster.state(at: report.revision), cluster.selection, needsValues: true)
         while let pair = try await cursor.next() {
@@ -83,18 +83,22 @@ enum SizeCommand {
     }
 
     /// For a watch of the past, Go etcd loads all later revisions into its memory, again for every thousand. That can end a member
-    /// whose store is full.
-    private static func isGo(_ cluster: ClusterHistory) async -> Bool {
+    /// whose store is full. So every endpoint has to prove that it is none.
+    /// - Returns: why old revisions are not counted; nil if they are.
+    private static func obstacle(in cluster: ClusterHistory) async -> String? {
         let client = cluster.client
-        let lacksUsage = await inParallel(client.configuration.endpoints) { endpoint -> Bool in
+        let obstacles = await inParallel(client.configuration.endpoints) { endpoint -> String? in
             do throws(ClientError) {
                 _ = try await client.call(.queueUsage, .init(), at: endpoint)
-                return false
+                return nil
             } catch {
+                if error.matches(.permissionDenied) { return nil }
                 return error.code == .unimplemented
+                    ? "A member of Go etcd, or a proxy, cannot tell the size of old revisions"
+                    : "Old revisions are not counted, because \(endpoint) has not said that it can tell their size (\(error.message))"
             }
         }
-        return lacksUsage.contains(true)
+        return obstacles.compactMap(\.self).first
     }
 
     /// All values that the cluster has of the keys that have changed since the last compaction.

@@ -28,13 +28,16 @@ struct SizeReport {
 
     private static let keysShown: Int = 5
     private static let barWidth: Int = 20
-    private static let goNote: String =
-        "A member of Go etcd, or a proxy, cannot tell the size of old revisions. A snapshot has them: "
+    private static let advice: String =
+        ". A snapshot has them: "
         + "save one with \"etcdctl snapshot save\", and name it with --from."
 
     let selection: KeySelection
     let revision: Int64
-    var knowsHistory: Bool = true
+    /// Why old revisions are not counted.
+    var obstacle: String?
+    var knowsHistory: Bool { obstacle == nil }
+    private var note: String? { obstacle.map { Bytes($0).printable + Self.advice } }
     private let depth: Int
     private var total: Row = Row(name: "")
     private var prefixes: [Bytes: Row] = [:]
@@ -85,7 +88,7 @@ struct SizeReport {
             "prefixes": .array(largestPrefixes(limit).map { object($0, name: "prefix", count: "keys") }),
             "largest": .array(largest.map { object($0, name: "key", count: "writes") }),
             "most_rewritten": .array(mostRewritten.map { object($0, name: "key", count: "writes") }),
-            "note": knowsHistory ? nil : .string(Self.goNote),
+            "note": note.map(JSONValue.string),
         ]
         return JSONValue.object([], fields).line + "\n"
     }
@@ -104,7 +107,7 @@ struct SizeReport {
             return "\n" + UsageTable(header: header, rows: cells).lines().joined(separator: "\n") + "\n"
         }
         var text = "Revision \(revision): \(humanSize(Int64(total.current))) in \(total.count) keys (█)"
-        text += knowsHistory ? ", and \(humanSize(Int64(total.old))) in \(total.oldRevisions) old revisions (░).\n" : ".\n\(Self.goNote)\n"
+        text += note.map { ".\n\($0)\n" } ?? ", and \(humanSize(Int64(total.old))) in \(total.oldRevisions) old revisions (░).\n"
         let shown = largestPrefixes(limit)
         text += table(shown, count: "KEYS", name: "PREFIX")
         if shown.count < prefixes.count { text += "--limit=0 shows the other \(prefixes.count - shown.count) prefixes.\n" }

@@ -34,9 +34,7 @@ struct BackupStates: Sendable {
 
     /// Refuses the flags for backups that cannot be obeyed.
     static func checkFlags(_ call: Invocation) throws(CommandExit) {
-        for name in ["from", "history"] where call.changed.contains(name) && call.string(name).isEmpty {
-            throw badArguments("empty string is passed to --\(name) option")
-        }
+        try call.refuseEmpty(["from", "history"])
         if call.changed.contains("from") { return }
         try call.refuse(["history", "wal-dir", "backup-key-file"] + bucketFlags.map(\.name), "needs --from")
     }
@@ -112,7 +110,7 @@ struct BackupStates: Sendable {
     private func withDatabasePath<Value: Sendable>(_ body: @escaping @Sendable (String) throws -> Value) async throws -> Value {
         @Sendable func run() throws -> Value {
             // A database stays readable without its name.
-            try withScratchFolder(in: temporaryDirectory, named: "etcdctl", exitCodes: (ExitCode.io, ExitCode.interrupted)) { folder in
+            try withTemporaryFolder { folder in
                 try directory.answering { try body(folder + "/db") }
             }
         }

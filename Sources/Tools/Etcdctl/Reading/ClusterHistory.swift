@@ -77,7 +77,7 @@ struct ClusterHistory: KeyReader {
         if requests.count == 1 { return [try await range(first, with: client)] }
         do {
             let operations = requests.map { request in Etcdserverpb_RequestOp.with { $0.requestRange = request } }
-            let responses = try await client.call(.txn, .with { $0.success = operations }, timeout: timeout).responses
+            let responses = try await limitedClient.call(.txn, .with { $0.success = operations }, timeout: timeout).responses
             guard responses.count == requests.count else {
                 throw CommandExit(ExitCode.error, "the member has sent \(responses.count) responses to \(requests.count) reads")
             }

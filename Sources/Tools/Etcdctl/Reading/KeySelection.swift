@@ -81,7 +81,7 @@ struct KeySelection: Sendable {
 
     /// Reads `filterFlags`.
     init(_ call: Invocation, within bounds: [KeyInterval]) throws(CommandExit) {
-        try call.refuseEmpty(Self.filterFlags)
+        try call.refuseEmpty(Self.filterFlags.map(\.name))
         patterns = call.all("match").map(KeyPattern.init)
         namespaces = call.all("kubernetes-namespace").map { Bytes($0.rawBytes) }
         kubernetes = KubernetesKeys(prefix: call.string("kubernetes-prefix"))
@@ -105,7 +105,7 @@ struct KeySelection: Sendable {
     /// Reads `flags`.
     /// - Parameter arguments: further prefixes.
     init(_ call: Invocation, arguments: [String] = []) throws(CommandExit) {
-        try call.refuseEmpty([Self.prefixFlag])
+        try call.refuseEmpty([Self.prefixFlag.name])
         let prefixes = (arguments + call.all("prefix")).map { Bytes($0.rawBytes) }
         try self.init(call, within: prefixes.isEmpty ? [.all] : prefixes.map(KeyInterval.init(prefix:)))
         self.prefixes = prefixes
@@ -136,8 +136,8 @@ extension Bytes {
 
 extension Invocation {
     /// An empty variable in a script must not widen a command to all keys, or turn it to the cluster.
-    func refuseEmpty(_ flags: [Flag]) throws(CommandExit) {
-        for flag in flags where all(flag.name).contains("") { throw badArguments("empty string is passed to --\(flag.name) option") }
+    func refuseEmpty(_ names: [String]) throws(CommandExit) {
+        for name in names where all(name).contains("") { throw badArguments("empty string is passed to --\(name) option") }
     }
 
     /// - Parameter reason: follows the name of the first of these flags that is given.

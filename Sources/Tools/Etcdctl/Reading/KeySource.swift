@@ -43,7 +43,7 @@ struct KeySource: Sendable {
 
     /// The source that `--from` names.
     init(_ call: Invocation) throws {
-        try call.refuseEmpty([Self.fromFlag])
+        try call.refuseEmpty([Self.fromFlag.name])
         try self.init(call.changed.contains("from") ? call.string("from") : nil, call)
         try Self.checkAccessFlags(call, for: [self])
     }
@@ -158,7 +158,7 @@ struct KeySource: Sendable {
         let file = try SnapshotFile(name, self)
         guard file.isPlain else {
             // A database stays readable without its name.
-            return try withScratchFolder(in: temporaryDirectory, named: "etcdctl", exitCodes: (ExitCode.io, ExitCode.interrupted)) {
+            return try withTemporaryFolder {
                 try check(try file.unpack(to: $0 + "/db", self))
                 return try OfflineStore(database: $0 + "/db", keys: range, self)
             }
@@ -210,4 +210,8 @@ extension KeySource: RestoreHost {
     func backupKey() throws -> BackupKey? { try BackupKey(file: call.string("backup-key-file")) }
 
     func handOver(_ path: String, toOwnerOf directories: [String]) {}
+}
+
+func withTemporaryFolder<Result>(_ body: (String) throws -> Result) throws -> Result {
+    try withScratchFolder(in: temporaryDirectory, named: "etcdctl", exitCodes: (ExitCode.io, ExitCode.interrupted), body)
 }

@@ -10,7 +10,10 @@ struct WriteReport {
     /// The revisions of the command's own transactions.
     var written: Set<Int64> = []
     private let command: String
-    private var put = 0, deleted = 0, unchanged = 0, left = 0
+    private var put: Int = 0
+    private var deleted: Int = 0
+    private var unchanged: Int = 0
+    private var left: Int = 0
     private var warnings: [String] = []
     private var remedies: Set<String> = []
     private var rows: [[String]] = []
