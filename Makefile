@@ -181,7 +181,7 @@ examples: tools ## Build and run the packages in Examples
 
 ##@ Benchmarks
 
-bench: ## Compare with Go etcd 3.5.1 from PyPI; or with 3.7 in the folder ETCD_GO_PROGRAMS, and write the figures into the pages
+bench: ## Compare with Go etcd 3.5.1 from PyPI; or with 3.7 in the folder ETCD_GO_PROGRAMS, and as root write the figures into the pages
 ifeq ($(ETCD_GO_PROGRAMS),)
 	@dev/install-tools.sh test
 	dev/test-environment.sh
@@ -189,6 +189,7 @@ else
 	@test -x "$(ETCD_GO_PROGRAMS)/etcd" || { echo "ETCD_GO_PROGRAMS names $(ETCD_GO_PROGRAMS), which has no program etcd." >&2; exit 2; }
 	@command -v h2load >/dev/null || dev/install-tools.sh test
 endif
+	@dev/install-chart-tools.sh node
 	$(MAKE) build load
 	python3 -B Benchmarks/compare.py --ours $(RELEASE)/etcd --load $(RELEASE)/load $(if $(ETCD_GO_PROGRAMS),,--baseline "$(GO_PROGRAM)")
 

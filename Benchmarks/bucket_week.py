@@ -1,35 +1,25 @@
 """Measures the requests and the heap of three busy members whose bucket has a week of files.
 
-    pip install google-crc32c
-    python Benchmarks/bucket_week.py --programs .build/release
-
 It takes 25 minutes. The bucket is a stand-in, and its files are made up but for the last entry, so that the members continue them.
 """
 
-import argparse
 import bisect
 import collections
 import contextlib
-import functools
 import hashlib
 import struct
-import sys
-import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 from google_crc32c import extend
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Tests"))
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Tests" / "Interop"))
-
-import harness
-from bench import PUT, field, h2load
-from bucket import heap_megabytes, sampling
-from cluster import Cluster
+import load
+from cases import Options
+from machine import sampling
+from members import Cluster, started
 from support.buckets import Request, Response, StandIn
+from wire import field
 
 FILE_SECONDS, FILES_PER_DAY, FILES_PER_INDEX = 5, 17_280, 720
 HEADER, ENTRY, MARK, END = 1, 2, 3, 4
@@ -131,7 +121,8 @@ def add_week(bucket: Bucket, header: bytes, last_entry: bytes, snapshot_due: int
             bucket.store(f"snapshot-{before:016x}-{digest[:8].hex()}.db", b"never read", at)
         end = before + 1
         entry = record(ENTRY, last_entry if end == last else field(1, 0) + field(2, numbers[7]) + field(3, end) + field(4, b"put"))
-        values = numbers | texts | {5: digest, 6: before, 8: encoded(before), 9: snapshot, 10: field(1, history), 13: number + 1}
+        values: dict[int, int | bytes] = {**numbers, **texts}
+        values |= {5: digest, 6: before, 8: encoded(before), 9: snapshot, 10: field(1, history), 13: number + 1}
         head = record(HEADER, b"".join(field(*each) for each in values.items()))
         name = f"log-{end:016x}-{end:016x}-{digest[:8].hex()}-{number << 20 | history >> 44:016x}.entries"
         digest = hashlib.sha256(digest + entry).digest()
@@ -149,33 +140,33 @@ def restart(cluster: Cluster, *flags: str) -> None:
     for member in cluster.members:
         member.stop()
     for member in cluster.members:
-        member.extra = list(flags)
-        member.start(wait=False)
-    cluster.wait_ready_all()
+        member.start(*flags)
+    for member in cluster.members:
+        member.wait_ready()
 
 
 def write(cluster: Cluster, seconds: float) -> list[float]:
     """Returns the largest heap of each member."""
     with contextlib.ExitStack() as stack:
-        heaps = [stack.enter_context(sampling(functools.partial(heap_megabytes, each.process.pid), 0.05)) for each in cluster.members]
+        heaps = [stack.enter_context(sampling(each.heap_megabytes, 0.05)) for each in cluster.members]
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            cluster.members[0].put("key", "value")
+            cluster.members[0].put(b"key", b"value")
             time.sleep(0.3)
     return [max(each) for each in heaps]
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--programs", type=Path, required=True)
-    harness.OURS = str(parser.parse_args().programs.resolve() / "etcd")
-    with tempfile.TemporaryDirectory(dir=".") as path, Bucket() as bucket, Cluster(Path(path)) as cluster:
+def measure(options: Options) -> None:
+    with Bucket() as bucket, started([options.ours] * 3, options.directory) as cluster:
         for member in cluster.members:
             member.environment = {"AWS_ENDPOINT_URL": bucket.url, "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
         # Each made-up file needs an index of the log. The stand-in takes no snapshot that is large enough for several parts.
-        h2load(cluster.members[0], "Put", PUT, 16, 10, 8 * FILES_PER_DAY, Path(path))
-        harness.etcdctl(cluster.members[0], "compact", "--physical", str(8 * FILES_PER_DAY))
-        harness.etcdctl(cluster.members[0], "defrag", "--cluster")
+        leader = cluster.leader()
+        with load.running(options.load, "put", [leader], load.ENDLESS, keys=1, value_bytes=16):
+            leader.reach(8 * FILES_PER_DAY)
+        leader.call("kv/compaction", revision=leader.revision(), physical=True)
+        for member in cluster.members:
+            member.call("maintenance/defragment")
         restart(cluster, "--backup-to=s3://week")
         usual = write(cluster, 20)
         restart(cluster)
@@ -195,7 +186,3 @@ def main() -> None:
             requests, bucket.requests = bucket.requests, []
             counts = collections.Counter("LIST" if each.query else each.method for each in requests)
             print(f"| {phase} | {seconds} | {', '.join(f'{n:,} {kind}' for kind, n in sorted(counts.items()))} | {heap:.0f} |", flush=True)
-
-
-if __name__ == "__main__":
-    main()

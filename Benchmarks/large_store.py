@@ -1,143 +1,157 @@
-"""Measures for compare.py a store of 15 KB values that does not fit into memory: a cold list, and puts beside a compaction."""
+"""Measures large stores of 15 KB values, half of which are history: a cold list, and puts beside compactions."""
 
-import json
-import os
-import subprocess
+import contextlib
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from pathlib import Path
-from typing import Any, NamedTuple
+from functools import partial
+from typing import NamedTuple
 
+import load
 import machine
+from cases import Case, Options, needs_our, needs_peer
+from members import PATIENCE_SECONDS, Member, post, quota_for, started
+from ratios import Figures
 
+Steps = Iterator[tuple[str, float]]
 VALUE_BYTES = 15_000
 # With its share of the pages.
 ROW_BYTES = 16_400
 LISTED_KEYS = 20_000
 LIGHT_RATE = 500
-PATIENCE_SECONDS = 600
+COMPACTIONS = 5
+COMPACTION_SECONDS = 120
 
 
-class Puts(NamedTuple):
-    rate: float
-    p99_milliseconds: float
-    heap_megabytes: float
+class Progress(NamedTuple):
+    revision: int
+    time: float
+
+    def rate(self, since: "Progress") -> float:
+        return (self.revision - since.revision) / (self.time - since.time)
 
 
-@dataclass
-class LargeStore:
-    # Its only element is replaced at the restart.
-    processes: list[subprocess.Popen[bytes]]
-    port: int
-    file: Path
-    load: Path
-    etcdctl: Path
+@dataclass(frozen=True)
+class Store:
+    member: Member
+    options: Options
     keys: int
 
-    def post(self, path: str, **body: object) -> Any:
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/v3/{path}", json.dumps(body).encode(), PATIENCE_SECONDS) as response:
-            return json.load(response)
-
-    def revision(self) -> int:
-        return int(self.post("kv/range", key="eA==")["header"]["revision"])
-
     def gigabytes(self) -> float:
-        return self.file.stat().st_size / 1e9
+        return self.member.database.stat().st_size / 1e9
 
-    def put(self, seconds: float, rate: int = 0, until: Callable[[], bool] = lambda: False) -> Puts:
-        """Puts all keys in turn; without a rate, as fast as the member takes them. No figures are taken if `until` ends it."""
-        command = [
-            str(self.load), "put", f"--endpoints=127.0.0.1:{self.port}", f"--keys={self.keys}", f"--value-bytes={VALUE_BYTES}",
-            "--connections=12", "--in-flight=200", f"--rate={rate}", f"--duration={seconds}s", "-w", "json"]
-        heap = 0
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as run:
-            try:
-                while run.poll() is None:
-                    if until():
-                        return Puts(0, 0, 0)
-                    heap = max(heap, int(machine.field(f"/proc/{self.processes[0].pid}/status", "RssAnon").split()[0]))
-                    time.sleep(0.1)
-                output, errors = run.communicate()
-            finally:
-                run.kill()
-        report = json.loads(output) if output else {}
-        if "put" not in report.get("operations", {}):
-            raise OSError(f"the load has failed: {errors}")
-        if report["errors"]:
-            print(f"Not all puts have succeeded: {report['errors']}", flush=True)
-        return Puts(report["operations"]["put"]["per_second"], report["operations"]["put"]["p99_us"] / 1000, heap / 1024)
+    def reach(self, revision: int = 0) -> Progress:
+        return Progress(self.member.reach(revision), time.monotonic())
 
-    def restart_cold(self) -> None:
-        old = self.processes[0]
-        old.terminate()
-        old.wait()
-        with self.file.open("rb") as file:
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
-        self.processes[0] = subprocess.Popen(old.args, env=environment, stderr=subprocess.DEVNULL)
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while True:
-            try:
-                self.revision()
-                return
-            except OSError:
-                if time.monotonic() > deadline or self.processes[0].poll() is not None:
-                    raise
-                time.sleep(0.1)
+    def writes(self, seconds: float = load.ENDLESS, rate: int = 0) -> contextlib.AbstractContextManager[load.Run]:
+        """Puts all keys in turn; without a rate, as fast as the member takes them."""
+        flags = {"keys": self.keys, "value_bytes": VALUE_BYTES, "connections": 12, "in_flight": 200, "rate": rate}
+        return load.running(self.options.load, "put", [self.member], seconds, **flags)
+
+    def put(self, seconds: float, rate: int = 0) -> Figures:
+        with self.writes(seconds, rate) as run, machine.sampling(self.member.heap_megabytes, 0.1) as heaps:
+            figures = run.figures()
+        if figures["failed"]:
+            print(f"  {figures['failed']} puts have failed")
+        return figures | {"heap": max(heaps)}
+
+    def fill(self) -> float:
+        """Waits until each key is written twice, and returns the rate of the second time."""
+        once = self.reach(self.keys)
+        return self.reach(once.revision + self.keys).rate(once)
+
+    def compact(self, revision: int, patience: float) -> float:
+        """Returns the seconds until the space is free."""
+        begun = time.monotonic()
+        with self.member.connect(patience) as connection:
+            post(connection, "kv/compaction", revision=revision, physical=True)
+        return time.monotonic() - begun
 
     def list_keys(self) -> tuple[float, float]:
         """The seconds of a list, and the member's waits for the disk for each value."""
-        def waits() -> int:
-            return int(Path(f"/proc/{self.processes[0].pid}/stat").read_text().rpartition(")")[2].split()[9])
+        before = machine.major_faults(self.member.process.pid)
+        seconds, _ = machine.cost([
+            self.options.ours.with_name("etcdctl"), f"--endpoints={self.member.endpoint}", "get", "", "--prefix", f"--limit={LISTED_KEYS}",
+            "--stream", f"--command-timeout={PATIENCE_SECONDS}s"])
+        return seconds, (machine.major_faults(self.member.process.pid) - before) / min(self.keys, LISTED_KEYS)
 
-        begun, before = time.monotonic(), waits()
-        subprocess.run(
-            [self.etcdctl, f"--endpoints=127.0.0.1:{self.port}", "get", "", "--prefix", f"--limit={LISTED_KEYS}", "--stream",
-             f"--command-timeout={PATIENCE_SECONDS}s"], stdout=subprocess.DEVNULL, check=True)
-        return time.monotonic() - begun, (waits() - before) / min(self.keys, LISTED_KEYS)
 
-    def compact(self) -> float:
-        """Removes the first revision of half of the keys. Returns the seconds until their space is free."""
-        begun = time.monotonic()
-        self.post("kv/compaction", revision=self.keys * 3 // 2, physical=True)
-        return time.monotonic() - begun
-
-    def figures(self) -> Iterator[tuple[str, float]]:
-        self.put(24 * 3600, until=lambda: self.revision() > 2 * self.keys)
-        yield "file, GB", self.gigabytes()
-        self.restart_cold()
-        (cold, waits), (cached, _) = self.list_keys(), self.list_keys()
-        yield "cold list, s", cold
-        yield "… as a multiple of the cached list", cold / cached
-        yield "… waits for the disk for each value", waits
-        light, full = self.put(30, LIGHT_RATE), self.put(15)
-        yield "puts/s", full.rate
-        with ThreadPoolExecutor(1) as thread:
-            compaction = thread.submit(self.compact)
-            disturbed = self.put(15)
-            yield "… share during a compaction", disturbed.rate / full.rate
-            yield "… heap then, as a multiple", disturbed.heap_megabytes / full.heap_megabytes
-            yield f"p99 of {LIGHT_RATE} puts/s, ms", light.p99_milliseconds
-            yield "… during the compaction, as a multiple", self.put(30, LIGHT_RATE).p99_milliseconds / light.p99_milliseconds
-            self.put(2 * PATIENCE_SECONDS, LIGHT_RATE, until=compaction.done)
+def beyond_memory(store: Store) -> Steps:
+    seconds = store.options.seconds
+    with store.writes():
+        store.fill()
+    yield "file, GB", store.gigabytes()
+    store.member.stop()
+    store.member.start_cold()
+    cold, waits = store.list_keys()
+    yield "cold list, s", cold
+    yield "… as a multiple of the cached list", cold / store.list_keys()[0]
+    yield "… waits for the disk for each value", waits
+    light = store.put(2 * seconds, LIGHT_RATE)
+    full = store.put(seconds)
+    yield "puts/s", full["rate"]
+    with ThreadPoolExecutor(1) as thread:
+        # This removes the first revision of half of the keys.
+        compaction = thread.submit(store.compact, store.keys * 3 // 2, PATIENCE_SECONDS)
+        disturbed = store.put(seconds)
+        yield "… share during a compaction", disturbed["rate"] / full["rate"]
+        yield "… heap then, as a multiple", disturbed["heap"] / full["heap"]
+        yield f"p99 of {LIGHT_RATE} puts/s, ms", light["p99"] / 1000
+        yield "… during the compaction, ms", store.put(2 * seconds, LIGHT_RATE)["p99"] / 1000
+        with store.writes(rate=LIGHT_RATE):
             yield "compaction, s", compaction.result()
-        yield "file afterwards, GB", self.gigabytes()
+    yield "file afterwards, GB", store.gigabytes()
 
 
-def measure(store: LargeStore) -> dict[str, float]:
-    """The figures up to the first step that fails."""
-    figures: dict[str, float] = {}
-    try:
-        for name, value in store.figures():
-            figures[name] = value
-    except (OSError, subprocess.CalledProcessError) as error:
-        print(f"{store.processes[0].args!r}: the further figures are missing: {error}", flush=True)
-    return figures
+def share(store: Store) -> Steps:
+    with store.writes() as run:
+        undisturbed = store.fill()
+        yield "undisturbed puts/s", undisturbed
+        yield "file, GB", store.gigabytes()
+        begun = store.reach()
+        with contextlib.suppress(TimeoutError):
+            store.compact(begun.revision, COMPACTION_SECONDS)
+        ended = store.reach()
+        run.check_running()
+    yield "share of the rate during the compaction", ended.rate(begun) / undisturbed
+    yield f"compaction, up to {COMPACTION_SECONDS} s", ended.time - begun.time
+    yield "file afterwards, GB", store.gigabytes()
 
 
-def table(ours: dict[str, float], theirs: dict[str, float], peer: str) -> str:
-    rows = [[name, *(f"{side[name]:,.2f}" if name in side else "" for side in (ours, theirs))] for name in ours | theirs]
-    return "\n".join([f"| | Ours | {peer} |", "|---|---|---|", *(f"| {' | '.join(row)} |" for row in rows)])
+def level(store: Store) -> Steps:
+    with store.writes():
+        rate = max(1, round(store.fill() / 2))
+    yield "puts/s asked for", rate
+    yield "file, GB", store.gigabytes()
+    with store.writes(rate=rate):
+        begun = store.reach()
+        compacted = 0
+        for number in range(COMPACTIONS):
+            compacted = store.reach(max(compacted + 1, begun.revision + number * store.keys)).revision
+            store.compact(compacted, COMPACTION_SECONDS)
+            yield f"… after compaction {number + 1}", store.gigabytes()
+        yield "puts/s reached", store.reach().rate(begun)
+
+
+def compare(steps: Callable[[Store], Steps], options: Options) -> None:
+    """The other program may give up at these sizes, which is a result and no failure."""
+    for side, program in enumerate(options.programs):
+        print(program)
+        with started([program], options.directory, [quota_for(options.gigabytes)]) as cluster:
+            try:
+                for name, value in steps(Store(cluster.members[0], options, keys=max(2, int(options.gigabytes * 1e9 / ROW_BYTES / 2)))):
+                    print(f"  {name:42}{value:12,.2f}")
+            except OSError as error:
+                if side == 0:
+                    raise
+                print(f"  The further figures are missing: {error}")
+
+
+CASES = {
+    "large-store": Case(
+        "a cold list and a compaction in a store beyond the memory", partial(compare, beyond_memory), {"gigabytes": 30, "seconds": 15},
+        [needs_peer, needs_our("etcdctl")]),
+    "compaction-share": Case("the rate of puts during a compaction", partial(compare, share), {"gigabytes": 5.5}, [needs_peer]),
+    "compaction-level": Case("the size of the file over five compactions", partial(compare, level), {"gigabytes": 2.2}, [needs_peer]),
+}

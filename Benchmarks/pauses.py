@@ -2,12 +2,19 @@
 
 import contextlib
 import http.client
+import signal
 import statistics
 import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
 from typing import NamedTuple
+
+from cases import Case, Options, needs_peer
+from members import started
+from ratios import interleave
 
 HEAD = "| The leader | Pause | Longest | Failed calls | The other's pause | Its failed calls | Ratio |\n|---|---|---|---|---|---|---|"
 # Clients go on for this long after the loss, and then until they succeed.
@@ -64,3 +71,32 @@ def line(title: str, ours: Sequence[Pause], theirs: Sequence[Pause]) -> str:
     return (
         f"| {title} | {our * 1000:,.0f} ms | {longest * 1000:,.0f} ms | {our_failures} | {their * 1000:,.0f} ms | {their_failures} "
         f"| {our / their:.3f} |")
+
+
+class LeaderLoss(NamedTuple):
+    title: str
+    how: signal.Signals
+    # Whether the leader is the program to compare with, whatever the followers are.
+    is_of_peer: bool = False
+
+
+def lose_leader(loss: LeaderLoss, options: Options, program: Path) -> Pause:
+    with started([options.peer if loss.is_of_peer else program, program, program], options.directory) as cluster:
+        if loss.is_of_peer:
+            cluster.move_leader(cluster.members[0])
+        leader = cluster.leader()
+        return measure([member.port for member in cluster.followers()], lambda: leader.process.send_signal(loss.how))
+
+
+def compare(loss: LeaderLoss, options: Options) -> None:
+    print(line(loss.title, *interleave(options.programs, partial(lose_leader, loss, options), options.rounds)))
+
+
+# Go etcd takes ten seconds for each loss.
+LEADER_LOSSES = {
+    "leader-killed": LeaderLoss("is killed", signal.SIGKILL),
+    "leader-frozen": LeaderLoss("freezes", signal.SIGSTOP),
+    "leader-stopped": LeaderLoss("stops in order", signal.SIGTERM),
+    "other-leader-killed": LeaderLoss("is of the other program, and is killed", signal.SIGKILL, is_of_peer=True),
+}
+CASES = {name: Case(loss.title, partial(compare, loss), {"rounds": 20}, [needs_peer], HEAD) for name, loss in LEADER_LOSSES.items()}

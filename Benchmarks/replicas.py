@@ -1,30 +1,23 @@
 """Measures the processor time of each process for an event with 10,000 watchers, and what each read replica costs the leader.
 
-    python Benchmarks/replicas.py --ours .build/release/etcd [--watchers 10000] [--replicas 3] [--events 100] [--calls 2000] [--rounds 3]
-
 Three voters get one replica after the other. One machine cannot show a gain, so the last lines calculate it for ten replicas with a
 machine each. Calls are made one at a time, the worst case: under load, one message to a replica carries many entries. The time that
 a process uses while it is idle is subtracted.
 """
 
-import argparse
-import os
-import selectors
+import contextlib
 import statistics
-import sys
-import tempfile
 import time
 from collections.abc import Callable
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Tests" / "Interop"))
+from cases import Case, Options
+from members import Cluster, Member, started
+from wire import PUT, RANGE, WATCH, Link, field
 
-import harness
-from bench import field, thread_nanoseconds
-from client_api import MARK, PUT, Link, watchers_on
-from cluster import Cluster, ClusterMember
-
-RANGE = b"/etcdserverpb.KV/Range"
+REPLICAS = 3
+# The events and the calls of a round.
+EVENTS = 30
+CALLS = 600
 # A stream of a client carries this many watchers.
 WATCHERS_PER_STREAM = 100
 CALCULATED_REPLICAS = 10
@@ -33,18 +26,16 @@ CALCULATED_REPLICAS = 10
 class Meter:
     """Measures the processor time of all members, in microseconds."""
 
-    def __init__(self, members: list[ClusterMember], rounds: int) -> None:
+    def __init__(self, members: list[Member], rounds: int) -> None:
         self.members, self.rounds = list(members), rounds
-        self.pids = [member.process.pid for member in members if member.process]
         spent, seconds = self.during(lambda: time.sleep(3))
         self.idle_per_second = [one / seconds for one in spent]
 
     def during(self, work: Callable[[], None]) -> tuple[list[float], float]:
-        before, begun = [thread_nanoseconds(pid) for pid in self.pids], time.monotonic()
+        before, begun = [member.processor_seconds() for member in self.members], time.monotonic()
         work()
-        after, seconds = [thread_nanoseconds(pid) for pid in self.pids], time.monotonic() - begun
-        pairs = zip(before, after, strict=True)
-        return [sum(spent - old.get(thread, 0) for thread, spent in new.items()) / 1000 for old, new in pairs], seconds
+        after, seconds = [member.processor_seconds() for member in self.members], time.monotonic() - begun
+        return [(new - old) * 1e6 for old, new in zip(before, after, strict=True)], seconds
 
     def per_step(self, step: Callable[[], None], count: int) -> list[float]:
         """The time of each member for one step: the median of the rounds."""
@@ -59,38 +50,27 @@ class Meter:
         return [statistics.median(column) for column in zip(*rounds, strict=True)]
 
 
-def call(link: Link, path: bytes, request: bytes) -> None:
-    link.send(link.call(path, request))
-    link.wait_ends(1)
+def calls(meter: Meter, member: Member, path: bytes, request: bytes, count: int) -> list[float]:
+    with contextlib.closing(Link(member.port)) as link:
+        return meter.per_step(lambda: link.call(path, request), count)
 
 
-def calls(meter: Meter, member: ClusterMember, path: bytes, request: bytes, count: int) -> list[float]:
-    link = Link(member.client)
-    figures = meter.per_step(lambda: call(link, path, request), count)
-    link.close()
-    return figures
-
-
-def events(meter: Meter, serving: list[ClusterMember], watchers: int, count: int) -> list[float]:
+def events(meter: Meter, serving: list[Member], watchers: int, count: int) -> list[float]:
     """Spreads the watchers of one key over the serving members, and waits after each put at the leader until all have its event."""
     streams = max(1, watchers // len(serving) // WATCHERS_PER_STREAM)
-    each = watchers // len(serving) // streams
-    links = [link for member in serving for link in watchers_on(member, each * streams, streams, lambda _: b"watched")]
-    writer, selector = Link(meter.members[0].client), selectors.DefaultSelector()
+    each = max(1, watchers // len(serving) // streams)
+    links = [Link(member.port) for member in serving for _ in range(streams)]
+    writer = Link(meter.members[0].port)
     for link in links:
-        selector.register(link.socket, selectors.EVENT_READ, link)
+        link.send(WATCH, [field(1, field(1, b"watched"))] * each)
+        link.receive(each)
 
     def event() -> None:
-        call(writer, PUT, field(1, b"watched") + field(2, MARK))
-        missing = each * len(links)
-        while missing > 0:
-            ready = selector.select(60)
-            if not ready:
-                raise SystemExit(f"{missing} watchers have not got their event")
-            missing -= sum(key.data.count(MARK) for key, _ in ready)
+        writer.call(PUT, field(1, b"watched") + field(2, b"an event"))
+        for link in links:
+            link.receive(each)
 
     figures = meter.per_step(event, count)
-    selector.close()
     for link in links + [writer]:
         link.close()
     return figures
@@ -101,31 +81,30 @@ def show(name: str, figures: list[float]) -> list[float]:
     return figures
 
 
-def measure(cluster: Cluster, options: argparse.Namespace) -> None:
+def measure(cluster: Cluster, options: Options) -> None:
     leader = cluster.leader()
-    term = cluster.status(leader)["raftTerm"]
+    term = leader.status()["raftTerm"]
     members = [leader] + [member for member in cluster.members if member is not leader]
     print(f"{'processor time in µs':58}" + "".join(f"{name:>10}" for name in ["leader", "follower", "follower", "replicas…"]))
     # The leader's times by the number of replicas.
     idle, puts, reads = [], [], []
-    for count in range(options.replicas + 1):
+    for count in range(REPLICAS + 1):
         if count > 0:
-            replica = cluster.add("ours", learner=True, start=False)
-            replica.extra.append("--read-replica")
-            members.append(replica.start())
+            members.append(cluster.add_learner("--read-replica"))
+            members[-1].wait_ready()
         meter = Meter(members, options.rounds)
         idle.append(show(f"{count} replicas: an idle second", meter.idle_per_second)[0])
-        put = show("  a put at the leader", calls(meter, leader, PUT, field(1, b"k") + field(2, b"v" * 256), options.calls))
+        put = show("  a put at the leader", calls(meter, leader, PUT, field(1, b"k") + field(2, b"v" * 256), CALLS))
         puts.append(put[0])
-        reads.append(show("  a linearizable read at the last member", calls(meter, members[-1], RANGE, field(1, b"k"), options.calls))[0])
+        reads.append(show("  a linearizable read at the last member", calls(meter, members[-1], RANGE, field(1, b"k"), CALLS))[0])
         serving, where = (members[3:], "the replicas") if count else (members, "the voters")
-        event = show(f"  an event for {options.watchers} watchers on {where}", events(meter, serving, options.watchers, options.events))
+        event = show(f"  an event for {options.count} watchers on {where}", events(meter, serving, options.count, EVENTS))
         if count == 0:
             busiest_voter = max(event)
         if count == 1:
             entry, watchers = put[3], event[3] - put[3]
-    if cluster.status(leader)["raftTerm"] != term:
-        raise SystemExit("the leader has changed, so the figures are wrong")
+    if leader.status()["raftTerm"] != term:
+        raise OSError("the leader has changed, so the figures are wrong")
 
     print(f"\nThe leader's time in µs, fitted to a line: without replicas, for each replica, and with {CALCULATED_REPLICAS}")
     calculated = {}
@@ -134,24 +113,14 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> None:
         calculated[name] = show(f"  {name}", [base, slope, base + CALCULATED_REPLICAS * slope])[2]
     replica_time = entry + watchers / CALCULATED_REPLICAS
     print(
-        f"\nAn event for {options.watchers} watchers costs the busiest of three voters {busiest_voter:.0f} µs. Calculated for "
+        f"\nAn event for {options.count} watchers costs the busiest of three voters {busiest_voter:.0f} µs. Calculated for "
         f"{CALCULATED_REPLICAS} replicas, it costs each of them {replica_time:.0f} µs and the leader {calculated['a put']:.0f} µs: "
         f"{busiest_voter / max(replica_time, calculated['a put']):.1f} times the events for the same time of the busiest process.")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--ours", required=True)
-    for name, default in (("watchers", 10_000), ("replicas", 3), ("events", 100), ("calls", 2000), ("rounds", 3)):
-        parser.add_argument(f"--{name}", type=int, default=default)
-    options = parser.parse_args()
-    if min(options.replicas, options.events, options.calls, options.rounds) < 1 or options.watchers < max(3, options.replicas):
-        parser.error("all numbers must be positive, and each member needs a watcher")
-    harness.OURS = os.path.abspath(options.ours)
-    with tempfile.TemporaryDirectory() as folder:
-        with Cluster(Path(folder), extra=["--max-learners", str(options.replicas)], ceiling=False) as cluster:
-            measure(cluster, options)
+def run(options: Options) -> None:
+    with started([options.ours] * 3, options.directory, [f"--max-learners={REPLICAS}"]) as cluster:
+        measure(cluster, options)
 
 
-if __name__ == "__main__":
-    main()
+CASES = {"replicas": Case("processor time for an event to COUNT watchers, with read replicas", run, {"rounds": 3, "count": 10_000})}

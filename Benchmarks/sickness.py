@@ -19,27 +19,26 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-HEAD = "| For 30 s | Failed puts | Longest pause | Put at the sick member | At the others | Lost leases |\n|---|---|---|---|---|---|"
+from cases import Case, Options, needs_peer, needs_root, needs_tools
+from members import Cluster, Member
+
+HEAD = "| Ours (Go) | Failed puts | Longest pause | Put at the sick member | At the others | Lost leases |\n|---|---|---|---|---|---|"
 SECONDS, SETTLING_SECONDS, DEADLINE_SECONDS, LEASE_SECONDS = 30, 10, 5, 10
 CLONE_NEWNET = 0x40000000
 
 
-class Member(NamedTuple):
-    process: subprocess.Popen[bytes]
-    port: int
+def attempt(member: Member, path: str, **body: object) -> Any:
+    """The response, or the first one of a stream; None after an error."""
+    with member.connect(DEADLINE_SECONDS) as connection, contextlib.suppress(OSError, http.client.HTTPException):
+        connection.request("POST", f"/v3/{path}", json.dumps(body))
+        response = connection.getresponse()
+        return json.loads(response.readline()) if response.status == 200 else None
+    return None
 
-    def flag(self, name: str) -> str:
-        words = Path(f"/proc/{self.process.pid}/cmdline").read_text().split("\0")
-        return next(word.partition("=")[2] for word in words if word.startswith(f"--{name}="))
 
-    def call(self, path: str, **body: object) -> Any:
-        """The response; None after an error."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=DEADLINE_SECONDS)
-        with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
-            connection.request("POST", f"/v3/{path}", json.dumps(body))
-            response = connection.getresponse()
-            return json.loads(response.readline()) if response.status == 200 else None
-        return None
+def needs_network(_: Options) -> str:
+    has_failed = subprocess.run(["unshare", "--net", "true"], capture_output=True, check=False).returncode
+    return "the right to make a network namespace" if has_failed else ""
 
 
 def enter_own_network() -> None:
@@ -66,7 +65,7 @@ def blocked_logs(sick: Member, leader: Member) -> Iterator[None]:
         while pipe.write(bytes(4096)):
             pass
     # This gives all members something to say.
-    leader.call("kv/compaction", revision=2)
+    attempt(leader, "kv/compaction", revision=2)
     yield
 
 
@@ -120,7 +119,7 @@ class Sickness(NamedTuple):
     is_of_leader: bool = True
 
 
-CASES = {
+SICKNESSES = {
     "logs-blocked": Sickness("all log outputs are blocked", blocked_logs),
     "leader-stalled": Sickness("the leader's disk stalls", partial(slow_syncs, SECONDS)),
     "follower-stalled": Sickness("a follower's disk stalls", partial(slow_syncs, SECONDS), is_of_leader=False),
@@ -139,7 +138,7 @@ class Put(NamedTuple):
 
 def put(member: Member) -> Put:
     begun = time.monotonic()
-    response = member.call("kv/put", key="aw==", value="dg==")
+    response = attempt(member, "kv/put", key="aw==", value="dg==")
     return Put(member, begun, time.monotonic(), response is not None)
 
 
@@ -148,16 +147,16 @@ def measure(sickness: Sickness, leader: Member, followers: Sequence[Member]) -> 
     members, sick = [leader, *followers], leader if sickness.is_of_leader else followers[0]
     # Members judge each other by the last five seconds.
     time.sleep(5)
-    if not all(put(member).succeeded and member.call("lease/grant", ID=member.port, TTL=LEASE_SECONDS) for member in members):
+    if not all(put(member).succeeded and attempt(member, "lease/grant", ID=member.port, TTL=LEASE_SECONDS) for member in members):
         raise OSError("a write fails before the fault")
     with ThreadPoolExecutor(200) as threads, sickness.fault(sick, leader):
         begun, calls = time.monotonic(), []
         for turn in range(SECONDS * 10):
             calls += [threads.submit(put, member) for member in members]
             for member in members if turn % 30 == 0 else []:
-                threads.submit(member.call, "lease/keepalive", ID=member.port)
+                threads.submit(attempt, member, "lease/keepalive", ID=member.port)
             time.sleep(max(0, begun + turn / 10 + random.uniform(0.05, 0.15) - time.monotonic()))
-        leases = (followers[-1].call("lease/leases") or {}).get("leases", [])
+        leases = (attempt(followers[-1], "lease/leases") or {}).get("leases", [])
     puts = [call.result() for call in calls]
     ends = [sorted([begun, begun + SECONDS, *(one.ended for one in puts if one.member is member and one.succeeded)]) for member in members]
     pause = max(later - earlier for times in ends for earlier, later in itertools.pairwise(times))
@@ -169,3 +168,22 @@ def measure(sickness: Sickness, leader: Member, followers: Sequence[Member]) -> 
 
 def line(title: str, ours: Sequence[str], theirs: Sequence[str]) -> str:
     return f"| {title} | " + " | ".join(f"{our} ({their})" for our, their in zip(ours, theirs, strict=True)) + " |"
+
+
+def sicken(sickness: Sickness, options: Options, program: Path) -> list[str]:
+    with Cluster(options.directory) as cluster:
+        if sickness.fault is blocked_logs:
+            cluster.flags = cluster.enter_context(log_pipe(cluster.folder / "log"))
+        for number in range(3):
+            cluster.prepare(program).group = 60_000 + number
+        cluster.start()
+        return measure(sickness, cluster.leader(), cluster.followers())
+
+
+def compare(sickness: Sickness, options: Options) -> None:
+    enter_own_network()
+    print(line(sickness.title, sicken(sickness, options, options.ours), sicken(sickness, options, options.peer)))
+
+
+NEEDS = (needs_peer, needs_root, needs_tools("ip", "nft", "strace", "unshare"), needs_network)
+CASES = {name: Case(sickness.title, partial(compare, sickness), needs=NEEDS, head=HEAD) for name, sickness in SICKNESSES.items()}
