@@ -1,0 +1,143 @@
+"""The benchmarks publish only whole runs, with the spread of each ratio. No test here measures anything."""
+
+import sys
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from support import ROOT
+
+sys.path.append(str(ROOT / "Benchmarks"))
+
+import compare
+import pages
+from cases import Options
+from ratios import Row, interleave
+
+PAGE = "before\n<!-- measured -->\nold\n<!-- /measured -->\nafter\n"
+GO = "etcd Version: 3.7.1\nGo Version: go1"
+
+
+def row(ours: list[float], theirs: list[float], *names: str) -> Row:
+    return Row("a < b", *([dict.fromkeys(names, value) for value in side] for side in (ours, theirs)))
+
+
+def made_up(options: Options) -> Row:
+    return row([1, 8, *[2] * (options.rounds - 2)], [4] * options.rounds, *pages.FULL_COLUMNS, "device")
+
+
+def install_peer(root: Path, version: str) -> None:
+    (root / "etcd").write_text(f"#!/bin/sh\necho '{version}'\n")
+    (root / "etcd").chmod(0o755)
+
+
+@pytest.fixture
+def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Pages of its own, and a command line whose cases return made-up figures."""
+    (tmp_path / "Benchmarks").mkdir()
+    for page in (pages.README, pages.MANUAL):
+        (tmp_path / page).write_text(PAGE)
+    install_peer(tmp_path, GO)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("ETCD_GO_PROGRAMS", str(tmp_path))
+    monkeypatch.setattr(sys, "argv", ["compare.py", "--ours=etcd", "--load=etcd"])
+    monkeypatch.setattr(pages, "write", partial(pages.write, root=tmp_path))
+    monkeypatch.setattr(pages, "refusals", partial(pages.refusals, root=tmp_path))
+    monkeypatch.setattr(compare.machine, "description", lambda _: "A machine.")
+    monkeypatch.setattr(compare, "CASES", {name: replace(case, run=made_up, needs=()) for name, case in compare.CASES.items()})
+    return tmp_path
+
+
+def is_unchanged(root: Path) -> bool:
+    return (root / pages.MANUAL).read_text() == PAGE and not (root / pages.CHART).exists()
+
+
+def test_a_ratio_is_taken_within_each_round() -> None:
+    assert str(row([1, 30, 8], [4, 10, 2], "rate").ratio("rate")) == "3.00 (0.25–4.00)"
+
+
+def test_a_figure_of_zero_is_named() -> None:
+    with pytest.raises(ValueError, match='no "device"'):
+        row([1, 1], [1, 0], "device").ratio("device")
+
+
+def test_the_sides_swap_places_and_keep_their_results() -> None:
+    turns = iter(range(6))
+    assert interleave("ab", lambda side: f"{side}{next(turns)}", 3) == (["a0", "a3", "a4"], ["b1", "b2", "b5"])
+
+
+def test_a_line_has_units_and_three_digits() -> None:
+    line = pages.ordinary_lines(row([0.001234], [0.002468], "processor"))
+    assert line == "| a < b | processor time for a call | 1,230 µs | 2,470 µs | 0.50 (0.50–0.50) |"
+
+
+def test_failed_calls_of_all_rounds_are_noted() -> None:
+    assert pages.notes([row([0, 0, 0], [0, 3, 4], "failed")], "Go") == ['In "a < b", 0 calls failed here, and 7 with Go.']
+
+
+def test_a_whole_run_publishes_both_loads_with_their_spread(root: Path) -> None:
+    compare.main()
+    manual = (root / pages.MANUAL).read_text()
+    assert pages.REGION.sub("old\n", manual) == PAGE
+    assert pages.ORDINARY_HEAD in manual
+    assert f"{pages.FULL_HEAD}\n| a < b | 2 |{' 0.50 (0.25–2.00) |' * 5}\n" in manual
+    assert "median of 7 interleaved rounds" in (root / pages.README).read_text()
+    assert {"Ordinary load, 3 members", "Full load", "a < b", "0.50"} <= set(ElementTree.parse(root / pages.CHART).getroot().itertext())
+
+
+@pytest.mark.parametrize(("flags", "version", "reason"), [
+    (["--rounds=6"], GO, "fewer than 7 rounds"),
+    (["--seconds=1"], GO, "--seconds changes the cases"),
+    (["--cases=idle"], GO, "not all standard cases"),
+    (["--baseline=etcd"], GO, "not Go etcd 3.7"),
+    ([], GO.replace("3.7", "3.5"), "not Go etcd 3.7"),
+    ([], GO.replace("Go", "Swift"), "not Go etcd 3.7"),
+])
+def test_another_run_says_first_that_it_only_prints(
+    root: Path, capsys: pytest.CaptureFixture[str], flags: list[str], version: str, reason: str,
+) -> None:
+    install_peer(root, version)
+    sys.argv += flags
+    compare.main()
+    assert reason in capsys.readouterr().out.splitlines()[0]
+    assert is_unchanged(root)
+
+
+def test_a_page_without_its_marks_keeps_all_pages_unchanged(root: Path) -> None:
+    (root / pages.README).write_text("")
+    compare.main()
+    assert is_unchanged(root)
+
+
+def test_a_case_that_cannot_run_is_announced(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    compare.CASES["disk-5"] = replace(compare.CASES["disk-5"], needs=[lambda _: "root"])
+    compare.main()
+    assert capsys.readouterr().out.startswith("Left out: disk-5 needs root.\nThis run only prints")
+    assert is_unchanged(root)
+
+
+def test_a_case_that_fails_prevents_publishing(root: Path) -> None:
+    compare.CASES["idle"] = replace(compare.CASES["idle"], run=lambda _: (root / "missing").read_text())
+    with pytest.raises(SystemExit, match="Failed: idle"):
+        compare.main()
+    assert is_unchanged(root)
+
+
+@pytest.mark.parametrize(("flag", "error"), [
+    ("--rounds=0", "above 0"),
+    ("--seconds=nan", "above 0"),
+    ("--gigabytes=1", "none of these cases takes --gigabytes"),
+    ("--cases=idel", "no case idel"),
+    ("--cases=disk-5", "disk-5 needs root"),
+    ("--ours=README.md", "is no program"),
+    ("--directory=missing", "no writable directory"),
+])
+def test_bad_arguments_are_refused(root: Path, capsys: pytest.CaptureFixture[str], flag: str, error: str) -> None:
+    compare.CASES["disk-5"] = replace(compare.CASES["disk-5"], needs=[lambda _: "root"])
+    sys.argv.append(flag)
+    with pytest.raises(SystemExit, match="2"):
+        compare.main()
+    assert error in capsys.readouterr().err
