@@ -69,10 +69,11 @@ def put_with_tls(member: Member, value_bytes: int, connections: int, in_flight: 
     log = member.data.with_name("latencies")
     log.unlink(missing_ok=True)
     first = member.revision()
+    # With many connections and a very short round, h2load may never end.
     subprocess.run(
         ["h2load", f"-c{connections}", f"-m{in_flight // connections}", f"-D{seconds * 1000:.0f}ms", "-d", request, f"--log-file={log}",
          "-H", "content-type: application/grpc", "-H", "te: trailers", f"https://127.0.0.1:{member.secure_port}/etcdserverpb.KV/Put"],
-        stdout=subprocess.DEVNULL, check=True)
+        stdout=subprocess.DEVNULL, check=True, timeout=seconds + 15)
     # h2load takes gRPC's errors for successes, so the revision counts the puts.
     puts = member.revision() - first
     waits = sorted(int(row.split()[2]) for row in log.read_text().splitlines())
