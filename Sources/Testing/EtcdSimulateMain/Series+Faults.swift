@@ -33,7 +33,7 @@ extension Series {
                 }
             },
             Series("calls outlast the loss of a leader, and firewalls neither depose it for a minority nor end a lease early") { findings in
-                for scenario: Scenario in [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority] {
+                for scenario: Scenario in [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority, .overlappingReads] {
                     for seed in UInt64(1)...30 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
                 }
             },

@@ -113,8 +113,6 @@ package struct Consensus: ~Copyable {
     private(set) var retained: RetainedEntries
     /// Small applied entries are removed from memory in steps of at least this many.
     private static let compactionStep: UInt64 = 100
-    /// A read index that Raft has not confirmed is requested again after this time.
-    private static let readIndexRetry: Duration = .milliseconds(500)
 
     private var raft: RaftNode
     private var proposals: [Entry] = []
@@ -137,11 +135,7 @@ package struct Consensus: ~Copyable {
     private var unsavedCandidacy: Term = 0
     /// The limit on the entries in one message to a removed member, in bytes. The member may lag by gigabytes.
     private static let departingBytesMax: UInt64 = 1 << 20
-    /// Read indexes to be requested from Raft.
-    private var waitingReadIndexes: [ReadIndexID] = []
-    /// The request that Raft is processing, and the read indexes that it serves. Raft processes one request at a time.
-    private var openReadIndex: (request: UInt64, ids: [ReadIndexID], requestedAt: Instant)?
-    private var nextReadIndexRequest: UInt64
+    private var readIndexes: ReadIndexRequests
     /// When the current call of `process` began.
     private var processedAt = Instant(nanoseconds: 0)
     private var lastStatus: RaftBasicStatus
@@ -159,7 +153,7 @@ package struct Consensus: ~Copyable {
         retained = RetainedEntries(countMax: catchUpEntries, bytesMax: catchUpBytes)
         self.applied = applied
         var random = SeededRandom(seed: readIndexSeed ^ raft.basicStatus.id)
-        nextReadIndexRequest = random.next()
+        readIndexes = ReadIndexRequests(firstContext: random.next())
         lastStatus = raft.basicStatus
         confState = raft.storage.snapshot.metadata.confState
         self.raft = raft
@@ -174,6 +168,7 @@ package struct Consensus: ~Copyable {
     /// Whether entries may still be missing that this member has acknowledged before its start.
     package var isLogInDoubt: Bool { raft.isBelowFloor }
     var durableIndex: LogIndex { raft.durableIndex }
+    package var readIndexesInFlight: Int { readIndexes.openCount }
 
     // MARK: Input
 
@@ -183,10 +178,7 @@ package struct Consensus: ~Copyable {
         if unsavedCandidacy == 0 || raft.basicStatus.role != .candidate { raft.tick() }
         if !parked.isEmpty { parkedTicks += 1 }
         countDownDepartures()
-        if let open = openReadIndex, now - open.requestedAt >= Self.readIndexRetry {
-            sendReadIndexRequest(open.request, now: now)
-            openReadIndex?.requestedAt = now
-        }
+        if let context = readIndexes.retry(now: now) { raft.readIndex(context: context) }
     }
 
     mutating func sendReceipts(to takers: [MemberID]) { raft.receiptTakers = takers }
@@ -210,7 +202,7 @@ package struct Consensus: ~Copyable {
     }
 
     package mutating func requestReadIndex(_ id: ReadIndexID) {
-        waitingReadIndexes.append(id)
+        readIndexes.add(id)
     }
 
     package mutating func receive(_ message: Message) {
@@ -390,7 +382,7 @@ package struct Consensus: ~Copyable {
 
     /// Whether `process` has anything to do.
     package var hasWork: Bool {
-        raft.hasReady || !proposals.isEmpty || canUnpark || (openReadIndex == nil && !waitingReadIndexes.isEmpty)
+        raft.hasReady || !proposals.isEmpty || canUnpark || readIndexes.canSend
     }
 
     /// Processes everything that was received or queued, and puts the results into the outbox.
@@ -414,9 +406,7 @@ package struct Consensus: ~Copyable {
             }
             proposers.removeAll(keepingCapacity: true)
         }
-        if openReadIndex == nil, !waitingReadIndexes.isEmpty {
-            startReadIndex(now: now)
-        }
+        if let context = readIndexes.send(now: now) { raft.readIndex(context: context) }
         while raft.hasReady {
             let ready = raft.ready()
             take(ready)
@@ -424,7 +414,7 @@ package struct Consensus: ~Copyable {
         updateDeparting()
         let status = raft.basicStatus
         if status.lead != lastStatus.lead || status.term != lastStatus.term || status.role != lastStatus.role {
-            // The open request for read indexes is abandoned only when there is a new leader. Until then it waits, or times out.
+            // Open requests for read indexes are abandoned only when there is a new leader. Until then they wait, or time out.
             if status.lead != lastStatus.lead, status.lead != 0 { abandonReadIndexes() }
             lastStatus = status
             outbox.status = status
@@ -549,33 +539,15 @@ package struct Consensus: ~Copyable {
         }
     }
 
-    // MARK: Read indexes; one request to Raft at a time serves all that wait
-
-    private mutating func startReadIndex(now: Instant) {
-        let request = nextReadIndexRequest
-        nextReadIndexRequest &+= 1
-        openReadIndex = (request, waitingReadIndexes, now)
-        waitingReadIndexes.removeAll(keepingCapacity: true)
-        sendReadIndexRequest(request, now: now)
-    }
-
-    private mutating func sendReadIndexRequest(_ request: UInt64, now: Instant) {
-        raft.readIndex(context: Bytes(withUnsafeBytes(of: request.bigEndian) { Array($0) }))
-    }
+    // MARK: Read indexes
 
     private mutating func finishReadIndex(_ state: ReadState) {
-        guard let open = openReadIndex,
-            state.context == Bytes(withUnsafeBytes(of: open.request.bigEndian) { Array($0) })
-        else { return }
-        openReadIndex = nil
         let read = ReadIndex(index: state.index, receivedAt: processedAt)
-        for id in open.ids { outbox.readIndexes.append((id, .confirmed(read))) }
+        for id in readIndexes.takeServed(by: state.context) { outbox.readIndexes.append((id, .confirmed(read))) }
     }
 
     private mutating func abandonReadIndexes() {
-        guard let open = openReadIndex else { return }
-        openReadIndex = nil
-        for id in open.ids { outbox.readIndexes.append((id, .leaderChanged)) }
+        for id in readIndexes.takeOpen() { outbox.readIndexes.append((id, .leaderChanged)) }
     }
 }
 

@@ -5,6 +5,7 @@ import EtcdLease
 import EtcdMember
 import EtcdMessages
 import EtcdRaft
+import EtcdReplica
 
 extension Scripts {
     private typealias Calls = [(id: CallID, member: SimulatedMember)]
@@ -59,6 +60,41 @@ extension Scripts {
         for member in members where member !== leader { world.reject(member, at: leader, .everything) }
         try renew(lease, at: leader, until: begin + .milliseconds(600))
         try wait("the next leader has ended the lease") { members.contains { $0.isLeader && $0.state?.lessor.contains(lease) == false } }
+    }
+
+    func overlapReads(beginningAt first: SimulatedMember) throws(Violation) {
+        // A stall could let the first answer arrive before the last request is sent.
+        world.network.hasStalls = false
+        var leader: SimulatedMember = first
+        for round in 0..<4 {
+            try run(until: now + .milliseconds(500))
+            let followers: [SimulatedMember] = members.filter { $0 !== leader }.shuffled(using: &rng)
+            let reads: [CallID] = try fillReadIndexes(of: followers[0], behind: leader)
+            // The answers come from the leader, from a former leader to a follower or to its successor, or never.
+            switch round {
+            case 0: break
+            case 1, 2:
+                let successor: SimulatedMember = followers[round % 2]
+                leader.post(.transferLeadership(to: successor.id))
+                world.scheduleIteration(leader)
+                try wait("leadership has moved") { successor.isLeader }
+                leader = successor
+            default: world.crash(leader, "killed", isSilent: false)
+            }
+            try requireSuccess(of: reads, at: followers[0])
+        }
+    }
+
+    private func fillReadIndexes(of reader: SimulatedMember, behind leader: SimulatedMember) throws(Violation) -> [CallID] {
+        let key: Bytes = clients.randomKey()
+        var reads: [CallID] = []
+        for _ in 0..<6 {
+            world.network.clog(leader.slot, reader.slot, until: now + .milliseconds(400))
+            reads.append(try begin(.read(key), at: reader))
+            try requireSuccess(of: [try begin(.put(PutRequest(key: key, value: clients.newValue())), at: leader)], at: leader)
+        }
+        try require("several read indexes are in flight", reader.state?.replica.consensus.readIndexesInFlight ?? 0 > 1)
+        return reads
     }
 
     /// No other client knows the lease. When this returns, all members know each other's roles.

@@ -41,6 +41,8 @@ package enum Scenario: String, Sendable, CaseIterable {
     case rejectedMinority
     /// A firewall makes all followers take the leader for dead, while it goes on renewing a lease.
     case rejectedMajority
+    /// A distant follower has several read indexes in flight, with writes between them, while leadership moves. No read fails.
+    case overlappingReads
     /// The leader's syncs are just too quick to count as a stall. Renewals wait for none, unless the lease is revoked.
     case slowLeaderDisk
     /// The disks of a majority hang. No member is ready meanwhile, and no lease expires.
@@ -66,7 +68,7 @@ package enum Scenario: String, Sendable, CaseIterable {
         var settings = SimulationSettings(seed: seed)
         (settings.scenario, settings.hasFaults, settings.checksReconfiguration, settings.clients) = (self, false, true, 1)
         (settings.seconds, settings.servingSeconds, settings.catchUpSeconds) = (self == .writesDuringTransfers ? 6 : 12, 4, 2)
-        if [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority].contains(self) {
+        if [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority, .overlappingReads].contains(self) {
             (settings.seconds, settings.members) = (8, seed % 3 == 2 ? 5 : 3)
         }
         if [.slowLeaderDisk, .hungMajority, .hungFormerLeader].contains(self) {
@@ -106,6 +108,7 @@ final class Scripts: WorldPart {
         case .frozenLeader: try freeze(leader)
         case .rejectedMinority: try rejectMinority(at: leader)
         case .rejectedMajority: try rejectMajority(at: leader)
+        case .overlappingReads: try overlapReads(beginningAt: leader)
         case .slowLeaderDisk: try slowDownDisk(of: leader)
         case .hungMajority: try hangMajority(beside: leader)
         case .hungFormerLeader: try hangDisk(ofFormer: leader)
