@@ -57,18 +57,18 @@ extension WriteAheadLog {
         }
         offset += UInt64(count)
         writesWithoutZeroes = count > Self.zeroesAheadBytes / 4 ? Self.smallWritesWithoutZeroes + 1 : max(0, writesWithoutZeroes - 1)
-        if offset > writtenEnd { writeZeroesAhead() }
+        if offset > writtenEnd { writeZeroesAhead(afterWriteOf: count) }
     }
 
     /// Writes zeroes after the records, so that the next syncs take less time. A sync after the first write to a preallocated part of
     /// a file also has to write the file system's journal, which doubles its duration.
-    private mutating func writeZeroesAhead() {
+    private mutating func writeZeroesAhead(afterWriteOf count: Int) {
         writtenEnd = offset
         // Large writes would soon reach the next such part, and writing everything twice would take longer than the journal.
         guard writesWithoutZeroes == 0, !options.unsafeNoSynchronization, offset < options.segmentSizeBytes else { return }
         writtenEnd = min(offset + UInt64(Self.zeroesAheadBytes), options.segmentSizeBytes)
         // An error does not matter, because this part reads as zeroes anyway.
-        try? tail.file.writeZeroes(from: offset, to: writtenEnd)
+        try? tail.file.writeZeroes(from: offset, to: writtenEnd, forWritesOf: count)
     }
 
     /// Makes what was written to the tail segment durable.

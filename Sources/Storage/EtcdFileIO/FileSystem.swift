@@ -127,7 +127,8 @@ package protocol File: AnyObject, Sendable {
     func preallocate(to size: UInt64) throws(FileError)
     /// Writes zeroes to a preallocated part of the file, which reads as zeroes already. Later writes to this part then change only data,
     /// so that a sync need not write the file system's journal.
-    func writeZeroes(from start: UInt64, to end: UInt64) throws(FileError)
+    /// - Parameter size: the expected bytes of such a write.
+    func writeZeroes(from start: UInt64, to end: UInt64, forWritesOf size: Int) throws(FileError)
     /// Makes writes bypass the page cache, or use it again. While they bypass it, their memory addresses, offsets and
     /// lengths must be multiples of 4096.
     /// - Returns: whether writes bypass the cache now. Always false if the file system does not support this.
@@ -150,7 +151,7 @@ extension File {
     package func modificationTime() throws(FileError) -> Int64 { 0 }
 
     /// Does nothing. For implementations without a journal.
-    package func writeZeroes(from start: UInt64, to end: UInt64) throws(FileError) {}
+    package func writeZeroes(from start: UInt64, to end: UInt64, forWritesOf size: Int) throws(FileError) {}
 
     /// Throws instead of waiting. For implementations that only one thread uses, where the wait would never end.
     package func lock() throws(FileError) {

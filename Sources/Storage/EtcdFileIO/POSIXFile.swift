@@ -107,11 +107,16 @@ final class POSIXFile: File {
         }
     }
 
-    func writeZeroes(from start: UInt64, to end: UInt64) throws(FileError) {
-        guard start < end else { return }
-        let zeroes = [UInt8](repeating: 0, count: Int(end - start))
-        try zeroes.withUnsafeBufferPointer { (buffer) throws(FileError) in
-            try write(UnsafeRawBufferPointer(buffer), at: start)
+    func writeZeroes(from start: UInt64, to end: UInt64, forWritesOf size: Int) throws(FileError) {
+        // Linux caches a file in units as large as the write that fills them. Each later write and sync walks through its whole unit,
+        // and `/proc/PID/io` counts all of it as written.
+        let page = Int(getpagesize())
+        let zeroes = Bytes([UInt8](repeating: 0, count: (size / page + 1) * page))
+        var offset = start
+        while offset < end {
+            let next = min(end, offset - offset % UInt64(page) + UInt64(zeroes.count))
+            try write([zeroes.prefix(Int(next - offset))], at: offset)
+            offset = next
         }
     }
 

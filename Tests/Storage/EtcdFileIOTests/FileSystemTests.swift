@@ -72,13 +72,25 @@ struct TestFileSystem: CustomTestStringConvertible {
         }
     }
 
+    @Test("zeroes fill exactly their part, whatever the size of their pieces", arguments: [1, 4096, 9000, 100_000])
+    func zeroes(size: Int) throws {
+        try onBoth { disk, root in
+            // The simulated disk has no blocks to prepare.
+            guard disk is POSIXFileSystem else { return }
+            let file = try disk.open(root + "/file", .createNew)
+            try file.write(Bytes([UInt8](repeating: 1, count: 30_000)), at: 0)
+            try file.writeZeroes(from: 100, to: 29_000, forWritesOf: size)
+            #expect(try file.read(count: 40_000, at: 0).elementsEqual((0..<30_000).map { (100..<29_000).contains($0) ? 0 : 1 }))
+        }
+    }
+
     @Test func sizes() throws {
         try onBoth { disk, root in
             let file = try disk.open(root + "/file", .createNew)
             try file.preallocate(to: 10_000)
             #expect(try file.size() == 10_000)
             try file.preallocate(to: 100)
-            try file.writeZeroes(from: 100, to: 5000)
+            try file.writeZeroes(from: 100, to: 5000, forWritesOf: 1)
             #expect(try file.size() == 10_000)
             #expect(try file.read(count: 10_000, at: 0).allSatisfy { $0 == 0 })
             try file.write("abc", at: 0)

@@ -78,7 +78,9 @@ private final class ReservingFile: File {
     func identity() throws(FileError) -> FileIdentity { try base.identity() }
     func modificationTime() throws(FileError) -> Int64 { try base.modificationTime() }
     func truncate(to size: UInt64) throws(FileError) { try base.truncate(to: size) }
-    func writeZeroes(from start: UInt64, to end: UInt64) throws(FileError) { try base.writeZeroes(from: start, to: end) }
+    func writeZeroes(from start: UInt64, to end: UInt64, forWritesOf size: Int) throws(FileError) {
+        try base.writeZeroes(from: start, to: end, forWritesOf: size)
+    }
     func bypassCache(_ bypasses: Bool) -> Bool { base.bypassCache(bypasses) }
     func tryLock() throws(FileError) -> Bool { try base.tryLock() }
     func lock() throws(FileError) { try base.lock() }
