@@ -48,6 +48,18 @@ package struct ReplicaOutbox: ~Copyable, Sendable {
     package var failure: RaftError?
 
     package init() {}
+
+    /// Whether there is something for watchers, callers or the services.
+    package var hasResults: Bool {
+        !changes.isEmpty || !replies.isEmpty || !compactionsBegun.isEmpty || !readIndexes.isEmpty || !flushed.isEmpty || !refused.isEmpty
+            || snapshotInstalled != nil || removesLocalMember || appliedTerm != nil
+    }
+
+    /// Whether there is anything beside these results, `log`, `commit` and `peers`.
+    package var hasReports: Bool {
+        !applied.isEmpty || !events.isEmpty || !reportedApplies.isEmpty || !raftLines.isEmpty || !snapshots.isEmpty || hasOtherWriters
+            || status != nil || stallSuccessor != nil || snapshotTriggered != nil || snapshotSaved != nil || failure != nil
+    }
 }
 
 package struct ReplicaConfiguration: Sendable {
@@ -297,26 +309,16 @@ package struct Replica: ~Copyable {
     /// Moves the applier's results to the outbox. Call this after compaction slices and seals, too, because they have results.
     package mutating func collectApplied() {
         if apply.outbox.isEmpty { return }
-        var from = ApplyOutbox()
-        swap(&from, &apply.outbox)
-        outbox.replies.take(&from.replies)
-        outbox.compactionsBegun.take(&from.compactionsBegun)
-        outbox.events.take(&from.events)
-        outbox.applied.take(&from.applied)
-        outbox.reportedApplies.take(&from.reported)
-        outbox.changes.take(&from.changes)
-        outbox.flushed.take(&from.flushed)
-        for batch in from.batches { outbox.commit.append(.commit(batch)) }
-        outbox.removesLocalMember = outbox.removesLocalMember || from.removesLocalMember
-        outbox.hasOtherWriters = outbox.hasOtherWriters || from.hasOtherWriters
-    }
-
-    /// Returns the requests and results since the last call.
-    package mutating func takeOutbox() -> ReplicaOutbox {
-        outbox.commit = takeCommits()
-        var taken = ReplicaOutbox()
-        swap(&taken, &outbox)
-        return taken
+        outbox.replies.take(&apply.outbox.replies)
+        outbox.compactionsBegun.take(&apply.outbox.compactionsBegun)
+        outbox.events.take(&apply.outbox.events)
+        outbox.applied.take(&apply.outbox.applied)
+        outbox.reportedApplies.take(&apply.outbox.reported)
+        outbox.changes.take(&apply.outbox.changes)
+        outbox.flushed.take(&apply.outbox.flushed)
+        for batch in exchange(&apply.outbox.batches, with: []) { outbox.commit.append(.commit(batch)) }
+        if exchange(&apply.outbox.removesLocalMember, with: false) { outbox.removesLocalMember = true }
+        if exchange(&apply.outbox.hasOtherWriters, with: false) { outbox.hasOtherWriters = true }
     }
 
     // MARK: Snapshots

@@ -1,4 +1,4 @@
-// Requests to distant servers. They share connections, and may take any time as long as bytes move.
+// Requests that share connections, and may take any time as long as bytes move.
 
 import EtcdBase
 package import NIOCore
@@ -33,6 +33,8 @@ package final class ConnectionPool {
         let connection = connections.last { $0.isIdle && $0.route == route } ?? Connection(route, options, in: self)
         return connection.send(request, silence: options.timeout)
     }
+
+    func closeAll() { for connection in connections { connection.close(.stopped) } }
 }
 
 private final class Connection: StreamingRequestObserver {
@@ -91,7 +93,7 @@ private final class Connection: StreamingRequestObserver {
         }
     }
 
-    private func close(_ error: PeerRequestError) {
+    func close(_ error: PeerRequestError) {
         timer.take()?.cancel()
         stream.take()?.cancel()
         pool.connections.removeAll { $0 === self }

@@ -1,4 +1,4 @@
-// Short HTTP requests, each on a connection of its own.
+// Short HTTP requests, as a rule each on a connection of its own.
 
 package import EtcdBase
 package import NIOCore
@@ -8,6 +8,7 @@ package import NIOHTTP1
 package final class PeerHTTPClient {
     package let eventLoop: any EventLoop
     private let dialOptions: DialOptions
+    private let pool: ConnectionPool?
     private var calls: [UInt64: Call] = [:]
     private var callsBegun: UInt64 = 0
     private var isStopped = false
@@ -15,7 +16,9 @@ package final class PeerHTTPClient {
     /// The largest response, in bytes. The longest responses are lists of members.
     private static let responseBytesMax = 16 << 20
 
-    package init(eventLoop: any EventLoop, dialOptions: DialOptions = DialOptions()) {
+    /// - Parameter keepsConnections: whether later requests use the connection again. A timeout then limits only a silence.
+    package init(eventLoop: any EventLoop, dialOptions: DialOptions = DialOptions(), keepsConnections: Bool = false) {
+        pool = keepsConnections ? ConnectionPool(on: eventLoop, responseBytesMax: Self.responseBytesMax) : nil
         self.eventLoop = eventLoop
         self.dialOptions = dialOptions
     }
@@ -40,6 +43,13 @@ package final class PeerHTTPClient {
     ) {
         eventLoop.assertInEventLoop()
         if isStopped { return done(.failure(PeerRequestError.stopped)) }
+        if let pool {
+            var request = SingleRequest(method, url, path: path)
+            (request.headers, request.body) = (headers, body)
+            var options = dialOptions
+            options.timeout = timeout
+            return pool.send(request, options).assumeIsolated().whenComplete(done)
+        }
         let call = Call(method, path, headers, body, bytesMax: Self.responseBytesMax)
         callsBegun += 1
         let number = callsBegun
@@ -54,6 +64,7 @@ package final class PeerHTTPClient {
     /// Ends all requests. Further requests fail.
     package func stop() {
         isStopped = true
+        pool?.closeAll()
         for number in calls.keys.sorted() { calls[number]?.finish(.failure(PeerRequestError.stopped)) }
     }
 

@@ -46,8 +46,9 @@ extension PeerTransport {
     }
 
     /// Passes the messages of one read to Raft.
-    func receive(_ messages: [Message]) {
-        let accepted = messages.filter { refusal(of: $0) == nil && !isForged($0) }
+    func receive(_ messages: consuming [Message]) {
+        var accepted = messages
+        accepted.removeAll { refusal(of: $0) != nil || isForged($0) }
         if !accepted.isEmpty { delegate?.receive(accepted) }
     }
 

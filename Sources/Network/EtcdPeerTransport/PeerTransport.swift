@@ -21,6 +21,8 @@ package final class PeerTransport {
     /// For the member's own requests to other members. It uses the transport's TLS.
     package let client: PeerHTTPClient
     private let tls: PeerTLS?
+    /// For the questions that come every few seconds. With a handshake of TLS each, they would be most of the work of an idle member.
+    package let poller: PeerHTTPClient
     let dialOptions: DialOptions
     /// Nil after `stop`.
     private(set) var delegate: (any PeerTransportDelegate)?
@@ -35,6 +37,7 @@ package final class PeerTransport {
     private var isStopped = false
     /// The traffic with each member. Counters of removed members are kept. All unknown senders are counted under the identifier 0.
     package internal(set) var counters: [MemberID: PeerCounters] = [:]
+    var newRoles: [MemberID: String] = [:]
 
     /// - Parameters:
     ///   - eventLoop: the member's event loop. All methods must be called on it.
@@ -51,6 +54,7 @@ package final class PeerTransport {
         dialOptions = DialOptions(
             timeout: settings.dialTimeout, tls: tls, keepAlive: keepAlive, localAddress: settings.localAddress)
         client = PeerHTTPClient(eventLoop: eventLoop, dialOptions: dialOptions)
+        poller = PeerHTTPClient(eventLoop: eventLoop, dialOptions: dialOptions, keepsConnections: true)
     }
 
     /// Ends all connections. The listening sockets belong to the caller and stay open.
@@ -61,6 +65,7 @@ package final class PeerTransport {
         peers.removeAll()
         remotes.removeAll()
         client.stop()
+        poller.stop()
         for transfer in Array(snapshotTransfers.values) { transfer.abandon() }
         for handler in Array(connections.values) { handler.close() }
         delegate = nil
@@ -183,8 +188,8 @@ package final class PeerTransport {
     package var peerIDs: [MemberID] { peers.keys.sorted() }
     /// The peers that supported checkpoints of leases when this member last connected to them.
     package var peersSupportingCheckpoints: Set<MemberID> { Set(peers.keys.filter { peers[$0]?.supportsCheckpoints == true }) }
-    /// The roles that the peers named when this member last connected to them; empty for those that named none.
-    package var peerRoles: [MemberID: String] { peers.compactMapValues(\.role) }
+    /// The roles that peers have named in accepting a stream since the last call; empty for those that named none.
+    package func takeNewRoles() -> [MemberID: String] { exchange(&newRoles, with: [:]) }
 
     /// Drops all messages to the member and from its streams until `resume`. For tests.
     package func pause(_ id: MemberID) { peers[id]?.pause() }

@@ -71,6 +71,6 @@ extension MemberHost {
                 "slow fdatasync",
                 [.duration("took", Duration.seconds(result.seconds)), .duration("expected-duration", Duration.seconds(1))])
         }
-        iterations.add(.logged(result.replies))
+        if !result.replies.isEmpty { iterations.add(.logged(result.replies)) }
     }
 }

@@ -22,7 +22,7 @@ import NIOCore
 import NIOPosix
 
 /// The parts of the server that communicate with other members.
-struct PeerComponents {
+final class PeerComponents {
     let history: HistoryKeeper
     let transport: PeerTransport
     let inbox: PeerInbox
@@ -33,6 +33,15 @@ struct PeerComponents {
     var heartbeats = HeartbeatMonitor()
     let pool: NIOThreadPool
     var keeper: MembershipKeeper?
+
+    init(_ host: MemberHost, _ transport: PeerTransport, _ inbox: PeerInbox, _ pool: NIOThreadPool) {
+        (self.transport, self.inbox, self.pool) = (transport, inbox, pool)
+        history = HistoryKeeper(host, pool)
+        routes = PeerRoutes(host)
+        forwarder = LeaderConnection(host)
+        versions = VersionMonitor(host)
+        corruption = CorruptionMonitor(host)
+    }
 }
 
 extension Effects {
@@ -62,10 +71,7 @@ extension MemberHost {
         settings.origin = state.identity.origin
         settings.role = state.settings.role.text
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)
-        peerComponents = PeerComponents(
-            history: HistoryKeeper(self, pool),
-            transport: transport, inbox: inbox, routes: PeerRoutes(self), forwarder: LeaderConnection(self),
-            versions: VersionMonitor(self), corruption: CorruptionMonitor(self), pool: pool)
+        peerComponents = PeerComponents(self, transport, inbox, pool)
         // Members of a cluster that this one joins send messages at once, long before the log or a snapshot names them.
         for member in remotes where member.id != memberID { transport.addPeer(member.id, urls: member.peerURLs) }
         addMembersAsPeers()
@@ -81,9 +87,7 @@ extension MemberHost {
 
     /// Collects what has arrived from other members since the last iteration.
     func takePeerEvents() {
-        guard let inbox = peerComponents?.inbox else { return }
-        let newEvents = inbox.takeEvents()
-        if newEvents.isEmpty { return }
+        guard let newEvents = peerComponents?.inbox.takeEvents() else { return }
         if !newEvents.messages.isEmpty { iterations.add(.messages(newEvents.messages)) }
         for id in newEvents.unreachable { iterations.add(.unreachable(id)) }
         for id in newEvents.refusing { iterations.add(.connectionRefused(id)) }
@@ -106,9 +110,9 @@ extension MemberHost {
     }
 
     private func recordHeartbeats(_ messages: [Message]) {
-        let interval = Duration.milliseconds(Int64(configuration.raft.heartbeatMilliseconds))
         var now: Instant?
         for message in messages where message.type == .heartbeat {
+            let interval = Duration.milliseconds(Int64(configuration.raft.heartbeatMilliseconds))
             let time = now ?? Self.now()
             now = time
             if let excess = peerComponents?.heartbeats.sent(to: message.to, at: time, interval: interval) {

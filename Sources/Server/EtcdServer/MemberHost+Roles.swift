@@ -10,7 +10,7 @@ import EtcdServerConfiguration
 import EtcdServerLog
 
 extension MemberHost {
-    var roles: [MemberID: MemberRole] { transport?.peerRoles.mapValues(MemberRole.init(text:)) ?? [:] }
+    func takeNewRoles() -> [MemberID: MemberRole] { transport?.takeNewRoles().mapValues(MemberRole.init(text:)) ?? [:] }
 
     func priority(of id: MemberID) -> Int64 { (id == memberID ? state.settings.role : state.roles[id] ?? MemberRole()).leaderPriority }
 

@@ -107,11 +107,11 @@ final class MemberHost {
         schedule.every(TimeAmount(heartbeat)) { [self] in
             metrics.recordTick(at: Self.now(), interval: heartbeat)
             findingMonitor?.tellMember()
-            iterate(.tick(connections: connections, roles: roles, times: exchange(&times, with: HostTimes())))
+            iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
         }
         sampleLateness()
         schedule.every(TimeAmount(configuration.storage.batchInterval)) { [self] in
-            if state.replica.apply.hasUnsealedChanges {
+            if state.isBatchDue(now: Self.now()) {
                 iterate(.seal)
             } else if statistics.isShrinking, !state.replica.apply.isCompacting {
                 shrinkDatabase()
@@ -213,9 +213,8 @@ final class MemberHost {
         if !effects.commit.isEmpty { threads.post(effects.commit) }
         metrics.record(effects.measurements)
         iterations.deliver(effects.hostResponses)
-        guard let serviceMetrics = effects.measurements.services else { return }
         respond(effects)
-        recordMetrics(serviceMetrics)
+        if let serviceMetrics = effects.measurements.services { recordMetrics(serviceMetrics) }
     }
 
     /// Passes the responses of an iteration to the event loops of their clients.

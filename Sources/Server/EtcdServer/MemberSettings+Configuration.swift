@@ -39,6 +39,7 @@ extension MemberSettings {
             walDirectory: configuration.effectiveWALDirectory, clientLoops: ClientLoops.count, tokenKind: authenticator.kind,
             tokenLifetime: authenticator.tokenLifetime, trustsCertificates: authenticator.trustsCertificates,
             unixOffset: MemberHost.unixOffset)
+        if configuration.storage.batchIntervalSetting != .zero { smallBatchInterval = .zero }
         role = MemberRole(leaderPriority: configuration.cluster.leaderPriority, isReadReplica: configuration.cluster.isReadReplica)
         role.sharedSettings = [
             Readiness.learnersMaxFlag: "\(configuration.cluster.maxLearners)", "quota-backend-bytes": "\(settings.quota.bytes)",

@@ -108,7 +108,7 @@ enum FlagTable {
             "backend-batch-interval",
             .duration(\.storage.batchIntervalSetting),
             .member,
-            "Longest time before a database transaction is committed (0 means 100ms)."
+            "Longest time before a database transaction is committed (0 means 1s, and 100ms under heavy load)."
         ),
         .init(
             "backend-batch-limit",

@@ -95,7 +95,7 @@ struct ReadIndexQueueTests {
         func range(_ client: Int, at now: Instant) { reads.wait(.range(RangeRequest(key: "k"), CallMetadata(), clients[client]), now: now) }
         func read(at now: Instant) { reads.wait(then: .host(token: 1), now: now) }
         func recorded() -> [String] {
-            recorder.take().slowReads.map { slow in
+            (recorder.take()?.slowReads ?? []).map { slow in
                 if case .failure(let error) = slow.outcome { "\(slow.nanoseconds / 1_000_000) ms: \(error.message)" } else { "" }
             }
         }
@@ -136,15 +136,15 @@ struct ReadIndexQueueTests {
         let requests = reads.takeRequests()
         for tenth in 10...21 { reads.expire(now: .seconds(Double(tenth) / 10)) }
         #expect(requests.count == 2)
-        #expect(recorder.take().readIndexDelays == [.unconfirmed(requests[0]), .unconfirmed(requests[0])])
+        #expect(recorder.take()?.readIndexDelays == [.unconfirmed(requests[0]), .unconfirmed(requests[0])])
         reads.expire(now: .seconds(8))
         let metrics = recorder.take()
-        #expect(metrics.readIndexDelays.last == .timedOut && metrics.failedReadIndexes == 0)
+        #expect(metrics?.readIndexDelays.last == .timedOut && metrics?.failedReadIndexes == 0)
         read(at: .seconds(9))
         reads.closeBurst()
         read(at: .seconds(9))
         for id in reads.takeRequests() { reads.leaderChanged(id) }
-        #expect(recorder.take().failedReadIndexes == 1)
+        #expect(recorder.take()?.failedReadIndexes == 1)
     }
 
     @Test("a confirmed leadership is valid for half an election timeout after the request")

@@ -341,3 +341,11 @@ struct ReplicaTests {
         #expect(try #require(window()).first > sent + 1)
     }
 }
+
+extension Replica {
+    /// Returns the requests and results since the last call.
+    mutating func takeOutbox() -> ReplicaOutbox {
+        outbox.commit = takeCommits()
+        return exchange(&outbox, with: ReplicaOutbox())
+    }
+}

@@ -37,6 +37,33 @@ struct WorkScheduleTests {
         #expect(runs == ["applying", "slice"])
     }
 
+    @Test("timers that begin at different times are due together, and one may cancel the rest")
+    func commonTimes() {
+        let eventLoop = EmbeddedEventLoop()
+        let schedule = WorkSchedule(eventLoop)
+        var times: [UInt64] = []
+        schedule.every(.milliseconds(100)) { if times.count == 2 { schedule.cancelTimers() } }
+        schedule.every(.nanoseconds(.max)) { times.append(0) }
+        eventLoop.advanceTime(by: .milliseconds(130))
+        schedule.every(.milliseconds(100)) { times.append(eventLoop.now.uptimeNanoseconds / 1_000_000) }
+        eventLoop.advanceTime(by: .seconds(1))
+        #expect(times == [200, 300])
+    }
+
+    @Test("a timer does not make up for the times that it has missed")
+    func missedTimes() {
+        let eventLoop = EmbeddedEventLoop()
+        let schedule = WorkSchedule(eventLoop)
+        var times: [UInt64] = []
+        schedule.every(.milliseconds(100)) {
+            times.append(eventLoop.now.uptimeNanoseconds / 1_000_000)
+            if times.count == 1 { eventLoop.advanceTime(by: .milliseconds(350)) }
+        }
+        eventLoop.advanceTime(by: .milliseconds(650))
+        schedule.cancelTimers()
+        #expect(times == [100, 500, 600])
+    }
+
     @Test("timers run until they are cancelled")
     func timers() {
         let eventLoop = EmbeddedEventLoop()

@@ -102,7 +102,7 @@ final class DataComparison {
         let voters: [MemberID] = member.membership.voters.map(\.id)
         let connected: [MemberID] = voters.filter { $0 != localID && member.activeSince($0) != nil }
         staleAlarms = alarms.find(
-            member.alarms, member.membership, isLeader: member.isLeader, hasRoom: member.quota.mayEndAlarms(member.statistics),
+            member.alarms, member.membership, isLeader: member.isLeader, hasRoom: member.quota.mayEndAlarms(member.expectedSize),
             wasRepaired: wasRepaired)
         if schedule == nil { schedule = ComparisonSchedule(interval: interval, now: now) }
         schedule?.update(doubts, connected: Set(connected), now: now)

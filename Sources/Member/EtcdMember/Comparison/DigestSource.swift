@@ -89,7 +89,7 @@ final class DigestSource {
     func summed(_ rows: UInt64) -> (Recipient, DataDigest) {
         let (recipient, mark, earlierRevision, _) = waiting.removeFirst()
         runFirst()
-        let hasRoom: Bool = member.quota.mayEndAlarms(member.statistics)
+        let hasRoom: Bool = member.quota.mayEndAlarms(member.expectedSize)
         var digest: DataDigest = DataDigest(mark: mark, rows: rows, isSound: member.condition.allows(.vouch), hasRoom: hasRoom)
         digest.earlierRevision = earlierRevision
         return (recipient, digest)

@@ -123,7 +123,7 @@ extension Member {
         switch event {
         case .memberPublished(let member) where member.id == state.settings.services.memberID: published(member)
         case .alarmsChanged:
-            state.quota.alarmChanged(isRaised: state.hasNoSpaceAlarm, state.statistics)
+            state.quota.alarmChanged(isRaised: state.hasNoSpaceAlarm, state.expectedSize)
             services.damage.comparison.alarmsChanged()
         case .malformedEntry(let index, _): services.damage.comparison.entrySkipped(index)
         case .quotaExceeded: services.raiseNoSpace()

@@ -27,7 +27,9 @@ package struct Member: ~Copyable {
     /// The condition whose consequences have been drawn.
     var followedCondition = Condition()
     /// Results of the last step, which the next step delivers to watchers and callers.
-    private var results: ReplicaOutbox?
+    private var results: ReplicaOutbox = ReplicaOutbox()
+    /// Swift copies an optional of that size to test it.
+    private var hasResults: Bool = false
     private var hasFailed = false
 
     /// - Parameter clock: measures durations for metrics. Its time advances during a step, so no decision may depend on it.
@@ -46,7 +48,7 @@ package struct Member: ~Copyable {
     // MARK: Iterations
 
     /// Whether there is more to do now. If so, the host must call `handle` again, even if there are no new events.
-    package var hasWork: Bool { !hasFailed && (results != nil || hasSteps) }
+    package var hasWork: Bool { !hasFailed && (hasResults || hasSteps) }
 
     /// Whether the host should begin another iteration as soon as it has looked at new messages and results: entries are left to be
     /// applied, requests to be handled, or watchers to be notified.
@@ -148,7 +150,7 @@ package struct Member: ~Copyable {
             exchangeVitals(times)
             tickLeadership()
             services.expire(now: state.now)
-        case .seal: if state.replica.apply.hasUnsealedChanges, !state.replica.holdsCommits { state.replica.apply.seal() }
+        case .seal: state.sealBatch()
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
             state.unixOffset = unixOffset
             services.shared.proposals.setUnixOffset(unixOffset)
@@ -271,7 +273,16 @@ package struct Member: ~Copyable {
     /// Passes results from Raft and the store to the host. Keeps the results for watchers and callers until the next step.
     private mutating func passResults() {
         state.replica.collectApplied()
-        var out = state.replica.takeOutbox()
+        swap(&effects.log, &state.replica.outbox.log)
+        swap(&effects.messages, &state.replica.outbox.peers)
+        effects.commit = state.replica.takeCommits()
+        // Most steps only move an entry on its way to the commit.
+        if state.replica.outbox.hasReports || state.replica.outbox.hasResults || services.hasResumableCalls { passReports() }
+        state.leadership.choice.mark(&effects.messages, now: state.now)
+    }
+
+    private mutating func passReports() {
+        let out = exchange(&state.replica.outbox, with: ReplicaOutbox())
         for line in out.raftLines { state.record(.raft(line)) }
         for applied in out.reportedApplies { state.record(.applied(applied)) }
         for event in out.events { stateChanged(event) }
@@ -279,23 +290,20 @@ package struct Member: ~Copyable {
         if let status = out.status { statusChanged(status) }
         if let index = out.snapshotTriggered { state.record(.snapshotTriggered(index)) }
         if let index = out.snapshotSaved { state.record(.snapshotSaved(index)) }
-        swap(&effects.log, &out.log)
-        swap(&effects.commit, &out.commit)
-        swap(&effects.messages, &out.peers)
-        state.leadership.choice.mark(&effects.messages, now: state.now)
         for snapshot in out.snapshots { services.maintenance.databaseCheck.run(on: snapshot) }
         effects.measurements.applied = out.applied
         effects.measurements.changes = out.changes
         if out.hasOtherWriters { services.shared.proposals.othersWrote(now: state.now) }
         if let failure = out.failure { fail(.log(failure)) }
-        if out.hasResults || services.hasResumableCalls { results = consume out }
+        hasResults = out.hasResults || services.hasResumableCalls
+        if hasResults { results = consume out }
     }
 
     /// Delivers the results of the last step. Returns false if there are none.
     @discardableResult
     private mutating func deliverResults() -> Bool {
-        guard let results = results.take() else { return false }
-        deliver(results)
+        guard exchange(&hasResults, with: false) else { return false }
+        deliver(exchange(&results, with: ReplicaOutbox()))
         services.resumeRequests()
         return true
     }
@@ -345,13 +353,5 @@ package struct Member: ~Copyable {
         swap(&effects.log, &state.replica.outbox.log)
         effects.commit = state.replica.takeCommits(isLogDurable: true)
         return takeEffects()
-    }
-}
-
-extension ReplicaOutbox {
-    /// Whether there are results for watchers, callers or the services.
-    fileprivate var hasResults: Bool {
-        !changes.isEmpty || !replies.isEmpty || !compactionsBegun.isEmpty || !readIndexes.isEmpty || !flushed.isEmpty || !refused.isEmpty
-            || snapshotInstalled != nil || removesLocalMember || appliedTerm != nil
     }
 }

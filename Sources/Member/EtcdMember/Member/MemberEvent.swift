@@ -12,7 +12,7 @@ package import EtcdRaftMessages
 package import EtcdReplica
 package import EtcdStateMachine
 
-/// An event that the host passes to the member.
+/// An event that the host passes to the member. The large ones are indirect, so that the frequent ones are cheap to move.
 package enum MemberEvent: Sendable {
     /// Requests and other events of the clients on the event loop with this number.
     case clients(loop: Int, [ClientEvent])
@@ -24,7 +24,7 @@ package enum MemberEvent: Sendable {
     case committed([CommitReply])
     /// The job with this token has finished.
     /// - Parameter nanoseconds: the job's processor time.
-    case finished(UInt64, JobResult, nanoseconds: UInt64 = 0)
+    indirect case finished(UInt64, JobResult, nanoseconds: UInt64 = 0)
     /// Raft messages from other members.
     case messages([Message])
     case unreachable(MemberID)
@@ -35,18 +35,18 @@ package enum MemberEvent: Sendable {
     /// A snapshot was sent to another member, or could not be sent.
     case snapshotReported(MemberID, succeeded: Bool)
     /// The leader's response to the forwarded request with this token.
-    case leaderResponded(UInt64, ForwardedResponse)
+    indirect case leaderResponded(UInt64, ForwardedResponse)
     /// A request that another member has forwarded because it considers this member the leader. The response must have the same
     /// token.
-    case forwarded(UInt64, ForwardedRequest)
+    indirect case forwarded(UInt64, ForwardedRequest)
     /// The answer to one of `Effects.queries`.
-    case peerAnswered(AddressedQuery, PeerAnswer)
+    indirect case peerAnswered(AddressedQuery, PeerAnswer)
     /// A heartbeat interval has passed.
     /// - Parameters:
     ///   - connections: the other members that are connected, and since when.
-    ///   - roles: what the other members have said when they last connected.
-    case tick(connections: [MemberID: Instant], roles: [MemberID: MemberRole] = [:], times: HostTimes = HostTimes())
-    /// The batch interval has passed, so the changes are written to the database.
+    ///   - roles: what the other members have said in connecting. Those that are left out keep their roles.
+    indirect case tick(connections: [MemberID: Instant], roles: [MemberID: MemberRole] = [:], times: HostTimes = HostTimes())
+    /// Writes the changes to the database; see `MemberState.isBatchDue`.
     case seal
     /// Half a second has passed.
     /// - Parameters:
@@ -64,11 +64,11 @@ package enum MemberEvent: Sendable {
     /// Defragments the database file.
     case defragment
     /// The file of `--client-limits` has changed.
-    case limitsChanged(ClientLimits)
+    indirect case limitsChanged(ClientLimits)
     /// A request of the host itself. The response has the same token.
-    case request(UInt64, HostRequest)
+    indirect case request(UInt64, HostRequest)
     /// Proposes a request with the permissions of root. Nobody needs its outcome, so it is lost if there is no leader.
-    case propose(InternalRaftRequest.Body)
+    indirect case propose(InternalRaftRequest.Body)
     /// The member is about to stop. It still serves running and new calls. Only calls that wait for other clients end now.
     case beginDraining
 }
@@ -227,6 +227,6 @@ package struct MemberMeasurements {
     /// How long it took to notify watchers, and of how many events.
     package var watchDelivery: (nanoseconds: UInt64, events: UInt64)?
     package var compaction: CompactionSlice?
-    /// The metrics of the services; nil until the end of an iteration.
+    /// The metrics of the services; nil until the end of an iteration, and if they have counted nothing.
     package var services: ServiceMetrics?
 }

@@ -31,6 +31,9 @@ package struct MemberSettings: Sendable {
     package var trustsPeers = false
     /// How often the data are compared with those of the voters; nil for never, not even after a start.
     package var comparisonInterval: Duration?
+    /// The least time between two commits of the database while few changes arrive. It is a little below a second, so that the
+    /// jitter of the host's timer does not add another interval.
+    package var smallBatchInterval: Duration = .milliseconds(950)
     /// For the commands in findings.
     package var paths = Circumstances.Paths()
     package var role = MemberRole()

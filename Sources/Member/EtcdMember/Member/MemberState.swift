@@ -52,6 +52,8 @@ package final class MemberState {
     let head: MessageHead
     /// Statistics of the database file.
     package var statistics: DatabaseStatistics
+    /// The time of the last `MemberEvent.seal` that has closed a batch.
+    var sealedAt: Instant?
     /// How often a new leader was elected since the start.
     package internal(set) var leaderChanges = 0
     package var quota: QuotaMonitor

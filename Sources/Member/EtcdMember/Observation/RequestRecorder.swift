@@ -12,19 +12,22 @@ final class RequestRecorder {
     private let tracedNanoseconds: UInt64
     /// Whether tracing is enabled.
     var isTraced = false
-    var metrics = ServiceMetrics()
+    private var recorded: ServiceMetrics?
 
     init(_ settings: ServiceSettings) {
         slowReadNanoseconds = settings.slowReadNanoseconds
         tracedNanoseconds = settings.tracedNanoseconds
     }
 
-    /// Returns what was recorded since the last call.
-    func take() -> ServiceMetrics {
-        var taken = ServiceMetrics()
-        swap(&taken, &metrics)
-        return taken
+    var metrics: ServiceMetrics {
+        if let recorded { return recorded }
+        let metrics = ServiceMetrics()
+        recorded = metrics
+        return metrics
     }
+
+    /// Returns what was recorded since the last call, if anything.
+    func take() -> ServiceMetrics? { recorded.take() }
 
     func recordResponse(_ type: ServiceMetrics.RequestType, begun: Instant, now: Instant) {
         metrics.record(.init(type: type, succeeded: true), tookNanoseconds: now.nanoseconds &- begun.nanoseconds)

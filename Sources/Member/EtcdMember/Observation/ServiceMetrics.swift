@@ -84,8 +84,8 @@ package enum ReadIndexDelay: Sendable, Equatable {
 }
 
 /// What the services have counted since the host last collected it. It may have more than 15 properties because each metric has its
-/// own.
-package struct ServiceMetrics: Sendable {
+/// own. It is a class so that the many steps that count nothing need not carry them.
+package final class ServiceMetrics {
     package struct Request: Sendable, Hashable {
         package var type: RequestType
         package var succeeded: Bool
@@ -139,7 +139,7 @@ package struct ServiceMetrics: Sendable {
 
     package init() {}
 
-    mutating func record(_ request: Request, tookNanoseconds: UInt64) {
+    func record(_ request: Request, tookNanoseconds: UInt64) {
         if let last = finished.last, last.tookNanoseconds == tookNanoseconds, last.request == request {
             finished[finished.count - 1].times += 1
         } else {

@@ -80,7 +80,7 @@ final class RequestProposer {
                 kind: kind, request: request, metadata: metadata, recipient: recipient, response: response, demand: demand)
             guard authorizer.isPermitted(write, memoryBytes: request.count, metadata, otherwise: .proposal(proposal)) else { return }
         }
-        let size = member.statistics
+        let size = member.expectedSize
         switch demand.map({ member.quota.policy.admission(of: $0, size) }) ?? member.quota.admission(of: kind, request, size) {
         case .admitted: break
         case .reserved:
@@ -175,8 +175,8 @@ final class RequestProposer {
     /// Compares the size of the database with the quota, and ends this member's NOSPACE alarm if there is room again. `StaleAlarms`
     /// has those of former members.
     func updateQuota() {
-        for event in member.quota.update(member.statistics) { member.record(.quota(event)) }
-        guard member.raftStatus.lead != 0, member.quota.endsAlarm(member.statistics) else { return }
+        for event in member.quota.update(member.expectedSize) { member.record(.quota(event)) }
+        guard member.raftStatus.lead != 0, member.quota.endsAlarm(member.expectedSize) else { return }
         member.record(.quota(.alarmEnds))
         changeAlarm(.deactivate)
     }

@@ -65,7 +65,7 @@ package struct QuotaMonitor: Sendable {
 
     // MARK: Sizes
 
-    /// Compares the sizes after the last commit with the quota. Call this periodically.
+    /// Compares the sizes with the quota. Call this periodically.
     package mutating func update(_ size: DatabaseStatistics) -> [QuotaEvent] {
         var events: [QuotaEvent] = []
         let warns = policy.warns(size, isWarning: isNearlyReached)

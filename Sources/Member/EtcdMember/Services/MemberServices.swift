@@ -101,7 +101,7 @@ package final class MemberServices {
     }
 
     /// Returns what was recorded since the last call.
-    func takeMetrics() -> ServiceMetrics { shared.recorder.take() }
+    func takeMetrics() -> ServiceMetrics? { shared.recorder.take() }
 
     /// Ends a burst of requests. All linearizable reads of the burst share one read index.
     func closeBurst() { shared.reads.closeBurst() }

@@ -15,7 +15,7 @@ extension MemberState {
 
     var sicknesses: [Finding] {
         let room = StoreRoom(sizeBytes: statistics.sizeBytes, quotaBytes: quota.policy.bytes)
-        let refusesWrites = quota.refusesWrites || quota.policy.admission(of: SpaceDemand(bytes: 1), statistics) == .reserved
+        let refusesWrites = quota.refusesWrites || quota.policy.admission(of: SpaceDemand(bytes: 1), expectedSize) == .reserved
         let behind = replica.hasStoppedApplying ? nil : vitals.entriesBehind(applied: appliedIndex)
         let found: [Finding?] = [
             stalledDisk ?? slowDisk, starvation, room.finding(refusesWrites: refusesWrites, revision: latestRevision),

@@ -79,7 +79,7 @@ extension AppliedReply {
 
 /// Applies entries in order.
 package struct Applier: ~Copyable {
-    /// As in etcd, a batch is written to the database every 100 ms or after this many changes.
+    /// As in etcd, a batch is written to the database after this many changes at the latest.
     package var batchOperationsMax = 10_000
     /// The database counts as behind while more bytes than this wait for it in memory.
     package var uncommittedBytesMax = Limits.uncommittedBytes

@@ -51,7 +51,9 @@ extension Replica {
 
     /// Records what the state knows. Reads on other threads report their damage to the store.
     package mutating func collectEvidence() {
-        if condition.damage == nil, let error = apply.state.store.damage { condition.record(.damaged(EtcdError(error).message)) }
+        if apply.state.store.isDamaged, condition.damage == nil, let error = apply.state.store.damage {
+            condition.record(.damaged(EtcdError(error).message))
+        }
         let id = apply.state.membership.localID
         condition.record(.rows(areConfirmed: apply.state.store.unconfirmedRevision == nil))
         condition.record(.users(areConfirmed: !apply.state.store.hasUnconfirmedUsers))

@@ -21,8 +21,6 @@ final class Peer {
     private(set) var status = PeerStatus()
     /// Whether the peer supported checkpoints of leases when it last accepted a request for a stream. False before that.
     var supportsCheckpoints = false
-    /// The role that the peer named then; empty if it named none, and nil before that.
-    var role: String?
     /// Why the last request for a stream has failed; nil if it has not.
     var dialError: String?
     private(set) var isPaused = false
@@ -31,7 +29,7 @@ final class Peer {
     private var writers: [StreamWriter] = []
     private var readers: [StreamReader] = []
     private var pipeline: Pipeline?
-    private var probers: [Prober] = []
+    private var prober: Prober?
     private var snapshots: [ObjectIdentifier: SnapshotSender] = [:]
     private var isStopped = false
     /// Whether a stream from the peer has begun since the last report of a refusal.
@@ -59,8 +57,8 @@ final class Peer {
         }
         readers = [StreamReader(.append, self), StreamReader(.message, self)]
         for reader in readers { reader.start() }
-        probers = Prober.Kind.allCases.map { Prober($0, self) }
-        for prober in probers { prober.start() }
+        prober = Prober(self)
+        prober?.start()
         log(.info, "started remote peer")
     }
 
@@ -73,13 +71,13 @@ final class Peer {
         }
         pipeline?.stop()
         for reader in readers { reader.stop() }
-        for prober in probers { prober.stop() }
+        prober?.stop()
         for sender in snapshots.values { sender.stop() }
-        // Releases the writers, readers, probers and the pipeline. They refer back to the peer, and would otherwise keep it in
+        // Releases the writers, readers, the prober and the pipeline. They refer back to the peer, and would otherwise keep it in
         // memory.
         writers = []
         readers = []
-        probers = []
+        prober = nil
         pipeline = nil
         _ = status.deactivate()
         if !isRemote { log(.info, "stopped remote peer") }
@@ -88,12 +86,12 @@ final class Peer {
     func retire() {
         isRetired = true
         pipeline?.stop()
-        for prober in probers { prober.stop() }
+        prober?.stop()
     }
 
     func update(_ urls: [PeerURL]) {
         picker.update(urls)
-        for prober in probers { prober.restart() }
+        prober?.restart()
     }
 
     // MARK: Sending

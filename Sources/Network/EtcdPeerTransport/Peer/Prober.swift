@@ -6,16 +6,11 @@ import NIOCore
 import NIOHTTP1
 
 final class Prober {
-    /// etcd probes the connections for streams and those for POST requests separately. Its log names the kind of connection.
-    enum Kind: String, CaseIterable {
-        case snapshot = "ROUND_TRIPPER_SNAPSHOT"
-        case message = "ROUND_TRIPPER_RAFT_MESSAGE"
-    }
-
+    /// etcd probes its connections for snapshots and for messages apart, and reports both. Here both are dialed alike, so one probe does.
+    private static let reportedNames: [String] = ["ROUND_TRIPPER_SNAPSHOT", "ROUND_TRIPPER_RAFT_MESSAGE"]
     /// The largest clock difference that is not reported, in seconds. A greater difference harms leases and certificates.
     private static let clockDriftMax = 1.0
 
-    let kind: Kind
     private let peer: Peer
     private(set) var status = ProbeStatus()
     private var probe: Scheduled<Void>?
@@ -24,8 +19,7 @@ final class Prober {
     /// Changes with each stop, so that responses to earlier probes are ignored.
     private var generation = 0
 
-    init(_ kind: Kind, _ peer: Peer) {
-        self.kind = kind
+    init(_ peer: Peer) {
         self.peer = peer
         picker = URLPicker(peer.picker.urls)
     }
@@ -58,7 +52,7 @@ final class Prober {
         let begun = NIODeadline.now()
         let current = generation
         scheduleProbe()
-        peer.transport.client.request(
+        peer.transport.poller.request(
             "GET", url, path: "/raft/probing", headers: [:], body: Bytes(), timeout: peer.settings.readTimeout
         ) { [weak self] result in
             guard let self, current == generation else { return }
@@ -86,14 +80,16 @@ final class Prober {
     }
 
     private func notify() {
-        if !status.isHealthy { log("prober detected unhealthy status") }
-        if status.clockDifferenceSeconds > Self.clockDriftMax { log("prober found high clock drift", withDrift: true) }
-        peer.transport.delegate?.observe(.roundTrip(to: peer.id, status.smoothedRoundTripSeconds))
+        for name in Self.reportedNames {
+            if !status.isHealthy { log("prober detected unhealthy status", name) }
+            if status.clockDifferenceSeconds > Self.clockDriftMax { log("prober found high clock drift", name, withDrift: true) }
+            peer.transport.delegate?.observe(.roundTrip(to: peer.id, status.smoothedRoundTripSeconds))
+        }
         scheduleReport()
     }
 
-    private func log(_ message: String, withDrift: Bool = false) {
-        var line = PeerLogLine(.warning, message, ["round-tripper-name": .text(kind.rawValue), "remote-peer-id": .id(peer.id)])
+    private func log(_ message: String, _ name: String, withDrift: Bool = false) {
+        var line = PeerLogLine(.warning, message, ["round-tripper-name": .text(name), "remote-peer-id": .id(peer.id)])
         if withDrift { line.fields.append(("clock-drift", .seconds(status.clockDifferenceSeconds))) }
         line.fields.append(("rtt", .seconds(status.smoothedRoundTripSeconds)))
         if !status.reason.isEmpty { line.fields.append(("error", .text(status.reason))) }

@@ -8,18 +8,6 @@ import NIOCore
 import NIOHTTP1
 
 final class StreamReader: StreamingRequestObserver {
-    private enum Decoder {
-        case append(AppendStreamDecoder)
-        case message(MessageStreamDecoder)
-
-        init(_ kind: StreamKind, local: MemberID, remote: MemberID) {
-            switch kind {
-            case .append: self = .append(AppendStreamDecoder(local: local, remote: remote))
-            case .message: self = .message(MessageStreamDecoder())
-            }
-        }
-    }
-
     private enum State {
         case stopped
         case waiting(Scheduled<Void>)
@@ -32,7 +20,8 @@ final class StreamReader: StreamingRequestObserver {
     let kind: StreamKind
     private let peer: Peer
     private var state = State.stopped
-    private var decoder: Decoder
+    private var appendDecoder: AppendStreamDecoder
+    private var messageDecoder: MessageStreamDecoder = MessageStreamDecoder()
     private var refusal: [UInt8] = []
     private var messages: [Message] = []
     private var requestedAt = NIODeadline.uptimeNanoseconds(0)
@@ -49,7 +38,7 @@ final class StreamReader: StreamingRequestObserver {
         self.kind = kind
         self.peer = peer
         url = peer.picker.picked
-        decoder = Decoder(kind, local: peer.settings.localID, remote: peer.id)
+        appendDecoder = AppendStreamDecoder(local: peer.settings.localID, remote: peer.id)
     }
 
     func start() {
@@ -129,9 +118,10 @@ final class StreamReader: StreamingRequestObserver {
             return
         }
         state = .streaming(request)
-        decoder = Decoder(kind, local: peer.settings.localID, remote: peer.id)
+        appendDecoder = AppendStreamDecoder(local: peer.settings.localID, remote: peer.id)
+        messageDecoder = MessageStreamDecoder()
         peer.supportsCheckpoints = head.headers.contains(name: PeerHeader.leaseCheckpoints)
-        peer.role = head.headers.first(name: PeerHeader.role) ?? ""
+        peer.transport.newRoles[peer.id] = head.headers.first(name: PeerHeader.role) ?? ""
         peer.streamBegan()
         peer.activated()
         peer.log(.info, "established TCP streaming connection with remote peer", readerField)
@@ -153,18 +143,13 @@ final class StreamReader: StreamingRequestObserver {
     private func decode(_ body: ByteBuffer, _ request: StreamingRequest) {
         peer.counters.receivedBytes += UInt64(body.readableBytes)
         do throws(PeerStreamError) {
-            switch decoder {
-            case .append(var appends):
-                // Takes the decoder out of the property while it changes, because its buffered bytes would otherwise be copied.
-                decoder = .message(MessageStreamDecoder())
-                defer { decoder = .append(appends) }
-                body.withUnsafeReadableBytes { appends.append($0) }
-                while let message = try appends.next() { messages.append(message) }
-            case .message(var others):
-                decoder = .append(AppendStreamDecoder(local: 0, remote: 0))
-                defer { decoder = .message(others) }
-                body.withUnsafeReadableBytes { others.append($0) }
-                while let message = try others.next() { messages.append(message) }
+            switch kind {
+            case .append:
+                body.withUnsafeReadableBytes { appendDecoder.append($0) }
+                while let message = try appendDecoder.next() { messages.append(message) }
+            case .message:
+                body.withUnsafeReadableBytes { messageDecoder.append($0) }
+                while let message = try messageDecoder.next() { messages.append(message) }
             }
         } catch {
             request.fail(PeerRequestError(error.description))
@@ -173,8 +158,7 @@ final class StreamReader: StreamingRequestObserver {
 
     func requestReadEnded(_ request: StreamingRequest) {
         guard !messages.isEmpty else { return }
-        let batch = messages
-        messages.removeAll(keepingCapacity: batch.count <= PeerLimit.streamMessages)
+        let batch = exchange(&messages, with: [])
         if !peer.isPaused { peer.transport.receive(batch) }
     }
 

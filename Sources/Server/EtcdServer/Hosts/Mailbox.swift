@@ -28,13 +28,13 @@ final class Mailbox<Message: Sendable>: Sendable {
     private func wake() { wakeReader(self) }
 
     /// - Parameter wakes: false if the message may wait until the reader comes for another reason.
-    func post(_ message: Message, wakes: Bool = true) { post(contentsOf: CollectionOfOne(message), wakes: wakes) }
+    func post(_ message: Message, wakes: Bool = true) { post(contentsOf: [message], wakes: wakes) }
 
-    func post(contentsOf messages: some Collection<Message> & Sendable, wakes: Bool = true) {
+    func post(contentsOf messages: [Message], wakes: Bool = true) {
         if messages.isEmpty { return }
         let mustWake = state.withLock { state in
             if state.isClosed { return false }
-            state.messages.append(contentsOf: messages)
+            if state.messages.isEmpty { state.messages = messages } else { state.messages += messages }
             guard wakes, !state.isWoken else { return false }
             state.isWoken = true
             return true

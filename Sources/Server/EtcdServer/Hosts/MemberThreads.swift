@@ -17,7 +17,7 @@ enum LoopMessage: Sendable {
     /// - Parameter requests: how many requests the log's thread has carried out.
     case log(LogResult, requests: Int)
     case committed([CommitReply], [CommitTimes], seconds: Double)
-    case job(UInt64, JobResult, seconds: Double, processorNanoseconds: UInt64)
+    indirect case job(UInt64, JobResult, seconds: Double, processorNanoseconds: UInt64)
     /// Requests and other events of clients, with the number of the event loop that they come from.
     case clients(loop: Int, [ClientEvent])
     /// Writing the WAL or the database failed, and the member must stop.

@@ -25,11 +25,20 @@ final class WorkSchedule {
         case after(TimeAmount)
     }
 
+    private struct Timer {
+        let interval: TimeAmount
+        let body: () -> Void
+        var due: NIODeadline
+    }
+
     /// For the messages of other threads.
     var batches = BatchSchedule()
     private let eventLoop: any EventLoop
     private var scheduled: Work = []
-    private var timers: [RepeatedTask] = []
+    private var timers: [Timer] = []
+    /// When the timers were last due. New ones count from then, so that all with a common multiple share one waking of the thread.
+    private var lastDue: NIODeadline?
+    private var alarm: NIOScheduledCallback?
 
     init(_ eventLoop: any EventLoop) {
         self.eventLoop = eventLoop
@@ -52,14 +61,44 @@ final class WorkSchedule {
 
     func isScheduled(_ work: Work) -> Bool { scheduled.contains(work) }
 
-    /// Runs `body` repeatedly until `cancelTimers` is called.
+    /// Runs `body` repeatedly until `cancelTimers` is called. Times that a busy event loop has missed are left out.
     func every(_ interval: TimeAmount, _ body: @escaping () -> Void) {
-        let bound = NIOLoopBound(body, eventLoop: eventLoop)
-        timers.append(eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in bound.value() })
+        // The event loop serves its sockets only while no task is due.
+        let interval = max(interval, .milliseconds(1))
+        let start = lastDue ?? eventLoop.now
+        lastDue = start
+        timers.append(Timer(interval: interval, body: body, due: start + interval))
+        setAlarm()
     }
 
     func cancelTimers() {
-        for timer in timers { timer.cancel() }
         timers = []
+        setAlarm()
+    }
+
+    private func setAlarm() {
+        alarm.take()?.cancel()
+        guard let due = timers.lazy.map(\.due).min() else { return }
+        // This fails only if the event loop has ended.
+        alarm = try? eventLoop.assumeIsolated().scheduleCallback(at: due, handler: self)
+    }
+}
+
+extension WorkSchedule: NIOScheduledCallbackHandler {
+    func handleScheduledCallback(eventLoop: some EventLoop) { runTimers() }
+
+    private func runTimers() {
+        alarm = nil
+        let begun = eventLoop.now
+        // A body may add timers, or cancel all.
+        for position in timers.indices where position < timers.count && timers[position].due <= begun { timers[position].body() }
+        let ended = eventLoop.now
+        for position in timers.indices where timers[position].due <= begun {
+            let (due, interval) = (timers[position].due, timers[position].interval)
+            let last = due + interval * ((ended - due).nanoseconds / interval.nanoseconds)
+            timers[position].due = last + interval
+            lastDue = max(lastDue ?? last, last)
+        }
+        setAlarm()
     }
 }

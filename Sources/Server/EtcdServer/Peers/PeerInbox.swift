@@ -38,14 +38,10 @@ final class PeerInbox: PeerTransportDelegate {
         self.pool = pool
     }
 
-    func takeEvents() -> PeerEvents {
-        var taken = PeerEvents()
-        swap(&taken, &events)
-        return taken
-    }
+    func takeEvents() -> PeerEvents? { events.isEmpty ? nil : exchange(&events, with: PeerEvents()) }
 
     func receive(_ messages: [Message]) {
-        events.messages += messages
+        if events.messages.isEmpty { events.messages = messages } else { events.messages += messages }
         member.scheduleIteration()
     }
 

@@ -74,7 +74,7 @@ final class VersionMonitor {
     private func fetchVersions(_ body: @escaping ([SemanticVersion?]) -> Void) {
         let others = member.membership.members.filter { $0.id != member.memberID }
         if others.isEmpty { return body([.server]) }
-        guard !isRequesting, let client = member.transport?.client else { return }
+        guard !isRequesting, let client = member.transport?.poller else { return }
         isRequesting = true
         PeerFanout(client: client, timeout: member.requestTimeout).send(others, "GET", "/version") { [weak self] responses in
             guard let self else { return }

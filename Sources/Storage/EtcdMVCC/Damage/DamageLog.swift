@@ -5,13 +5,17 @@ import Synchronization
 /// The first damage that was found in a store's file. The store and all its views share it.
 final class DamageLog: Sendable {
     private let error = Mutex<MVCCError?>(nil)
+    /// Set after `error`. The member asks in every iteration.
+    let isDamaged: Atomic<Bool> = Atomic(false)
 
     var first: MVCCError? { error.withLock { $0 } }
 
     /// Keeps the error if it shows damage, and returns it.
     @discardableResult
     func record(_ found: MVCCError) -> MVCCError {
-        if found.isDamage { error.withLock { $0 = $0 ?? found } }
+        guard found.isDamage else { return found }
+        error.withLock { $0 = $0 ?? found }
+        isDamaged.store(true, ordering: .releasing)
         return found
     }
 }
@@ -19,6 +23,7 @@ final class DamageLog: Sendable {
 extension Store {
     /// The first damage that a read or a check has found in the file, on any thread; nil if there is none, as far as is known.
     package var damage: MVCCError? { damageLog.first }
+    package var isDamaged: Bool { damageLog.isDamaged.load(ordering: .acquiring) }
 
     /// Forgets the damage, and whatever existing views will find.
     package mutating func forgetDamage() { damageLog = DamageLog() }

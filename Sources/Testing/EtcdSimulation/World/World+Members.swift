@@ -351,7 +351,7 @@ extension World {
 
     func seal(_ member: SimulatedMember) {
         scheduler.schedule(.seal(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
-        guard member.state?.replica.apply.hasUnsealedChanges == true else { return }
+        guard member.state?.isBatchDue(now: clock(member)) == true else { return }
         member.post(.seal)
         scheduleIteration(member)
     }

@@ -1,0 +1,34 @@
+// When the open batch goes to the database, and how the quota counts it until then. The log has its changes, so no write waits for it.
+
+import EtcdBBolt
+import EtcdBackend
+package import EtcdBase
+import EtcdReplica
+import EtcdStateMachine
+
+extension MemberState {
+    /// A commit costs two syncs and some pages beside its rows. From this size on, that hardly counts.
+    private static let fullBatchBytes: Int = 1 << 20
+
+    /// Whether the host should pass `MemberEvent.seal` at the end of this batch interval.
+    package func isBatchDue(now: Instant) -> Bool {
+        guard replica.apply.hasUnsealedChanges else { return false }
+        // A file that shrinks advances with each commit.
+        guard let sealedAt, now - sealedAt < settings.smallBatchInterval, !statistics.isShrinking else { return true }
+        return replica.apply.state.backend.uncommittedBytes >= min(Self.fullBatchBytes, replica.apply.uncommittedBytesMax / 2)
+    }
+
+    func sealBatch() {
+        guard replica.apply.hasUnsealedChanges, !replica.holdsCommits else { return }
+        replica.apply.seal()
+        sealedAt = now
+    }
+
+    /// The sizes of the database once it has everything that is applied. New rows take its free pages first.
+    var expectedSize: DatabaseStatistics {
+        var size = statistics
+        size.sizeInUseBytes += UInt64(replica.apply.state.backend.uncommittedBytes)
+        size.sizeBytes = max(size.sizeBytes, size.sizeInUseBytes)
+        return size
+    }
+}
