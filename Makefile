@@ -25,7 +25,7 @@ IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
 .PHONY: record-release help tools build run install test test-release test-long test-quick test-tooling test-page debug-build unit report extra-builds \
 	interfaces interop interop-tools interop-debug interop-release \
-	auto-members crash power faults simulate simulation-suite planted-bugs model bench microbench load \
+	auto-members crash power faults simulate simulation-suite planted-bugs model bench microbench load function-order \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
 
 ##@ Everyday
@@ -190,8 +190,8 @@ else
 	@command -v h2load >/dev/null || dev/install-tools.sh test
 endif
 	@dev/install-chart-tools.sh node
-	$(MAKE) build load
-	python3 -B Benchmarks/compare.py --ours $(RELEASE)/etcd --load $(RELEASE)/load $(if $(ETCD_GO_PROGRAMS),,--baseline "$(GO_PROGRAM)")
+	$(MAKE) programs load
+	python3 -B Benchmarks/compare.py --ours $(PROGRAMS)/etcd --load $(RELEASE)/load $(if $(ETCD_GO_PROGRAMS),,--baseline "$(GO_PROGRAM)")
 
 microbench: tools ## Measure the time and allocations of single frequent operations
 	SWIFT_ETCD_MICROBENCH=1 $(SWIFT) run -c release EtcdMicrobenchmarks
@@ -203,6 +203,9 @@ load: tools ## Build the load generator, .build/release/load
 
 protos: ## Regenerate the Swift code from Protos/
 	dev/generate-protos.sh
+
+function-order: programs load ## Count what an ordinary call runs, and list these functions for the linker; needs valgrind
+	python3 -B dev/function_order.py .build-image/swift/release/etcd-programs $(RELEASE)/load
 
 record-release: COMMIT = $$(git rev-parse --short=8 HEAD)
 record-release: programs interop-tools ## Record what this commit stores and offers, in Tests/Released, and its chart

@@ -42,7 +42,7 @@ let compiledForSize: Set<String> =
     : [
         "EtcdBackup", "EtcdBackupWriter", "EtcdCertificates", "EtcdCommandLineKit", "EtcdCondition", "EtcdDataDirectory", "EtcdKubernetes",
         "EtcdMemberTasks", "EtcdProgram", "EtcdRestore", "EtcdS3", "EtcdServerConfiguration", "EtcdStatusPage", "Etcdctl", "Etcdutl",
-        "EtcdBackupThread", "EtcdProfiling", "EtcdServiceLookup",
+        "EtcdBackupThread", "EtcdProfiling", "EtcdServiceLookup", "EtcdClient",
     ]
 
 func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency]) -> Target {

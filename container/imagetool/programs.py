@@ -19,6 +19,7 @@ ARCHIVES = BUILD / "archives"
 
 LOCK = recipe.CONTAINER / "swift-packages.lock.json"
 RESOLVED = SOURCES / "Package.resolved"
+FUNCTION_ORDER = SOURCES / "container/function-order.txt"
 
 # This section differs between builds of the same code, and is therefore removed.
 UNSTABLE_SECTION = ".swift_modhash"
@@ -44,7 +45,8 @@ def build(debian):
     copy_sources()
     relink = take_archives(debian)
     product = SCRATCH / "release" / recipe.PRODUCT
-    if relink:
+    # SwiftPM does not know that the linker reads this list.
+    if relink or (product.exists() and product.stat().st_mtime < FUNCTION_ORDER.stat().st_ctime):
         product.unlink(missing_ok=True)
     compile_product(recipe.PRODUCT)
     check_pins()
@@ -85,6 +87,7 @@ def flags():
         *swiftc("-use-ld=lld"),
         *each("-Xlinker", "--gc-sections", "--icf=all", "--no-export-dynamic", "-z", "pack-relative-relocs"),
         *each("-Xlinker", "--build-id=none", "-z", "relro", "-z", "now"),
+        *each("-Xlinker", f"--symbol-ordering-file={FUNCTION_ORDER}", "--no-warn-symbol-ordering"),
         # The linker finds the archives here before the shared libraries of the same names.
         *swiftc(f"-L{ARCHIVES}"),
     ]
