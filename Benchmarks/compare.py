@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures this project's etcd, in most cases beside Go etcd.
 
-    ETCD_GO_PROGRAMS=FOLDER Benchmarks/compare.py --ours .build/release/etcd --load .build/release/load
+    ETCD_GO_PROGRAMS=FOLDER Benchmarks/compare.py --ours .build-image/programs/etcd --load .build/release/load
 
 Without --cases, the standard cases run, for about 25 minutes. If all of them have had seven rounds or more beside Go etcd 3.7, their
 results are written into the pages. Any other run only prints.

@@ -49,11 +49,7 @@ def calls(rate: int, options: Options, cluster: Cluster) -> Figures:
     flags = {"keys": 10 * rate, "rate": rate, "connections": 3, "watchers": 3}
     with load.running(options.load, "kubernetes", cluster.members, options.seconds, **flags) as run:
         before = cluster.processor_seconds()
-        bytes_before = write_bytes(cluster)
         figures = run.figures()
-    # A file system in memory counts none.
-    if bytes_before:
-        figures["write_bytes"] = (write_bytes(cluster) - bytes_before) / figures["calls"]
     return figures | {"processor": (cluster.processor_seconds() - before) / figures["calls"]}
 
 

@@ -192,6 +192,12 @@ def test_the_periodic_check_finds_a_corrupt_follower(tmp_path, kinds):
         retry(lambda: _corrupt(leader))
 
 
+def test_checks_that_are_due_together_both_run(tmp_path):
+    flags = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=1s", "--corrupt-check-time=500ms"]
+    with Cluster(tmp_path, kinds=["ours"], extra=flags) as cluster:
+        retry(lambda: _said(cluster, "finished compaction hash check"), seconds=20)
+
+
 def test_the_compaction_check_finds_a_corrupt_follower(tmp_path):
     cluster = Cluster(tmp_path, extra=["--feature-gates", "CompactHashCheck=true", "--compact-hash-check-time", "1s"])
     with cluster:

@@ -50,6 +50,8 @@ package struct InitialRefusal: Sendable {
 package final class CorruptionMonitor {
     private unowned let host: any TaskHost
     private var isChecking: Bool = false
+    /// The two checks may always be due together, so one must not keep the other from running.
+    private var isCheckingCompactions: Bool = false
     /// The newest compaction whose hash all members share.
     private var verifiedCompaction: Int64 = 0
 
@@ -152,15 +154,15 @@ package final class CorruptionMonitor {
 
     /// Compares the hashes that were computed at compactions, newest first, until a comparison gives a clear result.
     package func checkCompactions(_ hashes: [HashKVResult]) {
-        guard !isChecking, isLeader else { return }
+        guard !isCheckingCompactions, isLeader else { return }
         host.report(.compactionCheckBegins)
-        isChecking = true
+        isCheckingCompactions = true
         checkCompactions(hashes.filter { $0.revision > verifiedCompaction }.reversed()[...], checked: 0)
     }
 
     private func checkCompactions(_ pending: ArraySlice<HashKVResult>, checked: Int) {
         guard let own = pending.first else {
-            isChecking = false
+            isCheckingCompactions = false
             return host.report(.compactionCheckEnds(hashes: checked))
         }
         requestPeerHashes(own.revision) { [self] responses in

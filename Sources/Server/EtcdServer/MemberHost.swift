@@ -105,7 +105,7 @@ final class MemberHost {
     private func startTimers() {
         let heartbeat = Duration.milliseconds(configuration.raft.heartbeatMilliseconds)
         schedule.every(TimeAmount(heartbeat)) { [self] in
-            metrics.recordTick(at: Self.now(), interval: heartbeat)
+            metrics.recordTick(at: Self.now(), due: Instant(nanoseconds: schedule.runningDue.uptimeNanoseconds), interval: heartbeat)
             findingMonitor?.tellMember()
             iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
         }

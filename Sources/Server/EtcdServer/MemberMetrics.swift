@@ -76,12 +76,10 @@ struct MemberMetrics: Sendable {
         clientEvents += UInt64(events)
     }
 
-    /// Records the delay of a tick: the time since the previous tick, minus `interval`.
-    mutating func recordTick(at now: Instant, interval: Duration) {
-        if let lastTick {
-            let late = Int64(now.nanoseconds &- lastTick.nanoseconds) - interval.wholeNanoseconds
-            tickDelay.observe(Double(max(0, late)) / 1e9)
-        }
+    /// Records the delay of a tick. If ticks were left out, it was due one interval after the last.
+    mutating func recordTick(at now: Instant, due: Instant, interval: Duration) {
+        let expected = min(now, due, (lastTick ?? now) + interval)
+        tickDelay.observe(Double(now.nanoseconds - expected.nanoseconds) / 1e9)
         lastTick = now
     }
 

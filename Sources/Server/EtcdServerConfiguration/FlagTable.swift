@@ -108,7 +108,7 @@ enum FlagTable {
             "backend-batch-interval",
             .duration(\.storage.batchIntervalSetting),
             .member,
-            "Longest time before a database transaction is committed (0 means 1s, and 100ms under heavy load)."
+            "Longest time before a database transaction is committed (0 means 1s, or 100ms once it has 1 MiB)."
         ),
         .init(
             "backend-batch-limit",

@@ -1,7 +1,9 @@
+import EtcdBase
 import NIOCore
 import NIOEmbedded
 import Testing
 
+@testable import EtcdMetrics
 @testable import EtcdServer
 
 @Suite("Work on the member's event loop")
@@ -62,6 +64,18 @@ struct WorkScheduleTests {
         eventLoop.advanceTime(by: .milliseconds(650))
         schedule.cancelTimers()
         #expect(times == [100, 500, 600])
+    }
+
+    @Test("a tick counts as late even if the one before was as late, and if others were left out")
+    func lateTicks() {
+        var metrics = MemberMetrics()
+        var expected = metrics.tickDelay
+        let start = Instant(nanoseconds: 0)
+        for (due, now, late) in [(100, 180, 0.08), (200, 280, 0.08), (300, 300, 0), (700, 700, 0.3)] {
+            metrics.recordTick(at: start + .milliseconds(now), due: start + .milliseconds(due), interval: .milliseconds(100))
+            expected.observe(late)
+        }
+        #expect(metrics.tickDelay.counts == expected.counts)
     }
 
     @Test("timers run until they are cancelled")

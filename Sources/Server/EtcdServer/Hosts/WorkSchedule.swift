@@ -38,6 +38,8 @@ final class WorkSchedule {
     private var timers: [Timer] = []
     /// When the timers were last due. New ones count from then, so that all with a common multiple share one waking of the thread.
     private var lastDue: NIODeadline?
+    /// When the timer that is running was due.
+    private(set) var runningDue: NIODeadline = .distantPast
     private var alarm: NIOScheduledCallback?
 
     init(_ eventLoop: any EventLoop) {
@@ -91,7 +93,10 @@ extension WorkSchedule: NIOScheduledCallbackHandler {
         alarm = nil
         let begun = eventLoop.now
         // A body may add timers, or cancel all.
-        for position in timers.indices where position < timers.count && timers[position].due <= begun { timers[position].body() }
+        for position in timers.indices where position < timers.count && timers[position].due <= begun {
+            runningDue = timers[position].due
+            timers[position].body()
+        }
         let ended = eventLoop.now
         for position in timers.indices where timers[position].due <= begun {
             let (due, interval) = (timers[position].due, timers[position].interval)

@@ -15,8 +15,11 @@ import NIOCore
 
 /// Confined to the member's event loop.
 final class VersionMonitor {
+    private enum Check { case clusterVersion, downgrade }
+
     private unowned let member: MemberHost
-    private var isRequesting = false
+    /// Both checks may always be due together, so one must not keep the other from running.
+    private var running: Set<Check> = []
     /// The time between two checks. As in etcd, it is a second less than the write timeout of peer connections.
     static let interval: TimeAmount = .seconds(4)
 
@@ -56,7 +59,7 @@ final class VersionMonitor {
         guard member.raftStatus.lead == member.memberID, !member.state.replica.hasStoppedApplying, downgrade.isEnabled,
             let target = SemanticVersion(downgrade.targetVersion)
         else { return }
-        fetchVersions { [self] versions in
+        fetchVersions(for: .downgrade) { [self] versions in
             guard member.membership.downgrade.isEnabled, versions.allSatisfy({ $0?.withoutPatch == target.withoutPatch }) else { return }
             member.logger.info("the cluster has been downgraded", [.string("cluster-version", target.description)])
             member.post(.propose(.downgradeInfoSet(DowngradeInfoSetRequest())))
@@ -65,20 +68,19 @@ final class VersionMonitor {
 
     /// - Parameter body: gets the lowest version, or nil if the version of a member is unknown.
     private func fetchLowestVersion(_ body: @escaping (SemanticVersion?) -> Void) {
-        fetchVersions { versions in
+        fetchVersions(for: .clusterVersion) { versions in
             let known = versions.compactMap { $0 }
             body(known.count == versions.count ? known.min() : nil)
         }
     }
 
-    private func fetchVersions(_ body: @escaping ([SemanticVersion?]) -> Void) {
+    private func fetchVersions(for check: Check, _ body: @escaping ([SemanticVersion?]) -> Void) {
         let others = member.membership.members.filter { $0.id != member.memberID }
         if others.isEmpty { return body([.server]) }
-        guard !isRequesting, let client = member.transport?.poller else { return }
-        isRequesting = true
+        guard let client = member.transport?.poller, running.insert(check).inserted else { return }
         PeerFanout(client: client, timeout: member.requestTimeout).send(others, "GET", "/version") { [weak self] responses in
             guard let self else { return }
-            isRequesting = false
+            running.remove(check)
             let versions = responses.map { member, response -> SemanticVersion? in
                 let version = response.flatMap { try? JSONValue(parsing: $0.body) }?["etcdserver"]?.string.flatMap { SemanticVersion($0) }
                 if version == nil {
