@@ -34,8 +34,8 @@ let serviceLifecycle: Target.Dependency = .product(name: "ServiceLifecycle", pac
 let certificatesIfTLS: Target.Dependency = .target(name: "EtcdCertificates", condition: .when(traits: ["TLS"]))
 let nioSSLIfTLS: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"]))
 
-// No request passes through these modules, so `make programs` compiles them for size. That takes a variable, because other packages
-// cannot depend on one with unsafe flags.
+// No request to a member passes through these modules, so `make programs` compiles them for size. That takes a variable, because other
+// packages cannot depend on one with unsafe flags.
 let compiledForSize: Set<String> =
     ProcessInfo.processInfo.environment["SWIFT_ETCD_PROGRAMS"] == nil
     ? []
