@@ -22,7 +22,14 @@ package final class ConnectionPool {
 
     /// - Parameter options: its `timeout` is the longest silence, also during the look-up of the name.
     /// - Returns: the response, whatever its status. A range may lack its end, so that the caller can ask for the rest.
-    package func send(_ given: SingleRequest, _ options: DialOptions) -> EventLoopFuture<PeerResponse> {
+    package func send(_ request: SingleRequest, _ options: DialOptions) -> EventLoopFuture<PeerResponse> {
+        var patient = options
+        // The timer for silence comes first.
+        patient.timeout = options.timeout * 2
+        return send(request, patient, silence: options.timeout)
+    }
+
+    func send(_ given: SingleRequest, _ options: DialOptions, silence: TimeAmount) -> EventLoopFuture<PeerResponse> {
         var request = given
         // Proxies open tunnels only to the ports of TLS.
         if let proxy = options.proxy, !request.server.isSecure {
@@ -31,7 +38,7 @@ package final class ConnectionPool {
         }
         let route = Route(server: request.server, proxy: options.proxy)
         let connection = connections.last { $0.isIdle && $0.route == route } ?? Connection(route, options, in: self)
-        return connection.send(request, silence: options.timeout)
+        return connection.send(request, silence: silence)
     }
 
     func closeAll() { for connection in connections { connection.close(.stopped) } }
@@ -68,10 +75,7 @@ private final class Connection: StreamingRequestObserver {
     init(_ route: ConnectionPool.Route, _ options: DialOptions, in pool: ConnectionPool) {
         self.route = route
         self.pool = pool
-        var patient = options
-        // The timer for silence comes first.
-        patient.timeout = options.timeout * 2
-        stream = StreamingRequest.start(route.server, on: pool.loop, patient, observer: self)
+        stream = StreamingRequest.start(route.server, on: pool.loop, options, observer: self)
         stream?.isPersistent = true
         pool.connections.append(self)
     }

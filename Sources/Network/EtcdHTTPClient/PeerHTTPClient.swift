@@ -46,9 +46,7 @@ package final class PeerHTTPClient {
         if let pool {
             var request = SingleRequest(method, url, path: path)
             (request.headers, request.body) = (headers, body)
-            var options = dialOptions
-            options.timeout = timeout
-            return pool.send(request, options).assumeIsolated().whenComplete(done)
+            return pool.send(request, dialOptions, silence: timeout).assumeIsolated().whenComplete(done)
         }
         let call = Call(method, path, headers, body, bytesMax: Self.responseBytesMax)
         callsBegun += 1
