@@ -66,7 +66,7 @@ def make_parser() -> argparse.ArgumentParser:
     parser.add_argument("--load", required=True, type=Path, help="the load generator, from `make load`")
     parser.add_argument("--baseline", type=Path, help="an etcd that takes the place of Go's, such as an earlier build")
     parser.add_argument("--cases", nargs="+", default=[], metavar="NAME", help="see below")
-    parser.add_argument("--directory", type=Path, default=Path(), help="where the members keep their data: 15 GB or more, on a real disk")
+    parser.add_argument("--directory", type=Path, default=Path(), help="an existing folder on a real disk; full load needs 15 GB or more")
     parser.add_argument("--kubernetes", type=Path, default=pages.ROOT / ".build-image/chart/node/bin", help="the folder of its programs")
     parser.add_argument("--bucket", default="", help="an empty s3://BUCKET/PREFIX, whose objects stay; AWS's variables name the server")
     sizes = parser.add_argument_group("sizes, whose defaults are listed with the cases")
