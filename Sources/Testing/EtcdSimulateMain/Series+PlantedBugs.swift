@@ -28,7 +28,7 @@ extension Series {
         (.returnUnnoticed, "monotonicity", 3, 4),
         (.staysCutOff, "liveness", 3, 4),
         (.respondWithoutRemoval, "membership", 3, 1),
-        (.changeMembersWithoutPermission, "access control", 3, 50),
+        (.changeMembersWithoutPermission, "access control", 3, 6),
         (.lockWithoutPermission, "access control", 3, 19),
         (.checkPermissionOnArrival, "access control", 3, 7),
         (.acceptEndedTokens, "access control", 3, 3),

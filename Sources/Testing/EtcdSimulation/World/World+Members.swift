@@ -80,6 +80,8 @@ extension World {
             services, name: member.name, clientURLs: ["http://\(member.name):2379"], walDirectory: "d/member/wal",
             tokenKind: settings.tokenKind, tokenLifetime: Self.tokenLifetime)
         result.automaticCheckpointInterval = Self.checkpointInterval
+        // As with `--backend-batch-interval=100ms`, or under heavy load. Faults then meet ten times as many commits.
+        if settings.seed % 7 < 3 { result.smallBatchInterval = .zero }
         result.role = scripts.role(of: member) ?? MemberRole()
         (result.repairsDatabase, result.comparisonInterval) = (repairsDatabase(member), .seconds(10))
         return result
