@@ -1,5 +1,6 @@
 import EtcdBBolt
 import EtcdBase
+import EtcdCondition
 import EtcdMember
 import EtcdMessages
 import EtcdReplica
@@ -39,6 +40,15 @@ struct BatchTests {
         #expect(try (0..<20).count { _ in try put(50_000, host) } == 9)
         try host.run([.runPeriodicTasks(unixOffset: 0)])
         #expect(state.alarms.contains(.noSpace) && state.statistics == before)
+    }
+
+    @Test("the finding of a store that fills counts them, too")
+    func finding() throws {
+        let host = try HostedMember(quotaBytes: 500_000, requestBytesMax: 60_000)
+        let state = try #require(host.state)
+        let before = state.statistics
+        for _ in 0..<8 { try put(50_000, host) }
+        #expect(state.findings.contains { $0.code == .storeFilling } && state.statistics == before)
     }
 
     @Test("they raise no alarm if they fit into free pages")

@@ -14,7 +14,7 @@ extension MemberState {
     private static let syncMax: Duration = .milliseconds(100)
 
     var sicknesses: [Finding] {
-        let room = StoreRoom(sizeBytes: statistics.sizeBytes, quotaBytes: quota.policy.bytes)
+        let room = StoreRoom(sizeBytes: expectedSize.sizeBytes, quotaBytes: quota.policy.bytes)
         let refusesWrites = quota.refusesWrites || quota.policy.admission(of: SpaceDemand(bytes: 1), expectedSize) == .reserved
         let behind = replica.hasStoppedApplying ? nil : vitals.entriesBehind(applied: appliedIndex)
         let found: [Finding?] = [
