@@ -51,7 +51,7 @@ extension Replica {
 
     /// Records what the state knows. Reads on other threads report their damage to the store.
     package mutating func collectEvidence() {
-        if apply.state.store.isDamaged, condition.damage == nil, let error = apply.state.store.damage {
+        if let error = apply.state.store.damage, condition.damage == nil {
             condition.record(.damaged(EtcdError(error).message))
         }
         let id = apply.state.membership.localID

@@ -6,9 +6,9 @@ import Synchronization
 final class DamageLog: Sendable {
     private let error = Mutex<MVCCError?>(nil)
     /// Set after `error`. The member asks in every iteration.
-    let isDamaged: Atomic<Bool> = Atomic(false)
+    private let isDamaged: Atomic<Bool> = Atomic(false)
 
-    var first: MVCCError? { error.withLock { $0 } }
+    var first: MVCCError? { isDamaged.load(ordering: .acquiring) ? error.withLock { $0 } : nil }
 
     /// Keeps the error if it shows damage, and returns it.
     @discardableResult
@@ -23,7 +23,6 @@ final class DamageLog: Sendable {
 extension Store {
     /// The first damage that a read or a check has found in the file, on any thread; nil if there is none, as far as is known.
     package var damage: MVCCError? { damageLog.first }
-    package var isDamaged: Bool { damageLog.isDamaged.load(ordering: .acquiring) }
 
     /// Forgets the damage, and whatever existing views will find.
     package mutating func forgetDamage() { damageLog = DamageLog() }
