@@ -266,12 +266,13 @@ def test_a_database_without_a_valid_hash_needs_skip_hash_check(work):
     """A database without a checksum, or with a wrong one, is restored only with --skip-hash-check."""
     path = database(work / "go")
     assert ours("snapshot", "restore", path, "--data-dir", work / "a").returncode == 1
-    ours("snapshot", "restore", path, "--data-dir", work / "b", "--skip-hash-check", check=True)
+    bare = ours("snapshot", "restore", path, "--data-dir", work / "b", "--skip-hash-check", check=True)
     whole = bytearray((work / "go.db").read_bytes())
     whole[-1] ^= 1
     (work / "wrong").write_bytes(whole)
     assert ours("snapshot", "restore", work / "wrong", "--data-dir", work / "c").returncode == 1
-    ours("snapshot", "restore", work / "wrong", "--data-dir", work / "d", "--skip-hash-check", check=True)
+    wrong = ours("snapshot", "restore", work / "wrong", "--data-dir", work / "d", "--skip-hash-check", check=True)
+    assert "lack the last writes" in bare.stderr and "lack the last writes" not in wrong.stderr
     assert theirs("snapshot", "status", database(work / "d"), check=True).stdout == (
         theirs("snapshot", "status", database(work / "b"), check=True).stdout)
 

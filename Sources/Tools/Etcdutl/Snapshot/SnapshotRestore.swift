@@ -91,12 +91,21 @@ struct SnapshotRestore {
 
     private func restoreFile() throws -> Outcome {
         guard let (location, name) = Self.object(source) else {
-            return try run(.file(source, requiresHash: !site.call.bool("skip-hash-check")))
+            let outcome = try run(.file(source, requiresHash: !site.call.bool("skip-hash-check")))
+            warnOfMissingLog()
+            return outcome
         }
         return try BackupCommands.withBackup(location, site.call, variables: site.bucketVariables) { backup in
             guard let file = try backup.files().first(where: { $0.name == name }) else { throw failure("\(backup.path) has no \(name)") }
             return try run(.snapshot(file, in: backup))
         }
+    }
+
+    private func warnOfMissingLog() {
+        guard site.call.bool("skip-hash-check"), (try? SnapshotFile(source, site.call))?.isBareDatabase == true else { return }
+        ConsoleLog.warn(
+            "the database of a running or crashed member may lack the last writes; if its log is sound, etcdutl recover restores them, too",
+            ["path": .text(source)])
     }
 
     /// The revision of the data, and what the operator has to do now. The text is empty without `--config-file`.
