@@ -65,13 +65,18 @@ final class Operator: WorldPart {
             }
             throw Violation(
                 checker: "advice", text: "another voter is sound, but \(member.name) advises \(finding.remedy.action): \(world.summary)")
+        case .makePlace:
+            // The replacement that has begun ends by itself, unless its learner cannot start.
+            let stuck = members.first { $0 !== member && $0.marks.refusal != nil && !$0.isRunning && isLearner($0) }
+            guard let stuck else { return false }
+            return try replace(stuck, for: finding)
         case .enableRepair:
             // Without damage, the operator wants the flag.
             guard finding.code != .repairOff else { return false }
             (member.marks.repairsDatabase, member.marks.refusal) = (true, nil)
             return true
         // Members that are down come back by themselves, and `callOperator` does what waiting members say.
-        case .wait, .startMembers, .startVoters, .awaitMembers, .readLog, .judgeAlarm, .prepareHealing, .makePlace, .startNewMember:
+        case .wait, .startMembers, .startVoters, .awaitMembers, .readLog, .judgeAlarm, .prepareHealing, .startNewMember:
             return false
         case .mendDisk, .giveProcessor, .mendLink, .awaitCatchingUp: return false
         // The command only writes the right URL again.
@@ -82,6 +87,8 @@ final class Operator: WorldPart {
             throw Violation(checker: "advice", text: "without a reason, \(member.name) advises: \(finding.remedy.line)")
         }
     }
+
+    private func isLearner(_ member: SimulatedMember) -> Bool { world.newestMembership?.member(member.id)?.isLearner == true }
 
     private func checkGivingUp(_ member: SimulatedMember, for finding: Finding) throws(Violation) {
         record("the operator follows \(finding.code.rawValue) of \(member.name): \(finding.remedy.action)")

@@ -176,7 +176,7 @@ package struct SimulationSettings: Sendable {
 
     var harmsFiles: Bool {
         let scripts: [JoiningPlan.Script] = [
-            .outvotedSoundMember, .damagedBranch, .deletedLog, .damagedLeader, .damagedFollower, .databaseAhead,
+            .outvotedSoundMember, .damagedBranch, .deletedLog, .damagedLeader, .damagedFollower, .databaseAhead, .damagedLearner,
         ]
         return joining == .harm || scripts.contains { joining == .script($0) }
     }

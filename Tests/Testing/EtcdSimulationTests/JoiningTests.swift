@@ -52,6 +52,13 @@ struct JoiningTests {
         #expect(result.counts.healedClusters == 1 && result.counts.settledDoubts > 0 && result.counts.removals == 0)
     }
 
+    @Test("the advice replaces a damaged voter although a damaged learner has the only place for its successor")
+    func damagedLearner() {
+        let result = run(.script(.damagedLearner))
+        #expect(result.violation == nil)
+        #expect(result.counts.healedClusters == 1 && result.counts.replacements == 3)
+    }
+
     @Test("a sound member that two wrong ones outvote keeps its data, with and without repairs", arguments: [1, 2] as [UInt64])
     func outvoted(seed: UInt64) { #expect(run(.script(.outvotedSoundMember), seed: seed).violation == nil) }
 

@@ -7,6 +7,7 @@ import EtcdCondition
 import EtcdFileIO
 import EtcdMember
 import EtcdMemberTasks
+import EtcdMembership
 import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
@@ -66,6 +67,24 @@ extension HarmPlan {
         }
         try world.operating.operate()
         try wait("the member gives up its database") { world.counts.distrustedDatabases > 0 }
+    }
+
+    func damageLearnerAndVoter() throws(Violation) {
+        let (learner, voter): (SimulatedMember, SimulatedMember) = (members[0], members[1])
+        try world.operating.operate()
+        makeLogUnreadable(of: learner)
+        try wait("the successor runs as a learner") { learner.state?.membership.local.map { $0.isLearner && $0.isStarted } == true }
+        makeLogUnreadable(of: learner)
+        makeLogUnreadable(of: voter)
+        // A learner that has just stopped still counts as in sync, and would be promoted.
+        learner.marks.isAdded = false
+    }
+
+    private func makeLogUnreadable(of member: SimulatedMember) {
+        let wal: String = SimulatedMember.directory.wal
+        world.shutDown(member)
+        (member.marks.hasLostRecords, member.marks.hasUnreadDamage) = (true, true)
+        for name in (try? member.disk.list(wal)) ?? [] { member.disk.makeUnreadable("\(wal)/\(name)", at: 0) }
     }
 
     private func flipValues(of member: SimulatedMember) {

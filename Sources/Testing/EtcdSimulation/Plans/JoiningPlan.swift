@@ -69,6 +69,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case damagedFollower
         /// A flipped bit puts a stopped member's database ahead of its log, and the checksum that would show it is lost.
         case databaseAhead
+        /// Without `auto`, the logs of a voter and of the learner that replaces another one get unreadable. Neither starts again.
+        case damagedLearner
         /// For ten seconds, a proxy answers every request between members with 403.
         case forbiddingProxy
         /// A member replaces itself because its volume is missing, and then starts with that volume.
@@ -122,6 +124,7 @@ package enum JoiningPlan: Sendable, Equatable {
         case .script(.damagedLeader): (settings.clients, settings.setup) = (5, ClusterSetup(repairsDatabase: true, checksHashes: true))
         case .script(.damagedFollower): settings.setup = ClusterSetup(repairsDatabase: true, checksHashes: true)
         case .script(.databaseAhead): settings.setup.repairsDatabase = true
+        case .script(.damagedLearner): (settings.members, settings.setup.isAutomatic) = (5, false)
         case .script(.twoOfFive), .script(.silentLearner): settings.members = 5
         default: break
         }

@@ -171,6 +171,7 @@ final class LossPlan: WorldPart {
         case .damagedLeader: try world.harms.damageLeader()
         case .damagedFollower: try world.harms.damageFollower()
         case .databaseAhead: try world.harms.putDatabaseAhead()
+        case .damagedLearner: try world.harms.damageLearnerAndVoter()
         case .deletedLog: try world.harms.deleteLog()
         case .forbiddingProxy: try world.mistakes.forbidAll()
         case .returningVolume: try world.mistakes.bringVolumeBack()
