@@ -67,7 +67,7 @@ final class Operator: WorldPart {
                 checker: "advice", text: "another voter is sound, but \(member.name) advises \(finding.remedy.action): \(world.summary)")
         case .makePlace:
             // The replacement that has begun ends by itself, unless its learner cannot start.
-            let stuck = members.first { $0 !== member && $0.marks.refusal != nil && !$0.isRunning && isLearner($0) }
+            let stuck = members.first { $0 !== member && $0.marks.refusal?.needsReplacement == true && isLearner($0) }
             guard let stuck else { return false }
             return try replace(stuck, for: finding)
         case .enableRepair:
