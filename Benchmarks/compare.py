@@ -83,11 +83,12 @@ def checked_options(parser: argparse.ArgumentParser, given: argparse.Namespace) 
         peer = Path(folder, "etcd")
     if not peer and not given.cases:
         parser.error("set ETCD_GO_PROGRAMS to the folder with the programs of Go etcd 3.7, or give --baseline")
-    for program in filter(None, (given.ours, given.load, peer)):
-        if not is_program(program):
-            parser.error(f"{program} is no program")
+    programs = {"--ours": given.ours, "--load": given.load, "--baseline" if given.baseline else "ETCD_GO_PROGRAMS": peer}
+    for source, program in programs.items():
+        if program and not is_program(program):
+            parser.error(f"{source}: {program} is no program")
     if not given.directory.is_dir() or not os.access(given.directory, os.W_OK):
-        parser.error(f"{given.directory} is no writable directory")
+        parser.error(f"--directory: {given.directory} is no writable directory")
     return Options(
         ours=given.ours.absolute(),
         peer=(peer or Path()).absolute(),

@@ -44,6 +44,12 @@ class Row:
         return Ratio(statistics.median(rounds), min(rounds), max(rounds))
 
 
+def spread(values: Sequence[float], digits: int = 0) -> str:
+    """The median, with the lowest and the highest value unless they read the same."""
+    median, lowest, highest = (f"{pick(values):,.{digits}f}" for pick in (statistics.median, min, max))
+    return median if lowest == highest else f"{median} ({lowest}–{highest})"
+
+
 def interleave(sides: Sequence[Side], measure: Callable[[Side], Result], rounds: int) -> tuple[list[Result], list[Result]]:
     results: tuple[list[Result], list[Result]] = ([], [])
     for number in range(rounds):

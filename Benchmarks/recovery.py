@@ -1,16 +1,17 @@
 """Measures the ways to get data back: `etcdctl undo`, the repair of a database, and the commands that read a snapshot."""
 
 import os
-import statistics
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import machine
 from cases import Case, Options, needs_our, needs_peer, needs_their
 from members import Cluster, Member, b64, quota_for, started
-from ratios import interleave
+from ratios import Figures, spread
 
 PODS = b"/registry/pods/default/pod-%09d"
 POD_BYTES = 1900
@@ -22,7 +23,13 @@ def etcdctl(member: Member, *words: str) -> list[str | Path]:
     return [member.program.with_name("etcdctl"), f"--endpoints={member.endpoint}", *words]
 
 
-def undo(options: Options) -> None:
+def repeat(measure: Callable[[Options], Figures], options: Options) -> None:
+    rounds = [measure(options) for _ in range(options.rounds)]
+    for name in rounds[0]:
+        print(f"{name}: {spread([figures[name] for figures in rounds], 2)}")
+
+
+def undo(options: Options) -> Figures:
     """Another client writes meanwhile, so that the command has to look for later deletions."""
     def write() -> None:
         while not stop.wait(0.05):
@@ -30,6 +37,7 @@ def undo(options: Options) -> None:
 
     prefix = {"key": b64(b"/app/"), "range_end": b64(b"/app0")}
     stop = threading.Event()
+    figures: Figures = {}
     with started([options.ours], options.directory) as cluster, ThreadPoolExecutor(1) as thread:
         member = cluster.members[0]
         member.fill(b"/app/%020d", options.count, 1000)
@@ -38,12 +46,13 @@ def undo(options: Options) -> None:
         try:
             for words in (["history", "--prefix", "/app/"], ["undo", revision]):
                 seconds, peak = machine.cost(etcdctl(member, *words, "-w", "json"), memory="VmHWM")
-                print(f"{words[0]}: {seconds:.1f} s, {peak * 1e6 / (1 << 20):.0f} MiB of memory")
+                figures |= {f"{words[0]}, seconds": seconds, f"{words[0]}, MB of memory": peak}
         finally:
             stop.set()
         writer.result()
         if int(member.call("kv/range", **prefix, count_only=True).get("count", 0)) != options.count:
             raise OSError("undo has not brought back all keys")
+    return figures
 
 
 def seconds_until_it_serves(member: Member, expected_line: str) -> float:
@@ -55,7 +64,7 @@ def seconds_until_it_serves(member: Member, expected_line: str) -> float:
     return seconds
 
 
-def repair(options: Options) -> None:
+def repair(options: Options) -> Figures:
     flags = [quota_for(options.gigabytes), "--snapshot-count=10", "--snapshot-catchup-entries=5", "--log-level=info"]
     with started([options.ours] * 3, options.directory, flags) as cluster:
         leader = cluster.leader()
@@ -76,7 +85,7 @@ def repair(options: Options) -> None:
         victim.database.unlink()
         victim.start()
         repaired = seconds_until_it_serves(victim, "repaired the database")
-    print(f"a new member's snapshot {snapshot:.2f} s, a repair {repaired:.2f} s: {repaired / snapshot:.2f} times as long")
+    return {"a new member's snapshot, seconds": snapshot, "a repair, seconds": repaired, "repair ÷ snapshot": repaired / snapshot}
 
 
 def restore_and_get(options: Options, snapshot: Path, key: str, output: Path) -> float:
@@ -90,7 +99,7 @@ def restore_and_get(options: Options, snapshot: Path, key: str, output: Path) ->
         return time.monotonic() - begun
 
 
-def read_snapshot(options: Options) -> None:
+def read_snapshot(options: Options) -> Figures:
     flags = [quota_for(options.gigabytes)]
     with started([options.ours], options.directory, flags) as target:
         member = target.members[0]
@@ -101,13 +110,8 @@ def read_snapshot(options: Options) -> None:
             machine.cost(etcdctl(origin.members[0], "snapshot", "save", str(snapshot)))
         key = (PODS % 0).decode()
         source = f"--from={snapshot}"
-        ways = [
-            lambda: machine.cost(etcdctl(member, "get", key, source), our_key)[0],
-            lambda: restore_and_get(options, snapshot, key, their_key)]
-        ours, theirs = map(statistics.median, interleave(ways, lambda way: way(), options.rounds))
-        if not our_key.read_bytes() or our_key.read_bytes() != their_key.read_bytes():
-            raise OSError("the two ways do not give the same key")
-        print(f"One key of {snapshot.stat().st_size / 1e6:,.0f} MB: {ours:.2f} s; the other's restore, start and get: {theirs:.2f} s")
+        figures = {"the other's restore, start and get, seconds": restore_and_get(options, snapshot, key, their_key)}
+        outputs = {"get": our_key, "export": export}
         commands = {
             "get --from": ["get", key, source],
             "ls --from": ["ls", source],
@@ -118,14 +122,18 @@ def read_snapshot(options: Options) -> None:
             "du of the cluster": ["du"],
         }
         for name, words in commands.items():
-            seconds, heap = machine.cost(etcdctl(member, *words), export if words[0] == "export" else os.devnull)
-            print(f"{name}: {seconds:.1f} s, {heap:.0f} MB of heap")
+            seconds, heap = machine.cost(etcdctl(member, *words), outputs.get(words[0], os.devnull))
+            figures |= {f"{name}, seconds": seconds, f"{name}, MB of heap": heap}
+        if not our_key.read_bytes() or our_key.read_bytes() != their_key.read_bytes():
+            raise OSError("the two ways do not give the same key")
+    return figures
 
 
 CASES = {
-    "undo": Case("etcdctl history and undo of COUNT deleted keys", undo, {"count": 100_000}, [needs_our("etcdctl")]),
-    "repair": Case("the repair of a lost database, beside a new member's snapshot", repair, {"gigabytes": 1}),
+    "undo": Case(
+        "etcdctl history and undo of COUNT deleted keys", partial(repeat, undo), {"rounds": 7, "count": 100_000}, [needs_our("etcdctl")]),
+    "repair": Case("the repair of a lost database, beside a new member's snapshot", partial(repeat, repair), {"rounds": 7, "gigabytes": 1}),
     "read-snapshot": Case(
-        "time and heap of the commands that read a snapshot", read_snapshot, {"rounds": 3, "gigabytes": 0.2},
+        "time and heap of the commands that read a snapshot", partial(repeat, read_snapshot), {"rounds": 7, "gigabytes": 0.2},
         [needs_peer, needs_our("etcdctl"), needs_their("etcdctl"), needs_their("etcdutl")]),
 }

@@ -8,10 +8,11 @@ a process uses while it is idle is subtracted.
 import contextlib
 import statistics
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from cases import Case, Options
 from members import Cluster, Member, started
+from ratios import spread
 from wire import PUT, RANGE, WATCH, Link, field
 
 REPLICAS = 3
@@ -21,6 +22,9 @@ CALLS = 600
 # A stream of a client carries this many watchers.
 WATCHERS_PER_STREAM = 100
 CALCULATED_REPLICAS = 10
+
+# For each member, its microseconds in each round.
+Times = Sequence[Sequence[float]]
 
 
 class Meter:
@@ -37,8 +41,7 @@ class Meter:
         after, seconds = [member.processor_seconds() for member in self.members], time.monotonic() - begun
         return [(new - old) * 1e6 for old, new in zip(before, after, strict=True)], seconds
 
-    def per_step(self, step: Callable[[], None], count: int) -> list[float]:
-        """The time of each member for one step: the median of the rounds."""
+    def per_step(self, step: Callable[[], None], count: int) -> Times:
         def work() -> None:
             for _ in range(count):
                 step()
@@ -47,15 +50,15 @@ class Meter:
         for _ in range(self.rounds):
             spent, seconds = self.during(work)
             rounds.append([(one - idle * seconds) / count for one, idle in zip(spent, self.idle_per_second, strict=True)])
-        return [statistics.median(column) for column in zip(*rounds, strict=True)]
+        return list(zip(*rounds, strict=True))
 
 
-def calls(meter: Meter, member: Member, path: bytes, request: bytes, count: int) -> list[float]:
+def calls(meter: Meter, member: Member, path: bytes, request: bytes, count: int) -> Times:
     with contextlib.closing(Link(member.port)) as link:
         return meter.per_step(lambda: link.call(path, request), count)
 
 
-def events(meter: Meter, serving: list[Member], watchers: int, count: int) -> list[float]:
+def events(meter: Meter, serving: list[Member], watchers: int, count: int) -> Times:
     """Spreads the watchers of one key over the serving members, and waits after each put at the leader until all have its event."""
     streams = max(1, watchers // len(serving) // WATCHERS_PER_STREAM)
     each = max(1, watchers // len(serving) // streams)
@@ -76,16 +79,17 @@ def events(meter: Meter, serving: list[Member], watchers: int, count: int) -> li
     return figures
 
 
-def show(name: str, figures: list[float]) -> list[float]:
-    print(f"{name:58}" + "".join(f"{one:10.0f}" for one in figures), flush=True)
-    return figures
+def show(name: str, times: Times) -> list[float]:
+    """Returns the medians."""
+    print(f"{name:58}" + "".join(f"{spread(rounds):>24}" for rounds in times))
+    return [statistics.median(rounds) for rounds in times]
 
 
 def measure(cluster: Cluster, options: Options) -> None:
     leader = cluster.leader()
     term = leader.status()["raftTerm"]
     members = [leader] + [member for member in cluster.members if member is not leader]
-    print(f"{'processor time in µs':58}" + "".join(f"{name:>10}" for name in ["leader", "follower", "follower", "replicas…"]))
+    print(f"{'processor time in µs':58}" + "".join(f"{name:>24}" for name in ["leader", "follower", "follower", "replicas…"]))
     # The leader's times by the number of replicas.
     idle, puts, reads = [], [], []
     for count in range(REPLICAS + 1):
@@ -93,7 +97,7 @@ def measure(cluster: Cluster, options: Options) -> None:
             members.append(cluster.add_learner("--read-replica"))
             members[-1].wait_ready()
         meter = Meter(members, options.rounds)
-        idle.append(show(f"{count} replicas: an idle second", meter.idle_per_second)[0])
+        idle.append(show(f"{count} replicas: an idle second", [[one] for one in meter.idle_per_second])[0])
         put = show("  a put at the leader", calls(meter, leader, PUT, field(1, b"k") + field(2, b"v" * 256), CALLS))
         puts.append(put[0])
         reads.append(show("  a linearizable read at the last member", calls(meter, members[-1], RANGE, field(1, b"k"), CALLS))[0])
@@ -110,7 +114,7 @@ def measure(cluster: Cluster, options: Options) -> None:
     calculated = {}
     for name, times in (("an idle second", idle), ("a put", puts), ("a linearizable read at another member", reads)):
         slope, base = statistics.linear_regression(range(len(times)), times)
-        calculated[name] = show(f"  {name}", [base, slope, base + CALCULATED_REPLICAS * slope])[2]
+        calculated[name] = show(f"  {name}", [[base], [slope], [base + CALCULATED_REPLICAS * slope]])[2]
     replica_time = entry + watchers / CALCULATED_REPLICAS
     print(
         f"\nAn event for {options.count} watchers costs the busiest of three voters {busiest_voter:.0f} µs. Calculated for "
@@ -123,4 +127,4 @@ def run(options: Options) -> None:
         measure(cluster, options)
 
 
-CASES = {"replicas": Case("processor time for an event to COUNT watchers, with read replicas", run, {"rounds": 3, "count": 10_000})}
+CASES = {"replicas": Case("processor time for an event to COUNT watchers, with read replicas", run, {"rounds": 7, "count": 10_000})}

@@ -21,8 +21,11 @@ from typing import Any, NamedTuple
 
 from cases import Case, Options, needs_peer, needs_root, needs_tools
 from members import Cluster, Member
+from ratios import Figures, interleave, spread
 
-HEAD = "| Ours (Go) | Failed puts | Longest pause | Put at the sick member | At the others | Lost leases |\n|---|---|---|---|---|---|"
+# With the digits after the point.
+COLUMNS = {"Failed puts": 0, "Longest pause, s": 1, "Put at the sick member, ms": 0, "At the others, ms": 0, "Lost leases": 0}
+HEAD = f"| For 30 s | Program | {' | '.join(COLUMNS)} |\n|---|---|" + "---|" * len(COLUMNS)
 SECONDS, SETTLING_SECONDS, DEADLINE_SECONDS, LEASE_SECONDS = 30, 10, 5, 10
 CLONE_NEWNET = 0x40000000
 
@@ -142,8 +145,8 @@ def put(member: Member) -> Put:
     return Put(member, begun, time.monotonic(), response is not None)
 
 
-def measure(sickness: Sickness, leader: Member, followers: Sequence[Member]) -> list[str]:
-    """The cells of a row. A client of each member begins ten puts a second, and renews a lease."""
+def measure(sickness: Sickness, leader: Member, followers: Sequence[Member]) -> Figures:
+    """A client of each member begins ten puts a second, and renews a lease."""
     members, sick = [leader, *followers], leader if sickness.is_of_leader else followers[0]
     # Members judge each other by the last five seconds.
     time.sleep(5)
@@ -163,14 +166,14 @@ def measure(sickness: Sickness, leader: Member, followers: Sequence[Member]) -> 
     settled = [one for one in puts if one.begun > begun + SETTLING_SECONDS]
     medians = [statistics.median(one.ended - one.begun for one in settled if (one.member is sick) == side) for side in (True, False)]
     failed = sum(not one.succeeded for one in puts)
-    return [f"{failed}", f"{pause:.1f} s", *(f"{median * 1000:,.0f} ms" for median in medians), f"{len(members) - len(leases)}"]
+    return dict(zip(COLUMNS, [failed, pause, *(median * 1000 for median in medians), len(members) - len(leases)], strict=True))
 
 
-def line(title: str, ours: Sequence[str], theirs: Sequence[str]) -> str:
-    return f"| {title} | " + " | ".join(f"{our} ({their})" for our, their in zip(ours, theirs, strict=True)) + " |"
+def cells(rounds: Sequence[Figures]) -> str:
+    return " | ".join(spread([figures[name] for figures in rounds], digits) for name, digits in COLUMNS.items())
 
 
-def sicken(sickness: Sickness, options: Options, program: Path) -> list[str]:
+def sicken(sickness: Sickness, options: Options, program: Path) -> Figures:
     with Cluster(options.directory) as cluster:
         if sickness.fault is blocked_logs:
             cluster.flags = cluster.enter_context(log_pipe(cluster.folder / "log"))
@@ -182,8 +185,9 @@ def sicken(sickness: Sickness, options: Options, program: Path) -> list[str]:
 
 def compare(sickness: Sickness, options: Options) -> None:
     enter_own_network()
-    print(line(sickness.title, sicken(sickness, options, options.ours), sicken(sickness, options, options.peer)))
+    ours, theirs = interleave(options.programs, partial(sicken, sickness, options), options.rounds)
+    print(f"| {sickness.title} | ours | {cells(ours)} |\n| | the other | {cells(theirs)} |")
 
 
 NEEDS = (needs_peer, needs_root, needs_tools("ip", "nft", "strace", "unshare"), needs_network)
-CASES = {name: Case(sickness.title, partial(compare, sickness), needs=NEEDS, head=HEAD) for name, sickness in SICKNESSES.items()}
+CASES = {name: Case(sickness.title, partial(compare, sickness), {"rounds": 7}, NEEDS, HEAD) for name, sickness in SICKNESSES.items()}

@@ -15,7 +15,7 @@ sys.path.append(str(ROOT / "Benchmarks"))
 import compare
 import pages
 from cases import Options
-from ratios import Row, interleave
+from ratios import Row, interleave, spread
 
 PAGE = "before\n<!-- measured -->\nold\n<!-- /measured -->\nafter\n"
 GO = "etcd Version: 3.7.1\nGo Version: go1"
@@ -53,6 +53,11 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def is_unchanged(root: Path) -> bool:
     return (root / pages.MANUAL).read_text() == PAGE and not (root / pages.CHART).exists()
+
+
+def test_one_bad_round_shows_in_the_spread() -> None:
+    assert spread([0, 1200, 0]) == "0 (0–1,200)"
+    assert spread([0.21, 0.19, 0.2], 1) == "0.2"
 
 
 def test_a_ratio_is_taken_within_each_round() -> None:
@@ -132,8 +137,8 @@ def test_a_case_that_fails_prevents_publishing(root: Path) -> None:
     ("--gigabytes=1", "none of these cases takes --gigabytes"),
     ("--cases=idel", "no case idel"),
     ("--cases=disk-5", "disk-5 needs root"),
-    ("--ours=README.md", "is no program"),
-    ("--directory=missing", "no writable directory"),
+    ("--ours=README.md", "--ours: README.md is no program"),
+    ("--directory=missing", "--directory: missing is no writable directory"),
 ])
 def test_bad_arguments_are_refused(root: Path, capsys: pytest.CaptureFixture[str], flag: str, error: str) -> None:
     compare.CASES["disk-5"] = replace(compare.CASES["disk-5"], needs=[lambda _: "root"])
