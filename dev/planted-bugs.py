@@ -68,7 +68,7 @@ BUGS = [
         text="before: services.hasher.firstNeededRow)",
         replacement="before: PLANTED ? nil : services.hasher.firstNeededRow)",
         checker="durability",
-        first_seed=17,
+        first_seed=26,
     ),
     Bug(
         name="readWithoutPermission",
@@ -86,7 +86,7 @@ BUGS = [
         text="waiting.append(read)",
         replacement="if PLANTED, let id = observed, requested[id] != nil { requested[id]?.append(read) } else { waiting.append(read) }",
         checker="linearizability",
-        first_seed=171,
+        first_seed=202,
     ),
     Bug(
         name="serveLaterReads",
@@ -115,7 +115,7 @@ BUGS = [
         text="leaderElectedAt = now\n",
         replacement="leaderElectedAt = now\nif PLANTED { termApplied(status.term, status, now: now) }\n",
         checker="no write applied twice",
-        first_seed=1,
+        first_seed=21,
     ),
     Bug(
         name="repeatProposalAfterSnapshot",
@@ -124,7 +124,8 @@ BUGS = [
         text="shared.proposals.storeReplaced()",
         replacement="if !PLANTED { shared.proposals.storeReplaced() }",
         checker="no write applied twice",
-        first_seed=1001,
+        first_seed=1,
+        flags=("--scenario", "writeWithinSnapshot"),
     ),
     Bug(
         name="respondToOldestPut",
@@ -192,7 +193,7 @@ BUGS = [
         text="try member.authorize(.administration, promotion.metadata)",
         replacement="if !PLANTED { try member.authorize(.administration, promotion.metadata) }",
         checker="access control",
-        first_seed=297,
+        first_seed=409,
     ),
     Bug(
         name="respondBeforeRemoval",
@@ -202,7 +203,7 @@ BUGS = [
         replacement="""propose(ConfChange(type: .removeNode, nodeID: id), then: .memberChanged(writer))
             if PLANTED { respond(with: member.membership.members, writer) }""",
         checker="membership",
-        first_seed=100,
+        first_seed=183,
     ),
     Bug(
         name="lockAsSecondInQueue",
@@ -331,7 +332,7 @@ BUGS = [
         text="if member.isLeader { return reads.wait(",
         replacement="if PLANTED, member.isLeader { return respondAsLeader(to: call) }\nif member.isLeader { return reads.wait(",
         checker="lease time",
-        first_seed=75,
+        first_seed=159,
     ),
     Bug(
         name="acceptWrongPassword",
@@ -367,7 +368,7 @@ BUGS = [
         text="if refusal == .invalidAuthToken {",
         replacement="if refusal == .invalidAuthToken || PLANTED {",
         checker="access control",
-        first_seed=37,
+        first_seed=84,
     ),
     Bug(
         name="lockAfterExpiry",
@@ -503,7 +504,7 @@ BUGS = [
         text="if sums.stateID == reader.stateID {",
         replacement="if sums.stateID == reader.stateID || PLANTED {",
         checker="doubt",
-        first_seed=158,
+        first_seed=254,
         flags=HARM,
     ),
     Bug(

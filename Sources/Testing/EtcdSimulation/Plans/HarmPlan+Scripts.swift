@@ -76,7 +76,7 @@ extension HarmPlan {
         try wait("the successor runs as a learner") { learner.state?.membership.local.map { $0.isLearner && $0.isStarted } == true }
         makeLogUnreadable(of: learner)
         makeLogUnreadable(of: voter)
-        // A learner that has just stopped still counts as in sync, and would be promoted.
+        // The operator stops asking for the promotion, so the member stays a learner.
         learner.marks.isAdded = false
     }
 

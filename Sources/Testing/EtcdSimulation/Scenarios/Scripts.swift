@@ -13,6 +13,8 @@ import EtcdSimulatedDisk
 package enum Scenario: String, Sendable, CaseIterable {
     /// Entries are committed while a member installs a snapshot. Its watchers must get the changes of the snapshot first.
     case entriesBehindSnapshot
+    /// A follower gets its own write only within a snapshot, and then the leader changes. It must not propose the write again.
+    case writeWithinSnapshot
     /// A member outlasts a failed defragmentation, but must not run on without its disk.
     case powerFailureInDefragmentation
     /// The last vote for a term arrives after a newer term has committed entries, which the winner lacks.
@@ -94,6 +96,7 @@ final class Scripts: WorldPart {
         guard let leader = members.first(where: \.isLeader) else { throw Self.missed("a member leads") }
         switch scenario {
         case .entriesBehindSnapshot: try commitBehindSnapshot()
+        case .writeWithinSnapshot: try hideWriteInSnapshot(of: leader)
         case .powerFailureInDefragmentation: try failPowerInDefragmentation(of: leader)
         case .lateVote: try delayVote(of: leader, for: members[(leader.slot + 1) % members.count])
         case .additionAfterBoot: try addAfterBoot(at: leader)
@@ -138,6 +141,30 @@ final class Scripts: WorldPart {
         try wait("the puts are applied") { judge.checkers.reference.revision >= revision }
     }
 
+    /// Writes until a member that is cut off needs a snapshot.
+    private func outrun(_ member: SimulatedMember, at leader: SimulatedMember) throws(Violation) {
+        try commit(puts: 200, at: leader)
+        let last = member.state?.replica.consensus.window.last ?? 0
+        try wait("the leader has dropped entries") { leader.state?.replica.consensus.window.first ?? 0 > last + 1 }
+    }
+
+    private func hideWriteInSnapshot(of leader: SimulatedMember) throws(Violation) {
+        let member = members[(leader.slot + 1) % members.count]
+        let successor = members[(leader.slot + 2) % members.count]
+        // A write is only ever repeated if the follower has learned that its leader takes bound proposals.
+        try run(until: now + .milliseconds(200))
+        cutMessages(to: member)
+        let call = try beginPut(at: member)
+        try run(until: now + .milliseconds(100))
+        try outrun(member, at: leader)
+        world.network.heal()
+        try wait("the snapshot is applied") { member.replacedAt > 0 }
+        leader.post(.transferLeadership(to: successor.id))
+        try wait("leadership has moved") { successor.isLeader }
+        try require("the write is still awaited", clients.operations[call] != nil)
+        try wait("the write has ended") { clients.operations[call] == nil }
+    }
+
     private func commitBehindSnapshot() throws(Violation) {
         // This client watches all keys. A new epoch ends its random actions, so that it stays with its member.
         let client = world.watchers.watchClients[1]
@@ -147,9 +174,7 @@ final class Scripts: WorldPart {
         members.first(where: \.isLeader)?.post(.transferLeadership(to: leader.id))
         try wait("another member leads") { leader.isLeader }
         cutMessages(to: member)
-        try commit(puts: 200, at: leader)
-        let last = member.state?.replica.consensus.window.last ?? 0
-        try wait("the leader has dropped entries") { leader.state?.replica.consensus.window.first ?? 0 > last + 1 }
+        try outrun(member, at: leader)
         try holdDatabase(of: member)
         world.network.heal()
         try wait("the snapshot has arrived") { member.commitQueue.contains { if case .install = $0 { true } else { false } } }
