@@ -273,6 +273,9 @@ def test_a_database_without_a_valid_hash_needs_skip_hash_check(work):
     assert ours("snapshot", "restore", work / "wrong", "--data-dir", work / "c").returncode == 1
     wrong = ours("snapshot", "restore", work / "wrong", "--data-dir", work / "d", "--skip-hash-check", check=True)
     assert "lack the last writes" in bare.stderr and "lack the last writes" not in wrong.stderr
+    (work / "bare.gz").write_bytes(gzip.compress(Path(path).read_bytes()))
+    packed = ours("snapshot", "restore", work / "bare.gz", "--data-dir", work / "packed", "--skip-hash-check", check=True)
+    assert "lack the last writes" in packed.stderr
     assert theirs("snapshot", "status", database(work / "d"), check=True).stdout == (
         theirs("snapshot", "status", database(work / "b"), check=True).stdout)
 

@@ -11,7 +11,8 @@ import EtcdReplica
 import EtcdStateMachine
 
 package enum RestoreSource {
-    case file(String, requiresHash: Bool)
+    /// `check` gets what followed the database in the file, and throws to refuse it.
+    case file(String, check: (SnapshotFile.Ending) throws -> Void)
     /// A full snapshot of a backup, without its log.
     case snapshot(BackupFile, in: BackupDirectory)
     case backup(RestorePlan, in: BackupDirectory)
@@ -54,14 +55,14 @@ package enum RestoreSource {
     private func copy(to output: any File, _ host: any RestoreHost) throws {
         let label = "copying the database"
         switch self {
-        case .file(let path, let requiresHash):
+        case .file(let path, let check):
             let file = try SnapshotFile(path, host)
             let ending = try host.showing(label, total: file.sizeBytes) { try file.copy(to: output, didRead: $0) }
-            if requiresHash { try ending.requireHash() }
+            try check(ending)
         case .snapshot(let file, let directory):
             _ = try host.showing(label, total: file.sizeBytes) { try directory.snapshot(file).copy(to: output, didCopy: $0) }
         case .backup(let plan, let directory): try Self.snapshot(plan.snapshot, in: directory).copy(to: output, host)
-        case .survivors(let state): try Self.file(state.databasePath, requiresHash: false).copy(to: output, host)
+        case .survivors(let state): try Self.file(state.databasePath, check: { _ in }).copy(to: output, host)
         }
     }
 }

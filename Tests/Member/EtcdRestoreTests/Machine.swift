@@ -100,7 +100,7 @@ struct Machine {
         let host = SilentHost(disk)
         let source: RestoreSource =
             switch way {
-            case .file: .file("snapshot.db", requiresHash: false)
+            case .file: .file("snapshot.db", check: { _ in })
             case .backup, .automatic: .backup(try backup.plan(for: .newest, backup.catalog()), in: backup)
             case .survivor: .survivors(try Recovery([DataDirectory("other")], host).state)
             case .ownData: .survivors(try Recovery([files.dataToRecover(mayWrite: true)!], host).state)

@@ -187,7 +187,7 @@ package struct RecoveryPlan {
         lines.append("newest log: \(source.path), up to revision \(revision)")
         if database != newest { lines.append("database: \(survivors[database].path)") }
         if unconfirmed > 0 {
-            lines.append("kept, but perhaps never acknowledged: the last \(unconfirmed) entries")
+            lines.append("kept, but perhaps never acknowledged: the last " + (unconfirmed == 1 ? "entry" : "\(unconfirmed) entries"))
         }
         if laterEntriesInBackup > 0 {
             lines.append("lost: \(laterEntriesInBackup) later entries, which the backup has, and any that had not reached it")

@@ -182,7 +182,7 @@ final class MistakePlan: WorldPart {
         restore.databaseOptions = world.bootstrapSettings(member).databaseOptions
         restore.logOptions = world.bootstrapSettings(member).logOptions
         let target = kind == .chart ? DataDirectory("restored") : SimulatedMember.directory
-        let source: RestoreSource = recovery.map { .survivors($0.state) } ?? .file(file, requiresHash: false)
+        let source: RestoreSource = recovery.map { .survivors($0.state) } ?? .file(file, check: { _ in })
         let staged = try restore.stage(source, recovery == nil || kind == .chart ? .intoVacancy : .replacing, in: target, host)
         let gate = kind == .ownSettings && settings.bug != .restoreWithoutGate ? Gate(restoredWith: members.count) : nil
         // The chart has no value for that flag.

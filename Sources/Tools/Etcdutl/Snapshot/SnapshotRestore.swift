@@ -90,19 +90,16 @@ struct SnapshotRestore {
     }
 
     private func restoreFile() throws -> Outcome {
-        guard let (location, name) = Self.object(source) else {
-            let outcome = try run(.file(source, requiresHash: !site.call.bool("skip-hash-check")))
-            warnOfMissingLog()
-            return outcome
-        }
+        guard let (location, name) = Self.object(source) else { return try run(.file(source, check: check)) }
         return try BackupCommands.withBackup(location, site.call, variables: site.bucketVariables) { backup in
             guard let file = try backup.files().first(where: { $0.name == name }) else { throw failure("\(backup.path) has no \(name)") }
             return try run(.snapshot(file, in: backup))
         }
     }
 
-    private func warnOfMissingLog() {
-        guard site.call.bool("skip-hash-check"), (try? SnapshotFile(source, site.call))?.isBareDatabase == true else { return }
+    private func check(_ ending: SnapshotFile.Ending) throws(RestoreError) {
+        guard site.call.bool("skip-hash-check") else { return try ending.requireHash() }
+        guard case .nothing = ending else { return }
         ConsoleLog.warn(
             "the database of a running or crashed member may lack the last writes; if its log is sound, etcdutl recover restores them, too",
             ["path": .text(source)])
