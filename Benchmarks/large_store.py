@@ -6,13 +6,14 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 import load
 import machine
 from cases import Case, Options, needs_our, needs_peer
 from members import PATIENCE_SECONDS, Member, post, quota_for, started
-from ratios import Figures
+from ratios import Figures, interleave, summary
 
 Steps = Iterator[tuple[str, float]]
 VALUE_BYTES = 15_000
@@ -53,7 +54,7 @@ class Store:
         with self.writes(seconds, rate) as run, machine.sampling(self.member.heap_megabytes, 0.1) as heaps:
             figures = run.figures()
         if figures["failed"]:
-            print(f"  {figures['failed']} puts have failed")
+            print(f"{self.member.program}: {figures['failed']} puts have failed")
         return figures | {"heap": max(heaps)}
 
     def fill(self) -> float:
@@ -134,24 +135,31 @@ def level(store: Store) -> Steps:
         yield "puts/s reached", store.reach().rate(begun)
 
 
-def compare(steps: Callable[[Store], Steps], options: Options) -> None:
+def measure(steps: Callable[[Store], Steps], options: Options, program: Path) -> Figures:
     """The other program may give up at these sizes, which is a result and no failure."""
-    for side, program in enumerate(options.programs):
-        print(program)
-        with started([program], options.directory, [quota_for(options.gigabytes)]) as cluster:
-            try:
-                for name, value in steps(Store(cluster.members[0], options, keys=max(2, int(options.gigabytes * 1e9 / ROW_BYTES / 2)))):
-                    print(f"  {name:42}{value:12,.2f}")
-            except OSError as error:
-                if side == 0:
-                    raise
-                print(f"  The further figures are missing: {error}")
+    figures: Figures = {}
+    with started([program], options.directory, [quota_for(options.gigabytes)]) as cluster:
+        try:
+            for name, value in steps(Store(cluster.members[0], options, keys=max(2, int(options.gigabytes * 1e9 / ROW_BYTES / 2)))):
+                figures[name] = value
+        except OSError as error:
+            if program == options.ours:
+                raise
+            print(f"{program} has given up in a round: {error}")
+    return figures
+
+
+def compare(steps: Callable[[Store], Steps], options: Options) -> None:
+    sides = interleave(options.programs, partial(measure, steps, options), options.rounds)
+    for program, rounds in zip(options.programs, sides, strict=True):
+        print(f"{program}\n{summary(rounds)}\n")
 
 
 CASES = {
     "large-store": Case(
-        "a cold list and a compaction in a store beyond the memory", partial(compare, beyond_memory), {"gigabytes": 30, "seconds": 15},
-        [needs_peer, needs_our("etcdctl")]),
-    "compaction-share": Case("the rate of puts during a compaction", partial(compare, share), {"gigabytes": 5.5}, [needs_peer]),
-    "compaction-level": Case("the size of the file over five compactions", partial(compare, level), {"gigabytes": 2.2}, [needs_peer]),
+        "a cold list and a compaction in a store beyond the memory", partial(compare, beyond_memory),
+        {"rounds": 1, "gigabytes": 30, "seconds": 15}, [needs_peer, needs_our("etcdctl")]),
+    "compaction-share": Case("the rate of puts during a compaction", partial(compare, share), {"rounds": 7, "gigabytes": 5.5}, [needs_peer]),
+    "compaction-level": Case(
+        "the size of the file over five compactions", partial(compare, level), {"rounds": 7, "gigabytes": 2.2}, [needs_peer]),
 }

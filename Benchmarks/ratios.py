@@ -50,6 +50,16 @@ def spread(values: Sequence[float], digits: int = 0) -> str:
     return median if lowest == highest else f"{median} ({lowest}–{highest})"
 
 
+def summary(rounds: Sequence[Figures]) -> str:
+    """A line for each figure. A round that ended early lacks the last ones."""
+    lines = []
+    for name in max(rounds, key=len):
+        values = [figures[name] for figures in rounds if name in figures]
+        gap = f", in only {len(values)} of {len(rounds)} rounds" if len(values) < len(rounds) else ""
+        lines.append(f"{name}: {spread(values, 2)}{gap}")
+    return "\n".join(lines)
+
+
 def interleave(sides: Sequence[Side], measure: Callable[[Side], Result], rounds: int) -> tuple[list[Result], list[Result]]:
     results: tuple[list[Result], list[Result]] = ([], [])
     for number in range(rounds):

@@ -11,7 +11,7 @@ from pathlib import Path
 import machine
 from cases import Case, Options, needs_our, needs_peer, needs_their
 from members import Cluster, Member, b64, quota_for, started
-from ratios import Figures, spread
+from ratios import Figures, summary
 
 PODS = b"/registry/pods/default/pod-%09d"
 POD_BYTES = 1900
@@ -24,9 +24,7 @@ def etcdctl(member: Member, *words: str) -> list[str | Path]:
 
 
 def repeat(measure: Callable[[Options], Figures], options: Options) -> None:
-    rounds = [measure(options) for _ in range(options.rounds)]
-    for name in rounds[0]:
-        print(f"{name}: {spread([figures[name] for figures in rounds], 2)}")
+    print(summary([measure(options) for _ in range(options.rounds)]))
 
 
 def undo(options: Options) -> Figures:

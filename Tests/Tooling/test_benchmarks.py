@@ -15,7 +15,7 @@ sys.path.append(str(ROOT / "Benchmarks"))
 import compare
 import pages
 from cases import Options
-from ratios import Row, interleave, spread
+from ratios import Row, interleave, spread, summary
 
 PAGE = "before\n<!-- measured -->\nold\n<!-- /measured -->\nafter\n"
 GO = "etcd Version: 3.7.1\nGo Version: go1"
@@ -58,6 +58,11 @@ def is_unchanged(root: Path) -> bool:
 def test_one_bad_round_shows_in_the_spread() -> None:
     assert spread([0, 1200, 0]) == "0 (0–1,200)"
     assert spread([0.21, 0.19, 0.2], 1) == "0.2"
+
+
+def test_a_round_that_ended_early_shows_in_the_summary() -> None:
+    rounds = [{"rate": 1.0}, {"rate": 3.0, "seconds": 5.0}]
+    assert summary(rounds) == "rate: 2.00 (1.00–3.00)\nseconds: 5.00, in only 1 of 2 rounds"
 
 
 def test_a_ratio_is_taken_within_each_round() -> None:
