@@ -159,7 +159,8 @@ CASES = {
     "large-store": Case(
         "a cold list and a compaction in a store beyond the memory", partial(compare, beyond_memory),
         {"rounds": 1, "gigabytes": 30, "seconds": 15}, [needs_peer, needs_our("etcdctl")]),
-    "compaction-share": Case("the rate of puts during a compaction", partial(compare, share), {"rounds": 7, "gigabytes": 5.5}, [needs_peer]),
+    "compaction-share": Case(
+        "the rate of puts during a compaction", partial(compare, share), {"rounds": 7, "gigabytes": 5.5}, [needs_peer]),
     "compaction-level": Case(
         "the size of the file over five compactions", partial(compare, level), {"rounds": 7, "gigabytes": 2.2}, [needs_peer]),
 }
