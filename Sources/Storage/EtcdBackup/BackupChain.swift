@@ -1,4 +1,4 @@
-// The log files of one member, in their order. See `BackupLogFile` for why so little is inlined.
+// The log files of one member, in their order.
 
 import EtcdBase
 
@@ -16,16 +16,16 @@ package struct BackupChain: Sendable {
     var duplicates: [BackupFile] = []
 
     package var isForked: Bool { branch != nil || branchID != nil }
-    @inline(never) var allFiles: [BackupFile] { duplicates + files.map(\.file) }
+    var allFiles: [BackupFile] { duplicates + files.map(\.file) }
 
-    @inline(never) func isSame(as other: BackupChain) -> Bool { id == other.id && branch == other.branch }
+    func isSame(as other: BackupChain) -> Bool { id == other.id && branch == other.branch }
 
     /// Whether a history was named after this chain. The name stays valid when the other branch is gone.
-    @inline(never) func hasGivenName(_ name: UInt64) -> Bool { name == branch ?? id.number || files.contains { $0.tag == name } }
+    func hasGivenName(_ name: UInt64) -> Bool { name == branch ?? id.number || files.contains { $0.tag == name } }
 
-    @inline(never) package var source: BackupSource { files[0].start.source }
+    package var source: BackupSource { files[0].start.source }
     /// The end of the last log file. Its `snapshot` is the newest one whose file exists.
-    @inline(never) package var end: BackupPosition {
+    package var end: BackupPosition {
         var end = files[files.count - 1].end
         end.snapshot = snapshots.last
         end.lineage = lineage
@@ -34,23 +34,23 @@ package struct BackupChain: Sendable {
         return end
     }
 
-    @inline(never) package var lineage: BackupLineage? { files.last { $0.start.lineage != nil }?.start.lineage }
+    package var lineage: BackupLineage? { files.last { $0.start.lineage != nil }?.start.lineage }
     /// A chain that began in version 1 is named after itself.
-    @inline(never) var historyID: UInt64 { branchID ?? lineage?.id ?? id.number }
-    @inline(never) package var id: BackupDigest { files[0].start.chain }
-    @inline(never) var beginsInVersion1: Bool { files[0].start.lineage == nil }
+    var historyID: UInt64 { branchID ?? lineage?.id ?? id.number }
+    package var id: BackupDigest { files[0].start.chain }
+    var beginsInVersion1: Bool { files[0].start.lineage == nil }
 
     /// Whether the chain has ended while its cluster still waited for a first snapshot, so that no client can miss its entries.
-    @inline(never) var hasServedNobody: Bool { snapshots.isEmpty && files.allSatisfy(\.start.isBehindGate) }
+    var hasServedNobody: Bool { snapshots.isEmpty && files.allSatisfy(\.start.isBehindGate) }
 
     /// Whether the first entries after the snapshot are older than all files.
-    @inline(never) func beginsAfter(_ snapshot: BackupSnapshot) -> Bool { files[0].start.index > snapshot.mark.index }
+    func beginsAfter(_ snapshot: BackupSnapshot) -> Bool { files[0].start.index > snapshot.mark.index }
 
     /// The last file that has entries. A restarted member compares the last entry with its own log.
-    @inline(never) var lastWithEntries: BackupLogFile? { files.last { !$0.indexes.isEmpty } }
+    var lastWithEntries: BackupLogFile? { files.last { !$0.indexes.isEmpty } }
 
     /// The last mark, or that of the newest snapshot if the member has marked nothing since. It need not have the highest time.
-    @inline(never) var lastMark: BackupMark {
+    var lastMark: BackupMark {
         let mark = files[files.count - 1].end.mark
         guard let snapshot = snapshots.last, (snapshot.mark.index, snapshot.mark.time) > (mark.index, mark.time) else { return mark }
         let isMarkedSince = files.last { $0.firstTime != nil }?.start.snapshot == snapshot
@@ -58,12 +58,12 @@ package struct BackupChain: Sendable {
     }
 
     var lastTime: Int64 { lastMark.time }
-    @inline(never) var lastIndex: LogIndex { max(files[files.count - 1].end.index, snapshots.last?.mark.index ?? 0) }
+    var lastIndex: LogIndex { max(files[files.count - 1].end.index, snapshots.last?.mark.index ?? 0) }
 
     /// The indexes from the first entry to the last one.
-    @inline(never) var indexes: Range<LogIndex> { files[0].start.index + 1..<max(files[0].start.index, end.index) + 1 }
+    var indexes: Range<LogIndex> { files[0].start.index + 1..<max(files[0].start.index, end.index) + 1 }
 
-    @inline(never) var marks: [BackupMark] { files.flatMap { [$0.marks.start, $0.marks.end] } + snapshots.map(\.mark) }
+    var marks: [BackupMark] { files.flatMap { [$0.marks.start, $0.marks.end] } + snapshots.map(\.mark) }
 
     var lastRevision: Int64 {
         files.reduce(snapshots.reduce(0) { max($0, $1.mark.revision) }) { max($0, $1.marks.start.revision, $1.marks.end.revision) }

@@ -126,6 +126,6 @@ package struct BackupFile: Sendable, Hashable {
     /// See `StoredObject`. What a member has read of the file before is no longer known to a restore.
     package var mayBeArchived: Bool = false
 
-    @inline(never) package var path: String { folder + "/" + name.description }
+    package var path: String { folder + "/" + name.description }
     var object: StoredObject { StoredObject(name: name.description, sizeBytes: sizeBytes) }
 }

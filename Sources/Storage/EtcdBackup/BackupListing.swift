@@ -70,7 +70,7 @@ extension BackupListing: RandomAccessCollection {
 
 extension [BackupFile] {
     /// By their paths.
-    @inline(never) package var inOrder: [BackupFile] { sorted { $0.path < $1.path } }
+    package var inOrder: [BackupFile] { sorted { $0.path < $1.path } }
 }
 
 /// All snapshots, and some other files.

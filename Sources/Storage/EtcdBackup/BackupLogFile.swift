@@ -1,7 +1,5 @@
 // What a catalog knows of a log file. Three members upload 360,000 in a week, and most begin where the one before ends. So such files
 // share one description, and each adds only its own end.
-//
-// Hundreds of places unpack a position. Inlined there, that would add half a megabyte to the program.
 
 import EtcdBase
 
@@ -34,22 +32,20 @@ package struct BackupLogFile: Sendable {
         return files
     }
 
-    @inline(never) package var file: BackupFile { shared.run.file(Int(number)) }
-    @inline(never) package var start: BackupPosition { shared.run.start(Int(number)) }
-    @inline(never) package var end: BackupPosition { shared.run.end(Int(number)) }
+    package var file: BackupFile { shared.run.file(Int(number)) }
+    package var start: BackupPosition { shared.run.start(Int(number)) }
+    package var end: BackupPosition { shared.run.end(Int(number)) }
     /// The time of the file's first mark; nil if it has none.
-    @inline(never) package var firstTime: Int64? { shared.run.firstTime(Int(number)) }
+    package var firstTime: Int64? { shared.run.firstTime(Int(number)) }
     /// False if a member is writing the file, or was writing it when the member crashed.
     package var isFinished: Bool { shared.run.first.file.name.isFinished }
 
     // Parts of `file`, `start` and `end`, which are quicker to get for a pass over all files.
-    @inline(never) var tag: UInt64? { shared.run.tag(Int(number)) }
+    var tag: UInt64? { shared.run.tag(Int(number)) }
     var sequence: UInt64 { shared.run.sequence(Int(number)) }
     var isOfCorruptMember: Bool { shared.run.first.start.isCorrupt }
-    @inline(never) var marks: (start: BackupMark, end: BackupMark) {
-        (shared.run.mark(after: Int(number)), shared.run.mark(after: Int(number) + 1))
-    }
-    @inline(never) private var bounds: (start: LogIndex, end: LogIndex) {
+    var marks: (start: BackupMark, end: BackupMark) { (shared.run.mark(after: Int(number)), shared.run.mark(after: Int(number) + 1)) }
+    private var bounds: (start: LogIndex, end: LogIndex) {
         (shared.run.index(after: Int(number)), shared.run.index(after: Int(number) + 1))
     }
 
@@ -57,17 +53,15 @@ package struct BackupLogFile: Sendable {
     var indexes: Range<LogIndex> { bounds.start + 1..<max(bounds.start, bounds.end) + 1 }
 
     /// Orders the files of a chain.
-    @inline(never) var rank: (LogIndex, LogIndex, UInt64, Int64, Int64) {
-        (bounds.start, bounds.end, sequence, marks.end.time, marks.start.time)
-    }
+    var rank: (LogIndex, LogIndex, UInt64, Int64, Int64) { (bounds.start, bounds.end, sequence, marks.end.time, marks.start.time) }
 
     /// Whether one writer can have written this file after the other one. Files between them may be missing.
-    @inline(never) func canFollow(_ other: BackupLogFile) -> Bool {
+    func canFollow(_ other: BackupLogFile) -> Bool {
         if sequence != 0, sequence <= other.sequence { return false }
         return bounds.start > other.bounds.end || bounds.start == other.bounds.end && (other.isDamaged || start.digest == other.end.digest)
     }
 
-    @inline(never) func beginsAtEnd(of other: BackupLogFile) -> Bool {
+    func beginsAtEnd(of other: BackupLogFile) -> Bool {
         marks.start == other.marks.end && bounds.start == other.bounds.end && canFollow(other)
     }
 }
@@ -121,7 +115,7 @@ struct LogRun: Sendable {
         files == 0 ? first.start.index : first.end.index + (files == 1 ? 0 : UInt64(followers[files - 2].index))
     }
 
-    @inline(never) fileprivate func mark(after files: Int) -> BackupMark {
+    fileprivate func mark(after files: Int) -> BackupMark {
         guard files > 1 else { return files == 0 ? first.start.mark : first.end.mark }
         let own = followers[files - 2]
         return BackupMark(
@@ -134,14 +128,14 @@ struct LogRun: Sendable {
     fileprivate func tag(_ number: Int) -> UInt64? { number == 0 ? first.file.name.tag : followers[number - 1].tag.nonzero }
     fileprivate func firstTime(_ number: Int) -> Int64? { number == 0 ? first.firstTime : followers[number - 1].firstTime.nonzero }
 
-    @inline(never) fileprivate func start(_ number: Int) -> BackupPosition {
+    fileprivate func start(_ number: Int) -> BackupPosition {
         if number == 0 { return first.start }
         var start = end(number - 1)
         start.sequence = sequence(number)
         return start
     }
 
-    @inline(never) fileprivate func end(_ number: Int) -> BackupPosition {
+    fileprivate func end(_ number: Int) -> BackupPosition {
         var end = first.end
         if number == 0 { return end }
         end.digest = BackupDigest(Bytes(digests)[(number - 1) * BackupDigest.byteCount..<number * BackupDigest.byteCount])
@@ -151,7 +145,7 @@ struct LogRun: Sendable {
         return end
     }
 
-    @inline(never) fileprivate func file(_ number: Int) -> BackupFile {
+    fileprivate func file(_ number: Int) -> BackupFile {
         if number == 0 { return first.file }
         let name = BackupFileName.log(
             first: index(after: number) + 1, last: index(after: number + 1), previous: start(number).digest.number,

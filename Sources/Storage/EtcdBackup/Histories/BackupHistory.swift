@@ -1,5 +1,5 @@
 // The histories in a backup directory. A history is the life of one Raft log: it begins with a start on empty directories or with a
-// restore, and has the chains of all members that have backed it up. See `BackupLogFile` for why so little is inlined.
+// restore, and has the chains of all members that have backed it up.
 
 package import EtcdBase
 
@@ -14,29 +14,27 @@ package struct BackupHistory: Sendable {
     var abandonments: [BackupFile] = []
 
     /// Chains of version 1, and members that do not know the first request, give one history several identifiers.
-    @inline(never) package var ids: Set<UInt64> { Set(chains.map(\.historyID)) }
-    @inline(never) package var id: UInt64 { chains.reduce(.max) { min($0, $1.historyID) } }
+    package var ids: Set<UInt64> { Set(chains.map(\.historyID)) }
+    package var id: UInt64 { chains.reduce(.max) { min($0, $1.historyID) } }
     /// The identifier as `--history` takes it.
     package var name: String { paddedHexadecimal(id) }
     package var clusterID: ClusterID { chains[0].source.clusterID }
-    @inline(never) package var snapshots: [BackupSnapshot] { chains.flatMap(\.snapshots) }
+    package var snapshots: [BackupSnapshot] { chains.flatMap(\.snapshots) }
 
-    @inline(never) package var firstTime: Int64 { chains.reduce(.max) { min($0, $1.files[0].start.mark.time) } }
+    package var firstTime: Int64 { chains.reduce(.max) { min($0, $1.files[0].start.mark.time) } }
     /// Unlike `firstTime`, this stays when files are pruned.
-    @inline(never) var startTime: Int64 { chains.compactMap(\.lineage?.startTime).min() ?? firstTime }
+    var startTime: Int64 { chains.compactMap(\.lineage?.startTime).min() ?? firstTime }
     /// The time of the last state. A member that has stopped earlier may have had a clock that was ahead.
-    @inline(never) package var lastTime: Int64 {
-        chains.map(\.lastMark).max { ($0.index, $0.time) < ($1.index, $1.time) }?.time ?? firstTime
-    }
-    @inline(never) package var firstRevision: Int64 { chains.reduce(.max) { min($0, $1.files[0].start.mark.revision) } }
-    @inline(never) package var lastRevision: Int64 { chains.reduce(0) { max($0, $1.lastRevision) } }
+    package var lastTime: Int64 { chains.map(\.lastMark).max { ($0.index, $0.time) < ($1.index, $1.time) }?.time ?? firstTime }
+    package var firstRevision: Int64 { chains.reduce(.max) { min($0, $1.files[0].start.mark.revision) } }
+    package var lastRevision: Int64 { chains.reduce(0) { max($0, $1.lastRevision) } }
     /// A snapshot can be ahead of its log.
-    @inline(never) package var lastIndex: LogIndex { chains.reduce(0) { max($0, $1.lastIndex) } }
+    package var lastIndex: LogIndex { chains.reduce(0) { max($0, $1.lastIndex) } }
 
     /// The last entry that a client may have seen.
-    @inline(never) var lastServedIndex: LogIndex { chains.reduce(0) { $1.hasServedNobody ? $0 : max($0, $1.lastIndex) } }
+    var lastServedIndex: LogIndex { chains.reduce(0) { $1.hasServedNobody ? $0 : max($0, $1.lastIndex) } }
 
-    @inline(never) func has(_ chain: BackupChain) -> Bool { chains.contains(where: chain.isSame) }
+    func has(_ chain: BackupChain) -> Bool { chains.contains(where: chain.isSame) }
 
     /// The chains whose snapshots can be trusted. A member that has found its data corrupt may have had the damage long before. After a
     /// repair, it begins a new chain.
@@ -55,7 +53,7 @@ package struct BackupHistory: Sendable {
     package func isNamed(_ text: String) -> Bool { !text.isEmpty && ids.contains { paddedHexadecimal($0).hasPrefix(text.lowercased()) } }
 
     /// Whether this history has taken the place of the other one. False if the other one went on afterwards, as beside a trial restore.
-    @inline(never) package func continues(_ other: BackupHistory) -> Bool {
+    package func continues(_ other: BackupHistory) -> Bool {
         let parent = other.id
         return !isAbandoned && ancestors.contains { $0.id == parent && $0.doubt == nil }
     }
@@ -70,15 +68,13 @@ package struct BackupHistory: Sendable {
         Set(chains.flatMap(\.files).map(\.file.name)).intersection(other.chains.flatMap(\.files).map(\.file.name)).map(\.lastIndex).max()
     }
 
-    @inline(never) var hasOpened: Bool { chains.contains { !$0.files.allSatisfy(\.start.isBehindGate) } }
+    var hasOpened: Bool { chains.contains { !$0.files.allSatisfy(\.start.isBehindGate) } }
 
     /// Whether clients are known to have made keys, users, roles or leases.
-    @inline(never) package var isUsed: Bool {
-        lastRevision > 1 || hasOpened && chains.contains { $0.files.contains(where: \.start.hasUsersOrLeases) }
-    }
+    package var isUsed: Bool { lastRevision > 1 || hasOpened && chains.contains { $0.files.contains(where: \.start.hasUsersOrLeases) } }
 
     /// Whether a member has only begun a log, on an empty store or a restored one, so that there is nothing to restore or to lose.
-    @inline(never) var isBlank: Bool {
+    var isBlank: Bool {
         // Leases expire behind the gate, too, so the revisions alone do not show it.
         if chains.allSatisfy(\.hasServedNobody) { return true }
         return snapshots.isEmpty && firstRevision == lastRevision
@@ -86,9 +82,9 @@ package struct BackupHistory: Sendable {
     }
 
     /// Whether a client may have written a key.
-    @inline(never) package var mayHaveWrites: Bool { lastRevision > 1 || mayHave(revision: 2) }
+    package var mayHaveWrites: Bool { lastRevision > 1 || mayHave(revision: 2) }
 
-    @inline(never) package func mayHave(revision: Int64) -> Bool {
+    package func mayHave(revision: Int64) -> Bool {
         // Each entry after the last mark adds at most one revision.
         let unmarked = chains.reduce(0) { max($0, $1.end.index - min($1.end.index, $1.end.mark.index)) }
         return revision >= firstRevision && revision <= lastRevision &+ Int64(unmarked)
