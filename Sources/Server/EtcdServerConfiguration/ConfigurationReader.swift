@@ -357,9 +357,11 @@ struct ConfigurationReader {
     /// on all interfaces, the machine's own address.
     private mutating func deriveAddresses(defaultHost: DefaultHost, defaultInitialCluster: String) {
         var usedHost: String?
+        let followsName =
+            configuration.name != ServerConfiguration.defaultName && configuration.cluster.initialCluster == defaultInitialCluster
         if case .address(let host) = defaultHost {
             if let listen = configuration.listen.peerURLs.first, listen.hostname == "0.0.0.0",
-                configuration.listen.advertisePeerURLs == [.localPeer]
+                configuration.listen.advertisePeerURLs == [.localPeer], followsName || !configuration.isListedAtLocalPeer
             {
                 configuration.listen.advertisePeerURLs = [EndpointURL(scheme: .http, host: "\(host):\(listen.port)")]
                 usedHost = host
@@ -371,11 +373,7 @@ struct ConfigurationReader {
                 usedHost = host
             }
         }
-        if configuration.name != ServerConfiguration.defaultName,
-            configuration.cluster.initialCluster == defaultInitialCluster
-        {
-            configuration.cluster.initialCluster = configuration.initialClusterFromName
-        }
+        if followsName { configuration.cluster.initialCluster = configuration.initialClusterFromName }
         if let usedHost { log(.info, "detected default host for advertise", [.string("host", usedHost)]) }
         if case .failed(let reason) = defaultHost {
             log(.info, "failed to detect default host", [.error(reason)])

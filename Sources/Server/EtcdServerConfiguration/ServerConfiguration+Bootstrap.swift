@@ -35,6 +35,15 @@ extension ServerConfiguration {
         return listen.advertisePeerURLs.map { "\(name)=\($0)" }.joined(separator: ",")
     }
 
+    /// Whether `--initial-cluster` has this member at the default peer URL, so that `checkAdvertised` would refuse the machine's own
+    /// address. A member that joins with `existing` is not checked.
+    var isListedAtLocalPeer: Bool {
+        guard cluster.initialClusterState != .existing, listen.peerURLs.first?.port == EndpointURL.localPeer.port else { return false }
+        guard let urls = try? localMember(of: initialMembers()).peerURLs, urls.count == 1 else { return false }
+        let spellings = ["localhost", "127.0.0.1", "[::1]"].map { "http://\($0):\(EndpointURL.localPeer.port)" }
+        return spellings.contains(urls[0].normalized.description.lowercased())
+    }
+
     /// The checks before a new cluster is bootstrapped.
     /// - Parameter resolve: replaces the host name of a URL by its address; returns nil if it cannot be resolved. May block.
     /// - Returns: the members.

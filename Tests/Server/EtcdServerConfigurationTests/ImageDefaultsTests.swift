@@ -49,6 +49,32 @@ import Testing
         #expect(ServerConfiguration.withoutPeerDefaults(["A": "b"]) == ["A": "b"])
     }
 
+    @Test(arguments: [
+        [], ["--name=default"], ["--initial-advertise-peer-urls=http://localhost:2380"], ["--listen-peer-urls=http://0.0.0.0:2380"],
+        ["--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://etcd:2379"],
+        ["--name=a", "--initial-cluster=a=http://localhost:2380"],
+        ["--name=a", "--initial-cluster=a=http://127.0.0.1:2380"],
+        ["--name=a", "--initial-cluster=a=http://localhost:2380", "--initial-cluster-state=auto"],
+    ])
+    func aMemberThatIsListedAtLocalhostStartsBesideADefaultRoute(flags: [String]) throws {
+        let (configuration, _) = try run(flags, environment: image, defaultHost: .address("172.17.0.2"))
+        #expect(configuration.listen.advertisePeerURLs == [.localPeer])
+        let loopback = EndpointURL(scheme: .http, host: "127.0.0.1:2380")
+        #expect(try configuration.checkedBootstrapMembers { $0 == .localPeer ? loopback : $0 }.count == 1)
+    }
+
+    @Test(arguments: [
+        ["--name=a"], ["--name=a", "--initial-advertise-peer-urls=http://localhost:2380"],
+        ["--initial-cluster=default=http://172.17.0.2:2380"],
+        ["--name=a", "--initial-cluster=a=http://etcd-a:2380,b=http://localhost:2380"],
+        ["--initial-cluster-state=existing"], ["--discovery-srv=example.test"],
+    ])
+    func otherMembersAdvertiseTheDetectedAddress(flags: [String]) throws {
+        let (configuration, _) = try run(flags, environment: image, defaultHost: .address("172.17.0.2"))
+        #expect(configuration.listen.advertisePeerURLs.map(\.description) == ["http://172.17.0.2:2380"])
+        #expect(configuration.listen.advertiseClientURLs.map(\.description) == ["http://172.17.0.2:2379"])
+    }
+
     @Test func invalidImageDefaults() throws {
         #expect(try fail([], environment: [ImageDefaults.variable: "nonsense=1"]).message.contains("nonsense=1"))
         #expect(
