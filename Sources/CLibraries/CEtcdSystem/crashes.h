@@ -15,6 +15,13 @@ static inline const char **crash_mark_path(void) {
     return &path;
 }
 
+static inline void crash_end(int number) {
+    signal(number, SIG_DFL);
+    raise(number);
+    // The first process of a container gets no signal whose action is the default one. A shell reports a signal as this exit code.
+    _exit(128 + number);
+}
+
 // SAFETY: The handler allocates nothing, and the path is set before it is installed.
 static inline void crash_handler(int number) {
     const char *text = "the program has crashed; Troubleshooting.md, \"Crashes\", shows how to read its stack:\n";
@@ -23,7 +30,8 @@ static inline void crash_handler(int number) {
         text = "SIGBUS: a mapped file cannot be read; the next start checks the database\n";
     }
     // Nobody may be reading the output.
-    signal(SIGALRM, SIG_DFL);
+    struct sigaction timeout = {.sa_handler = crash_end, .sa_flags = SA_NODEFER | SA_ONSTACK};
+    sigaction(SIGALRM, &timeout, 0);
     alarm(1);
     if (write(STDERR_FILENO, text, strlen(text)) > 0) {
 #ifdef __GLIBC__
@@ -31,7 +39,7 @@ static inline void crash_handler(int number) {
         backtrace_symbols_fd(frames, backtrace(frames, 64), STDERR_FILENO);
 #endif
     }
-    raise(number);
+    crash_end(number);
 }
 
 static inline void crash_handle(int number) {

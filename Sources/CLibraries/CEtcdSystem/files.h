@@ -1,4 +1,4 @@
-// A function for files that is missing in Swift's module of the C library.
+// Functions for files that are missing in Swift's module of the C library.
 #include <fcntl.h>
 #include <stdint.h>
 #include <sys/syscall.h>
@@ -12,3 +12,7 @@ static inline int file_is_mount_root(const char *path) {
     const uint64_t mount_root = 0x2000;
     return syscall(SYS_statx, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, 0, status) == 0 && (status[1] & mount_root) != 0;
 }
+
+/// Reserves the first `size` bytes of a file. Returns 0, or -1 with `errno`. Where the file system cannot do that, `posix_fallocate`
+/// would not fail, but write to each block, which takes half a minute for a segment of the log on a remote file system.
+static inline int file_allocate(int descriptor, int64_t size) { return (int)syscall(SYS_fallocate, descriptor, 0, (int64_t)0, size); }

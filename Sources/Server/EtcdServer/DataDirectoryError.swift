@@ -24,13 +24,30 @@ struct DataDirectoryError: Error, CustomStringConvertible {
                 return "the data directory cannot be made by \(user); make it for that user, or run etcd as root "
                     + "(in a container: --user 0)"
             }
-            return "the data directory belongs to user \(status.st_uid), group \(status.st_gid), but etcd runs as \(user); "
-                + "change its owner (chown -R \(geteuid()):\(getegid())) or run etcd as the owner "
+            let problem = "the data directory belongs to user \(status.st_uid), group \(status.st_gid), but etcd runs as \(user); "
+            if status.st_uid != geteuid(), let point = Self.tmpfsMountPoint(at: path) {
+                let options = "uid=\(geteuid()),gid=\(getegid())"
+                return problem + "mount this tmpfs with the options \(options) (in a container: --tmpfs \(point):\(options))"
+            }
+            return problem + "change its owner (chown -R \(geteuid()):\(getegid())) or run etcd as the owner "
                 + "(in a container: --user \(status.st_uid))"
         case EROFS:
             return "the data directory is on a read-only file system; mount a writable volume there"
         default:
             return nil
         }
+    }
+
+    /// The absolute path, if a whole tmpfs is mounted there. Each container gets a new one, so a change of its owner would not last.
+    private static func tmpfsMountPoint(at path: String) -> String? {
+        // SAFETY: `realpath` allocates its result, which is freed once, after it has been copied.
+        guard let resolved = realpath(path, nil) else { return nil }
+        defer { free(resolved) }
+        let point = String(cString: resolved)
+        let table = (try? POSIXFileSystem().read("/proc/self/mountinfo")) ?? []
+        let mounts = String(decoding: table, as: UTF8.self).split(separator: "\n").map { $0.split(separator: " ") }
+        // The fourth field is the folder of the file system that is mounted, the fifth is the mount point, and the type follows a hyphen.
+        guard let fields = mounts.last(where: { $0.count > 4 && $0[4] == point }), fields[3] == "/" else { return nil }
+        return fields.drop { $0 != "-" }.dropFirst().first == "tmpfs" ? point : nil
     }
 }

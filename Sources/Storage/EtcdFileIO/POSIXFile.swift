@@ -1,5 +1,6 @@
 // One open file of the operating system.
 
+import CEtcdSystem
 import EtcdBase
 import Synchronization
 
@@ -93,11 +94,10 @@ final class POSIXFile: File {
 
     func preallocate(to size: UInt64) throws(FileError) {
         let before = try self.size()
-        let number = posix_fallocate(open, 0, off_t(size))
+        if retrying({ file_allocate(open, Int64(size)) }) == 0 { return }
+        let number = errno
         switch number {
-        case 0: return
-        case EINTR: try preallocate(to: size)
-        case EOPNOTSUPP, EINVAL, ENOTSUP:
+        case EOPNOTSUPP, EINVAL, ENOSYS:
             // The file system cannot reserve blocks, so the file is only lengthened.
             if before < size { try truncate(to: size) }
         default:

@@ -86,7 +86,7 @@ package enum Program {
 
     /// Lets signals end the first process of a container, with the exit code of Go's tools. Such a process gets only signals that it
     /// handles.
-    private static func handleSignalsInContainer() {
+    package static func handleSignalsInContainer() {
         guard getpid() == 1 else { return }
         for number in [SIGHUP, SIGINT, SIGQUIT, SIGTERM] { signal(number) { _ in _exit(2) } }
     }

@@ -31,6 +31,7 @@ package enum ProxyProgram {
     /// - Parameter arguments: the arguments of the process, with the program's name.
     package static func main(_ arguments: [String]) -> Never {
         ProcessSignals.install()
+        Program.handleSignalsInContainer()
         Task { exit(await run(Array(arguments.dropFirst()))) }
         dispatchMain()
     }
