@@ -43,3 +43,11 @@ def test_a_missing_version_is_named(tmp_path):
     repository(tmp_path / "a", "original")
     with pytest.raises(SystemExit, match="no tag for version 2.0.0"):
         resolve(tmp_path / "a", tmp_path / "a", version="2.0.0")
+
+
+@pytest.mark.parametrize("target, matches", [("One.swift", True), ("../../README.md", False), ("Missing.swift", False)])
+def test_a_copy_may_lack_only_links_to_pinned_files(tmp_path, target, matches):
+    repository(tmp_path / "a", "original")
+    repository(tmp_path / "b", "original")
+    (tmp_path / "b/Sources/Library/Link.swift").symlink_to(target)
+    assert (resolve(tmp_path / "a", tmp_path / "b")[1] == []) == matches

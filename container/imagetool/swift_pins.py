@@ -15,8 +15,11 @@ Pin = dict[str, str]
 def files_hash(checkout: Path) -> str:
     """The SHA-256 of a package's manifests and sources, with their names."""
     files = [*checkout.glob("Package*.swift"), *(checkout / "Sources").rglob("*")]
+    plain = {path.resolve() for path in files if path.is_file() and not path.is_symlink()}
+    # Some mirrors leave symbolic links out. A link to one of the hashed files brings in no other code, so it does not count.
+    files = [path for path in files if (path.resolve() not in plain if path.is_symlink() else path.is_file())]
     total = hashlib.sha256()
-    for name, path in sorted((path.relative_to(checkout).as_posix(), path) for path in files if path.is_symlink() or path.is_file()):
+    for name, path in sorted((path.relative_to(checkout).as_posix(), path) for path in files):
         data = os.fsencode(os.readlink(path)) if path.is_symlink() else path.read_bytes()
         total.update(f"{hashlib.sha256(data).hexdigest()}  {name}\n".encode())
     return total.hexdigest()
