@@ -81,6 +81,23 @@ def test_programs_are_hardened(distroless, tmp_path):
     assert "NOW" in flags
 
 
+def test_the_programs_need_no_glibc_above_that_of_debian_12(distroless, tmp_path):
+    with layer(distroless) as archive:
+        (tmp_path / "etcd").write_bytes(archive.extractfile("usr/local/bin/etcd").read())
+    text = subprocess.run(["readelf", "-W", "--version-info", "--dyn-syms", tmp_path / "etcd"], capture_output=True, text=True, check=True)
+    versions = {tuple(map(int, version.split("."))) for version in re.findall(r"GLIBC_(\d[\d.]*\d)", text.stdout)}
+    assert (2, 17) <= max(versions) <= (2, 36)
+    assert "__isoc23" not in text.stdout
+
+
+def test_the_images_are_of_debian_13_and_have_the_older_names_of_time_zones(layout):
+    with layer(layout) as archive:
+        entries = {entry.name: entry for entry in archive}
+        assert archive.extractfile(entries["etc/debian_version"]).read().startswith(b"13.")
+        for name in ["US/Pacific", "Asia/Calcutta", "Europe/Kiev", "EST5EDT", "GB", "UTC"]:
+            assert archive.extractfile(entries[f"usr/share/zoneinfo/{name}"]).read(4) == b"TZif"
+
+
 def test_programs_do_not_contain_the_build_directory(distroless):
     place = str(recipe.BUILD).encode()
     with layer(distroless) as archive:
@@ -88,9 +105,9 @@ def test_programs_do_not_contain_the_build_directory(distroless):
             assert place not in archive.extractfile(f"usr/local/bin/{name}").read()
 
 
-def test_the_layer_has_at_most_17_mib(distroless):
+def test_the_layer_has_at_most_20_mib(distroless):
     manifest = distroless.load(distroless.image())
-    assert sum(part["size"] for part in manifest["layers"]) <= 17 * 1024 * 1024
+    assert sum(part["size"] for part in manifest["layers"]) <= 20 * 1024 * 1024
 
 
 def test_the_dev_image_has_a_shell_and_apt(release):

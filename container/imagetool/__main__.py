@@ -33,7 +33,8 @@ def main():
     decide.add_argument("ref", help="refs/tags/NAME for a pushed tag, or a branch for the nightly run")
     commands.add_parser("audit", help="published fixes that the pins and the built images lack")
     commands.add_parser("scan", help="the scan for vulnerabilities that `push` begins with")
-    commands.add_parser("update-lock", help="lock files as the archives are today")
+    update = commands.add_parser("update-lock", help="lock files as the archives are today")
+    update.add_argument("only", nargs="?", choices=["debian"])
     arguments = parser.parse_args()
     if arguments.command == "build":
         release.build(arguments.variants or ["distroless", "dev"])
@@ -69,7 +70,8 @@ def main():
         scan.check(release.images())
     elif arguments.command == "update-lock":
         packages.update_lock()
-        programs.update_lock()
+        if not arguments.only:
+            programs.update_lock()
 
 
 main()

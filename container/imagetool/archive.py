@@ -1,5 +1,6 @@
 """Asks Debian's archives what they offer today, for any architecture. apt does it, with package lists of its own."""
 
+import os
 import re
 import subprocess
 from collections.abc import Iterable
@@ -23,17 +24,26 @@ class Offer:
     sha256: str
 
 
-def sources() -> str:
-    """The Debian archives that this machine uses, as lines for apt. The images are built from the same archives."""
+def mirrors() -> dict[bool, str]:
+    """The addresses under which this machine reaches Debian's archives, by whether it is the security archive."""
     listing = subprocess.run(
-        ["apt-get", "indextargets", "--format", "$(REPO_URI) $(RELEASE) $(COMPONENT) $(ORIGIN)", "Created-By: Packages"],
+        ["apt-get", "indextargets", "--format", "$(REPO_URI)\t$(LABEL)", "Created-By: Packages"],
         check=True, capture_output=True, text=True).stdout
-    lines = set()
-    for line in listing.splitlines():
-        uri, release, component, origin = line.split(" ", 3)
-        if origin.startswith("Debian") and release.startswith(recipe.DEBIAN_NAME) and component == "main":
-            lines.add(f"deb {uri} {release} {component}")
-    return "\n".join(sorted(lines)) + "\n"
+    rows = sorted(line.split("\t") for line in listing.splitlines())
+    return {label == "Debian-Security": uri for uri, label in rows if label in ["Debian", "Debian-Security"]}
+
+
+def sources(release: str = recipe.DEBIAN_NAME) -> str:
+    """The archives of a release of Debian, as lines for apt. The machine itself may run another release."""
+    if len(mirrors()) < 2:
+        # A new machine has no package lists yet.
+        sudo = [] if os.geteuid() == 0 else ["sudo", "-n"]
+        subprocess.run([*sudo, "apt-get", "update", "-qq"], capture_output=True)
+    found = mirrors()
+    if len(found) < 2:
+        raise SystemExit("apt on this machine must know Debian's archive and its security archive: add them, and run apt-get update")
+    suites = [(found[False], release), (found[False], f"{release}-updates"), (found[True], f"{release}-security")]
+    return "".join(f"deb {uri} {suite} main\n" for uri, suite in suites)
 
 
 def paragraphs(text: str) -> list[dict[str, str]]:
@@ -90,9 +100,9 @@ class Archive:
             raise SystemExit(f"Debian's archives do not have {', '.join(missing)}")
         return found
 
-    def download(self, name: str) -> Path:
-        """The file of the newest version of a package."""
+    def download(self, name: str, version: str | None = None) -> Path:
+        """The file of a package, by default of its newest version."""
         for old in (self.folder / "files").glob(f"{name}_*.deb"):
             old.unlink()
-        self.apt("apt-get", "download", name)
+        self.apt("apt-get", "download", f"{name}={version}" if version else name)
         return next((self.folder / "files").glob(f"{name}_*.deb"))

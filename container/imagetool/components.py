@@ -3,7 +3,7 @@
 import hashlib
 import json
 from dataclasses import dataclass, field
-from urllib.parse import quote
+from urllib.parse import parse_qsl, quote
 
 from . import archive, packages, programs, recipe
 
@@ -18,11 +18,22 @@ class Component:
     version: str
     license: str
     purl: str
-    kind: str  # "program", "swift", "bundled" (by a Swift package), "debian" or "debian-linked"
+    kind: str  # "program", "swift", "bundled" (by a Swift package), "debian", "debian-linked" or "distroless"
     sha256: str | None = None  # of the Debian package file
     revision: str | None = None  # of the Swift package
     location: str | None = None
     files: list = field(default_factory=list)  # (path, bytes)
+
+    @property
+    def repository(self) -> str | None:
+        """The name under which advisories know a Swift package."""
+        return self.purl.removeprefix("pkg:swift/").partition("@")[0] if self.purl.startswith("pkg:swift/") else None
+
+    @property
+    def upstream(self) -> tuple[str, str] | None:
+        """Name and version of Debian's source package."""
+        name, _, version = dict(parse_qsl(self.purl.partition("?")[2])).get("upstream", "").partition("@")
+        return (name, version or self.version) if name else None
 
 
 def collect(tree, debian):
@@ -32,20 +43,23 @@ def collect(tree, debian):
         revision=programs.revision())
     found = [own]
     for pin in programs.linked():
-        where = pin["location"].removeprefix("https://").removesuffix(".git")
         found.append(Component(
-            pin["identity"], pin["version"], pin["license"], f"pkg:swift/{where}@{pin['version']}", "swift",
+            pin["identity"], pin["version"], pin["license"], f"pkg:swift/{programs.repository(pin)}@{pin['version']}", "swift",
             revision=programs.commit(pin["identity"]), location=pin["location"]))
     for name, version, license, purl in programs.bundled():
         found.append(Component(name, version, license, purl, "bundled"))
     version = programs.swift_version()
     found.append(Component("swift-runtime", version, SWIFT_LICENSE, f"pkg:generic/swift-runtime@{version}", "swift"))
     for package in debian:
+        if package["name"] == recipe.GCC_LICENSE_PACKAGE:
+            continue
         kind = "debian" if package["name"] in recipe.RUNTIME_FILES else "debian-linked"
         found.append(Component(
             package["name"], package["version"], package["license"],
             debian_url(package["name"], package["version"], package["architecture"], package["source"], package.get("source_version")),
             kind, sha256=package["sha256"]))
+    name, version = recipe.DISTROLESS_PACKAGE, recipe.DISTROLESS_VERSION
+    found.append(Component(name, version, recipe.LICENSES, debian_url(name, version, recipe.ARCHITECTURE, name, None), "distroless"))
     by_name = {component.name: component for component in found}
     for path, entry in sorted(tree.entries.items()):
         file = tree.entries[entry.twin] if entry.twin else entry

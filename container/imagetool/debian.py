@@ -9,7 +9,7 @@ from . import recipe
 from .archive import sources
 from .rootfs import Tree, add_accounts, add_programs
 
-EXTRA_PACKAGES = ["bash", "ca-certificates", "tzdata"]
+EXTRA_PACKAGES = ["bash", "ca-certificates", "tzdata", "tzdata-legacy"]
 
 # Files that the installation leaves behind. An image does not need them, and they differ from build to build.
 LEFT_OUT = ("var/log/", "var/cache/ldconfig/", "var/lib/apt/lists/", "var/cache/apt/", "dev/")

@@ -6,11 +6,15 @@ import io
 import json
 import os
 import subprocess
+import sys
 import tarfile
+from pathlib import Path
 
 from . import archive, recipe
 
-LOCK = recipe.CONTAINER / "debian-packages.lock.json"
+# With a lock file outside the sources, a commit is built with newer packages, and stays that commit.
+LOCK = Path(os.environ.get("IMAGE_DEBIAN_LOCK") or recipe.CONTAINER / "debian-packages.lock.json").absolute()
+LOCK_TYPE: str = "application/vnd.swift-etcd.debian-lock+json"
 CACHE = recipe.WORK / "debian"
 
 # Licences of the packages, from their copyright files, as SPDX expressions.
@@ -18,23 +22,27 @@ LICENSES = {
     "base-files": "GPL-2.0-or-later",
     "libc6": "LGPL-2.1-or-later",
     "libgcc-s1": "GPL-3.0-or-later WITH GCC-exception-3.1",
-    "gcc-12-base": "GPL-3.0-or-later WITH GCC-exception-3.1",
+    "gcc-14-base": "GPL-3.0-or-later WITH GCC-exception-3.1",
     "ca-certificates": "MPL-2.0 AND GPL-2.0-or-later",
     "tzdata": "LicenseRef-public-domain",
+    "tzdata-legacy": "LicenseRef-public-domain",
     "libnghttp2-dev": "MIT",
     "zlib1g-dev": "Zlib",
     "libcrypt-dev": "LGPL-2.1-or-later",
     "libyaml-dev": "MIT",
-    "libstdc++-12-dev": "GPL-3.0-or-later WITH GCC-exception-3.1",
+    "libstdc++-14-dev": "GPL-3.0-or-later WITH GCC-exception-3.1",
 }
 
 
 def names():
-    return [*recipe.RUNTIME_FILES, *recipe.LINKED_ARCHIVES]
+    return [*recipe.RUNTIME_FILES, *recipe.LINKED_ARCHIVES, recipe.GCC_LICENSE_PACKAGE]
 
 
 def locked(architecture=recipe.ARCHITECTURE):
-    return [pin for pin in json.loads(LOCK.read_text())["packages"] if pin["architecture"] in [architecture, "all"]]
+    try:
+        return [pin for pin in json.loads(LOCK.read_bytes())["packages"] if pin["architecture"] in [architecture, "all"]]
+    except (OSError, ValueError, LookupError, TypeError) as error:
+        raise SystemExit(f"{LOCK} cannot be read as a lock file of Debian packages: {error!r}") from None
 
 
 def sha256(path):
@@ -49,29 +57,19 @@ def md5(path):
 
 
 def download(name, version=None):
-    """Downloads a package into CACHE and returns its path; None if the archive no longer has the version."""
+    """Downloads a package into CACHE and returns its path; None if the archive no longer has the version, or does not answer."""
     CACHE.mkdir(parents=True, exist_ok=True)
-    wanted = f"{name}={version}" if version else name
-    before = set(CACHE.iterdir())
-    if os.geteuid() == 0:  # otherwise apt warns that its own user cannot write there
-        os.chmod(CACHE, 0o777)
-    command = ["apt-get", "download", "-q", wanted]
-    if subprocess.run(command, cwd=CACHE, capture_output=True).returncode != 0:
-        update_lists()
-        if subprocess.run(command, cwd=CACHE, capture_output=True).returncode != 0:
-            return None
-    return next(iter(set(CACHE.iterdir()) - before), None) or newest(name)
+    try:
+        path = current_archive().download(name, version)
+    except SystemExit as failure:
+        print(failure, file=sys.stderr)
+        return None
+    return path.replace(CACHE / path.name)
 
 
 @functools.cache
-def update_lists():
-    """Updates apt's package lists, once per run: they may be older than the archive."""
-    sudo = [] if os.geteuid() == 0 else ["sudo", "-n"]
-    subprocess.run([*sudo, "apt-get", "update", "-qq"], capture_output=True)
-
-
-def newest(name):
-    return max(CACHE.glob(f"{name}_*.deb"), key=lambda path: path.stat().st_mtime)
+def current_archive() -> archive.Archive:
+    return archive.Archive(recipe.ARCHITECTURE, archive.sources(), recipe.WORK / "apt")
 
 
 def fetch(wanted=None, must=True):
@@ -80,6 +78,8 @@ def fetch(wanted=None, must=True):
 
     Debian's archive keeps only the newest versions. With IMAGE_ALLOW_NEWER=1 the current version replaces a locked one that is
     gone, with a warning: for tests of the tools, never for a release."""
+    if missing := set(names()) - {pin["name"] for pin in locked()}:
+        raise SystemExit(f"{LOCK} does not pin {', '.join(sorted(missing))} for {recipe.ARCHITECTURE}")
     packages = []
     for package in locked():
         if wanted is not None and package["name"] not in wanted:
@@ -123,7 +123,13 @@ def update_lock():
     for architecture in recipe.ARCHITECTURES:
         newest = archive.Archive(architecture, archive.sources(), recipe.WORK / "apt").newest(names())
         offers += [newest[name] for name in names() if newest[name] not in offers]
-    LOCK.write_text(json.dumps({"packages": [pin_of(offer) for offer in offers]}, indent=2) + "\n")
+    LOCK.parent.mkdir(parents=True, exist_ok=True)
+    LOCK.write_text(as_lock([pin_of(offer) for offer in offers]))
+
+
+def as_lock(pins: list[dict[str, str]]) -> str:
+    """The text of a lock file with these pins, or with these fetched packages."""
+    return json.dumps({"packages": [{key: pin[key] for key in pin if key != "path"} for pin in pins]}, indent=2) + "\n"
 
 
 def control(package):

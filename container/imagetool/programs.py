@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 
 from . import packages, recipe, swift_pins
 from .recipe import BUILD, ROOT, WORK
@@ -140,6 +141,11 @@ def linked():
     return [pin for pin in locked() if pin["identity"] not in recipe.UNLINKED]
 
 
+def repository(pin: dict[str, str]) -> str:
+    """The location of a Swift package, without scheme and suffix."""
+    return pin["location"].removeprefix("https://").removesuffix(".git")
+
+
 def commit(identity: str) -> str:
     """The commit of a Swift package that the programs were built from."""
     return swift_pins.read_resolved(RESOLVED)[identity]["revision"]
@@ -161,6 +167,7 @@ def take_archives(debian):
     for package in debian:
         if archive := recipe.LINKED_ARCHIVES.get(package["name"]):
             data = next(data for path, (_, data) in packages.content(package).items() if path.endswith(f"/{archive}"))
+            data = with_renamed_imports(data)
             if not (ARCHIVES / archive).is_file() or (ARCHIVES / archive).read_bytes() != data:
                 (ARCHIVES / archive).unlink(missing_ok=True)
                 (ARCHIVES / archive).write_bytes(data)
@@ -170,6 +177,15 @@ def take_archives(debian):
                     f"Name: {name}\nDescription: {archive}\nVersion: {package['version'].split(':')[-1]}\n"
                     f"Libs: -L{ARCHIVES} -l{archive.removeprefix('lib').removesuffix('.a')}\n")
     return changed
+
+
+def with_renamed_imports(archive: bytes) -> bytes:
+    renamings = [f"--redefine-sym={old}={new}" for old, new in recipe.RENAMED_IMPORTS.items()]
+    with tempfile.TemporaryDirectory() as folder:
+        path = recipe.Path(folder, "archive.a")
+        path.write_bytes(archive)
+        subprocess.run([toolchain() / "bin/llvm-objcopy", *renamings, path], check=True)
+        return path.read_bytes()
 
 
 def strip(source, target):

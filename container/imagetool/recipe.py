@@ -33,7 +33,7 @@ def usual_tags(etcd_version: str, project_version: str) -> list[str]:
 TAGS = usual_tags(VERSION, PROJECT_VERSION)
 LICENSES = "Apache-2.0"
 SOURCE = os.environ.get("IMAGE_SOURCE", "")  # address of the repository, for the label; set by the publisher
-DEBIAN_NAME, DEBIAN_NUMBER = "bookworm", "12"
+DEBIAN_NAME, DEBIAN_NUMBER = "trixie", "13"
 
 # Debian's and OCI's name of each architecture -> the kernel's name, and the path at which programs expect their loader.
 ARCHITECTURES = {"amd64": ("x86_64", "lib64/ld-linux-x86-64.so.2"), "arm64": ("aarch64", "lib/ld-linux-aarch64.so.1")}
@@ -48,8 +48,8 @@ USER, USER_ID = "etcd", 65532
 DATA_DIRECTORY = "/var/lib/etcd"
 PORTS = ["2379/tcp", "2380/tcp"]
 
-# The largest size of the distroless image's compressed layer, in bytes.
-SIZE_BUDGET = 17 * 1024 * 1024
+# The largest size of the distroless image's compressed layer, in bytes. It is meant to catch mistakes, such as programs with symbols.
+SIZE_BUDGET = 20 * 1024 * 1024
 
 # Debian packages, and the files that the distroless image takes from them, as prefixes of paths. The lock file pins version and
 # sha256 of each.
@@ -57,21 +57,28 @@ RUNTIME_FILES = {
     # Scanners learn from these files whose advisories apply. Without them they report nothing, whatever the image contains.
     "base-files": ["etc/debian_version", "etc/os-release", "usr/lib/os-release"],
     "libc6": [
-        f"{LIBRARIES}/{os.path.basename(LOADER)}",
-        f"{LIBRARIES}/libc.so.6",
-        f"{LIBRARIES}/libm.so.6",
-        f"{LIBRARIES}/libresolv.so.2",
-        f"{LIBRARIES}/libnss_dns.so.2",
-        f"{LIBRARIES}/libnss_files.so.2",
-        LOADER,
+        f"usr/{LIBRARIES}/{os.path.basename(LOADER)}",
+        f"usr/{LIBRARIES}/libc.so.6",
+        f"usr/{LIBRARIES}/libm.so.6",
+        f"usr/{LIBRARIES}/libresolv.so.2",
+        f"usr/{LOADER}",
     ],
     # The C library itself loads it when a thread ends.
-    "libgcc-s1": [f"{LIBRARIES}/libgcc_s.so.1"],
-    # Only for the licence of GCC's libraries.
-    "gcc-12-base": [],
+    "libgcc-s1": [f"usr/{LIBRARIES}/libgcc_s.so.1"],
     "ca-certificates": ["usr/share/ca-certificates/mozilla/"],
     "tzdata": ["usr/share/zoneinfo/"],
+    # Older names, such as US/Pacific.
+    "tzdata-legacy": ["usr/share/zoneinfo/"],
 }
+
+# An entry in the distroless image's list of packages, which depends on all others. Our statements about Debian's packages are made for
+# it, so that scanners apply them to no other image. Trivy knows the image's own digest only when it reads from a registry.
+DISTROLESS_PACKAGE: str = "swift-etcd-distroless"
+# With a tilde, dpkg sorts a candidate before its release.
+DISTROLESS_VERSION: str = PROJECT_VERSION.replace("-", "~")
+
+# It has the licence of GCC's libraries, and no code. So it is pinned, but it is no component.
+GCC_LICENSE_PACKAGE: str = "gcc-14-base"
 
 # Libraries that are linked into the programs from Debian's static archives: package -> archive.
 LINKED_ARCHIVES = {
@@ -79,8 +86,12 @@ LINKED_ARCHIVES = {
     "zlib1g-dev": "libz.a",
     "libcrypt-dev": "libcrypt.a",
     "libyaml-dev": "libyaml.a",
-    "libstdc++-12-dev": "libstdc++.a",
+    "libstdc++-14-dev": "libstdc++.a",
 }
+
+# The package and the tar archive also run on Debian 12, whose glibc 2.36 lacks the first of these functions. It differs from the second
+# only in that it takes the prefix 0b for binary numbers.
+RENAMED_IMPORTS: dict[str, str] = {"__isoc23_strtoul": "strtoul"}
 
 # Swift packages that are not part of the programs. Only `EtcdClientServiceLifecycle` uses them.
 UNLINKED = {"swift-async-algorithms", "swift-service-lifecycle"}

@@ -70,37 +70,45 @@ def distroless(debian):
     tree = Tree()
     for directory in ["lib", "lib64"]:
         tree.symlink(directory, f"usr/{directory}")
-    for package in debian:
-        add_package(tree, package)
+    included = [package for package in debian if package["name"] != recipe.GCC_LICENSE_PACKAGE]
+    for package in included:
+        add_package(tree, package, debian)
+    tree.file("var/lib/dpkg/status", status(included), package=recipe.DISTROLESS_PACKAGE)
     add_accounts(tree)
     add_programs(tree)
     tree.directory("tmp", mode=0o1777)
     return tree
 
 
-def add_package(tree, package):
+def status(included: list[dict[str, str]]) -> bytes:
+    """The list of packages, for vulnerability scanners. Trivy follows dependencies only within one file."""
+    own = (
+        f"Package: {recipe.DISTROLESS_PACKAGE}\nVersion: {recipe.DISTROLESS_VERSION}\nArchitecture: {recipe.ARCHITECTURE}\n"
+        f"Maintainer: {recipe.TITLE} maintainers\nDepends: {', '.join(package['name'] for package in included)}\n"
+        f"Description: {recipe.DESCRIPTION}\n")
+    controls = [*map(packages.control, included), own.encode()]
+    return b"\n".join(control.replace(b"\n", b"\nStatus: install ok installed\n", 1) for control in controls)
+
+
+def add_package(tree, package, debian):
     name = package["name"]
     prefixes = recipe.RUNTIME_FILES.get(name, [])
     files = packages.content(package)
     certificates = []
+    tree.file(f"usr/share/doc/{name}/copyright", packages.copyright_of(package, debian), package=name)
     for path, (entry, data) in sorted(files.items()):
-        if path == f"usr/share/doc/{name}/copyright":
-            tree.file(f"usr/share/doc/{name}/copyright", data, package=name)
         if not any(path.startswith(prefix) for prefix in prefixes) or "/zoneinfo/right/" in path or "/zoneinfo/posix/" in path:
             continue
         if name == "ca-certificates":
             certificates.append(data)
             continue
-        target = f"usr/{path}" if path.startswith(("lib/", "lib64/")) else path
         if entry.issym():
-            tree.symlink(target, entry.linkname, package=name)
+            tree.symlink(path, entry.linkname, package=name)
         else:
-            tree.file(target, data, mode=stat.S_IMODE(entry.mode), package=name)
+            tree.file(path, data, mode=stat.S_IMODE(entry.mode), package=name)
     if certificates:
         bundle = b"".join(data if data.endswith(b"\n") else data + b"\n" for data in certificates)
         tree.file("etc/ssl/certs/ca-certificates.crt", bundle, package=name)
-    # Vulnerability scanners find the packages of an image without dpkg here.
-    tree.file(f"var/lib/dpkg/status.d/{name}", packages.control(package), package=name)
 
 
 def add_accounts(tree):
