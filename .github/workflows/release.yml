@@ -1,4 +1,4 @@
-# For a tag, publishes that release. Each night, rebuilds the newest release with fresh pins.
+# For a tag, publishes that release. Each night, rebuilds the newest release with Debian's newest packages.
 name: Release
 on:
   push:
@@ -43,6 +43,8 @@ jobs:
     env:
       IMAGE_SOURCE: ${{ github.server_url }}/${{ github.repository }}
       IMAGE_BUILDER: ${{ github.server_url }}/${{ github.workflow_ref }}
+      # A runner keeps nothing.
+      CHECK_CACHE: ""
     steps:
       - run: apt-get update -qq && apt-get install -y -qq make python3 python3-venv curl gh skopeo
       - uses: actions/checkout@v4
@@ -50,15 +52,22 @@ jobs:
           ref: ${{ needs.plan.outputs.commit }}
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - if: github.event_name == 'schedule'
-        run: make image-update-lock
+      # The lock file is outside the checkout, so that the images name a commit from which they can be built again.
+      - name: Pin Debian's newest packages
+        if: github.event_name == 'schedule'
+        run: |
+          export IMAGE_DEBIAN_LOCK="$RUNNER_TEMP/debian-packages.lock.json"
+          make image-update-debian-lock
+          echo "IMAGE_DEBIAN_LOCK=$IMAGE_DEBIAN_LOCK" >>"$GITHUB_ENV"
       # The tests install the scanners with it.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      # The report fails if a test was skipped for want of a tool.
-      - run: make image-test report
+      # All tests, because some of Debian's packages are linked into the programs.
+      - run: .ci/run
+      - name: Check that the checkout is still the commit
+        run: git status --short && test -z "$(git status --porcelain)"
       - run: make release-files
       - run: tar -C .build-image -czf "release-$(dpkg --print-architecture).tar.gz" release
       - uses: actions/upload-artifact@v4
@@ -110,12 +119,17 @@ jobs:
             cosign attest --yes --type slsaprovenance1 --predicate predicate.json "$image"
             cosign attest --yes --type spdxjson --predicate "${statement%.provenance.json}.spdx.json" "$image"
             cosign attest --yes --type cyclonedx --predicate "${statement%.provenance.json}.cyclonedx.json" "$image"
+            cosign attest --yes --type openvex --predicate "${statement%.provenance.json}.openvex.json" "$image"
+            cosign attest --yes --type urn:swift-etcd:debian-lock:v1 --predicate "${statement%.provenance.json}.debian-lock.json" "$image"
           done
           make image-push REPOSITORY="$repository" TAGS="$FOLLOWED"
       - if: github.event_name == 'push'
         run: |
           cp ./*/release/*.deb ./*/release/*.gz .
-          sha256sum ./*.deb ./*.gz >SHA256SUMS
+          cp amd64/release/swift-etcd.openvex.json .
+          cp arm64/release/swift-etcd.openvex.json swift-etcd-arm64.openvex.json
+          sha256sum ./*.deb ./*.gz ./*.openvex.json >SHA256SUMS
           cosign sign-blob --yes --bundle SHA256SUMS.bundle SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --generate-notes \
-            --latest=${{ needs.plan.outputs.latest }} --prerelease=${{ needs.plan.outputs.prerelease }} ./*.deb ./*.gz SHA256SUMS*
+            --latest=${{ needs.plan.outputs.latest }} --prerelease=${{ needs.plan.outputs.prerelease }} \
+            ./*.deb ./*.gz ./*.openvex.json SHA256SUMS*
