@@ -33,14 +33,14 @@ def bolt(buckets):
     return b"".join(struct.pack(f"<QHHI{PAGE - 16}s", number, kind, count, 0, body) for number, (kind, count, body) in enumerate(pages))
 
 
-def database(folder, debian=(), swift=(), hours_old=0):
+def database(folder, debian=(), swift=(), hours_old=0, identifier=IDENTIFIER):
     """Takes pairs of a source package and the version with its fix. Returns the variables that make trivy use this database alone."""
     (folder / "db").mkdir(exist_ok=True)
     (folder / "db/trivy.db").write_bytes(bolt({
-        f"debian {recipe.DEBIAN_NUMBER}": {name: {IDENTIFIER: json.dumps({"FixedVersion": fixed})} for name, fixed in debian},
+        f"debian {recipe.DEBIAN_NUMBER}": {name: {identifier: json.dumps({"FixedVersion": fixed})} for name, fixed in debian},
         "swift::invented": {
-            name: {IDENTIFIER: json.dumps({"PatchedVersions": [fixed], "VulnerableVersions": [f"< {fixed}"]})} for name, fixed in swift},
-        "vulnerability": {IDENTIFIER: json.dumps({"Severity": "LOW"})},
+            name: {identifier: json.dumps({"PatchedVersions": [fixed], "VulnerableVersions": [f"< {fixed}"]})} for name, fixed in swift},
+        "vulnerability": {identifier: json.dumps({"Severity": "LOW"})},
     }))
     now = datetime.now(UTC)
     (folder / "db/metadata.json").write_text(json.dumps({

@@ -10,7 +10,7 @@ from pathlib import Path
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
 
-from imagetool import packages, programs, recipe
+from imagetool import programs, recipe
 
 
 def document(layout, suffix):
@@ -34,17 +34,17 @@ def test_cyclonedx_is_valid(layout):
 def test_all_packages_are_listed_with_versions(layout):
     spdx = json.loads(document(layout, "spdx.json").read_text())["packages"]
     cyclonedx = json.loads(document(layout, "cyclonedx.json").read_text())["components"]
-    for listed in [{part["name"]: part["versionInfo"] for part in spdx}, {part["name"]: part["version"] for part in cyclonedx}]:
+    for listed in [{part["name"].split("/")[-1]: part["versionInfo"] for part in spdx}, {part["name"]: part["version"] for part in cyclonedx}]:
         for pin in programs.linked():
             assert listed[pin["identity"]] == pin["version"]
         assert not recipe.UNLINKED & listed.keys()
         for name, *_ in recipe.BUNDLED:
             assert listed[name]
-        for package in packages.names():
+        for package in [*recipe.RUNTIME_FILES, *recipe.LINKED_ARCHIVES]:
             if layout.path.name == "swift-etcd" or package in recipe.RUNTIME_FILES:
                 assert listed[package]
-    licenses = {part["name"]: part["licenseDeclared"] for part in spdx}
-    assert all(licenses[pin["identity"]] != "NOASSERTION" for pin in programs.linked())
+    licenses = {part["name"].split("/")[-1]: part.get("licenseDeclared") for part in spdx}
+    assert all(licenses[pin["identity"]] not in [None, "NOASSERTION"] for pin in programs.linked())
 
 
 def test_the_documentation_lists_all_components(release):
@@ -79,6 +79,8 @@ def test_documents_refer_to_the_image(layout):
         "application/spdx+json": document(layout, "spdx.json").read_bytes(),
         "application/vnd.cyclonedx+json": document(layout, "cyclonedx.json").read_bytes(),
         "application/vnd.in-toto+json": document(layout, "provenance.json").read_bytes(),
+        "application/vnd.openvex+json": document(layout, "openvex.json").read_bytes(),
+        "application/vnd.swift-etcd.debian-lock+json": document(layout, "debian-lock.json").read_bytes(),
     }
 
 

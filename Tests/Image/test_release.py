@@ -3,6 +3,7 @@
 import gzip
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import time
 
 import advisories
 import pytest
+import yaml
 from test_run import ports
 from test_signatures import ATTESTATIONS, COSIGN, OFFLINE
 
@@ -43,7 +45,7 @@ def test_scanners_find_the_system_and_all_packages(release, tmp_path, scanner, f
     found = json.loads(output(tool(scanner), *words, SYFT_CHECK_FOR_APP_UPDATE="false"))["components"]
     assert [part["name"] for part in found if part["type"] == "operating-system"] == ["debian"]
     debian = {part["name"]: part for part in found if part.get("purl", "").startswith("pkg:deb/debian/")}
-    assert set(debian) == set(packages.names())
+    assert set(debian) == {*recipe.RUNTIME_FILES, *recipe.LINKED_ARCHIVES, recipe.DISTROLESS_PACKAGE}
     assert "glibc" in json.dumps(debian["libc6"])
 
 
@@ -208,6 +210,35 @@ def test_archive_and_upgraded_package_work_on_a_clean_debian(release, tmp_path):
     for choice, left in [("chmod 600", "600"), ("dpkg-statoverride --update --add root root 644", "644"), ("rm", "")]:
         script = f"{choice} /etc/default/etcd; /var/lib/dpkg/info/swift-etcd.postinst configure; find /etc/default -name etcd -printf %m"
         assert inside(tmp_path, script) == left
+
+
+def test_the_nightly_pins_leave_the_checkout_alone(tmp_path):
+    steps = yaml.safe_load((ROOT / ".github/workflows/release.yml").read_text())["jobs"]["build"]["steps"]
+    (nightly,) = [step["run"] for step in steps if "schedule" in step.get("if", "")]
+    locks = sorted(recipe.CONTAINER.glob("*.lock.json"))
+    before = [path.stat().st_mtime_ns for path in locks]
+    output("env", "-C", ROOT, "bash", "-ec", nightly, RUNNER_TEMP=str(tmp_path), GITHUB_ENV=str(tmp_path / "variables"))
+    assert [path.stat().st_mtime_ns for path in locks] == before
+    lock = re.fullmatch(r"IMAGE_DEBIAN_LOCK=(.+)\n", (tmp_path / "variables").read_text())[1]
+    with open(lock) as file:
+        assert {pin["name"] for pin in json.load(file)["packages"]} == set(packages.names())
+
+
+def test_the_published_lock_gives_the_same_layer(release, distroless):
+    script = "from imagetool import layout, packages, programs, rootfs\n"
+    script += "print(layout.digest(rootfs.distroless(packages.fetch()).tar(programs.source_date())))"
+    digest = output(
+        sys.executable, "-B", "-c", script, PYTHONPATH=str(recipe.CONTAINER), IMAGE_ALLOW_NEWER="",
+        IMAGE_DEBIAN_LOCK=str(release / "swift-etcd.debian-lock.json"))
+    assert distroless.load(distroless.load(distroless.image())["config"])["rootfs"]["diff_ids"] == [digest.strip()]
+
+
+@pytest.mark.parametrize("text, reason", [("", "cannot be read"), ("{}", "cannot be read"), ('{"packages": []}', "does not pin")])
+def test_a_wrong_lock_is_named(tmp_path, monkeypatch, text, reason):
+    (tmp_path / "lock").write_text(text)
+    monkeypatch.setattr(packages, "LOCK", tmp_path / "lock")
+    with pytest.raises(SystemExit, match=f"lock {reason}"):
+        packages.fetch()
 
 
 def test_the_workflows_are_valid():

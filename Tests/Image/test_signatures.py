@@ -13,7 +13,9 @@ from imagetool.layout import Layout
 
 COSIGN = shutil.which("cosign") or shutil.which(str(ROOT / ".build-image/cosign/usr/bin/cosign"))
 OFFLINE = ["--insecure-ignore-tlog=true", "--private-infrastructure", "--offline"]
-ATTESTATIONS = ["https://slsa.dev/provenance/v1", "https://spdx.dev/Document", "https://cyclonedx.org/bom"]
+ATTESTATIONS = [
+    "https://slsa.dev/provenance/v1", "https://spdx.dev/Document", "https://cyclonedx.org/bom", "https://openvex.dev/ns",
+    "urn:swift-etcd:debian-lock:v1"]
 
 
 def test_a_signed_release_is_accepted(signed):

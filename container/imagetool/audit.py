@@ -4,14 +4,14 @@ import gzip
 import json
 import os
 import re
-import shutil
 import subprocess
 import urllib.parse
 from collections.abc import Iterable
 from pathlib import Path
 
-from . import archive, packages, programs, recipe
+from . import archive, packages, programs, recipe, scan
 from .archive import Archive
+from .release import images
 
 
 def changelog(debian: Archive, name: str) -> str:
@@ -55,7 +55,7 @@ def debian_packages(sbom: Path) -> dict[str, list[tuple[str, str, str]]]:
     """The Debian packages of a CycloneDX document, in the form of `outdated`, under the architecture of its image."""
     found, architectures = [], set()
     for part in json.loads(sbom.read_text())["components"]:
-        if part.get("purl", "").startswith("pkg:deb/"):
+        if part.get("purl", "").startswith("pkg:deb/") and part["name"] != recipe.DISTROLESS_PACKAGE:
             qualifiers = dict(urllib.parse.parse_qsl(part["purl"].partition("?")[2]))
             found.append((part["name"], part["version"], qualifiers.get("upstream", "").partition("@")[2] or part["version"]))
             architectures.add(qualifiers.get("arch", "all"))
@@ -82,22 +82,13 @@ def report_swift_packages() -> None:
             print(f"note: {pin['location']} cannot be asked for newer releases")
 
 
-def scanner() -> list[str] | None:
-    """The command of a scanner that has a database, with {} for a bill of materials. It fails for a vulnerability that has a fix."""
-    if shutil.which("grype") and subprocess.run(["grype", "db", "status"], capture_output=True).returncode == 0:
-        return ["grype", "--only-fixed", "--fail-on", "negligible", "sbom:{}"]
-    if shutil.which("trivy") and b"VulnerabilityDB" in subprocess.run(["trivy", "version", "-f", "json"], capture_output=True).stdout:
-        return ["trivy", "sbom", "--skip-db-update", "--ignore-unfixed", "--exit-code", "1", "{}"]
-    return None
-
-
-def scan(sboms: list[Path]) -> list[str]:
-    command = scanner()
-    if not command or not sboms:
-        print("note: no scan has run, because " + ("no image is built" if command else "neither grype nor trivy has a database here"))
-        return []
-    failed = [sbom for sbom in sboms if subprocess.run([word.replace("{}", str(sbom)) for word in command]).returncode != 0]
-    return [f"{sbom.name}: {command[0]} has found a vulnerability that has a fix, or has failed" for sbom in failed]
+def scan_findings(folder: Path) -> list[str]:
+    """What would stop a push of the images in `folder`. An audit works without trivy's database, and does not download the first one."""
+    layouts = images(folder)
+    if layouts and scan.find_trivy() and "VulnerabilityDB" in scan.trivy("version"):
+        return scan.problems(layouts)
+    print("note: no scan has run, because " + ("trivy has no database here" if layouts else "no image is built"))
+    return []
 
 
 def problems(sources: str, folder: Path, release: Path) -> list[str]:
@@ -114,7 +105,7 @@ def problems(sources: str, folder: Path, release: Path) -> list[str]:
     for sbom in sboms:
         for architecture, versions in debian_packages(sbom).items():
             found += [f"in {sbom.name.partition('.')[0]}: {sentence}" for sentence in outdated(archives[architecture], versions)]
-    return found + scan(sboms)
+    return found + scan_findings(release)
 
 
 def main() -> None:

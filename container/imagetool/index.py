@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from . import layout, sbom, signing, verify
+from . import layout, sbom, signing, verify, vex
 from .layout import REFERENCE, Layout
 from .release import image_name
 
@@ -37,9 +37,10 @@ def join(releases: list[Path], folder: Path, key: Path | None) -> None:
             for entry in part.index():
                 if entry["annotations"][REFERENCE].endswith((".sig", ".att")):
                     target.refer(entry, **{REFERENCE: entry["annotations"][REFERENCE]})
-                elif entry.get("artifactType") == sbom.CYCLONEDX_TYPE:
-                    # The scan before a push reads it.
-                    target.refer(entry, **{REFERENCE: f"{config['architecture']}.cyclonedx.json"})
+                elif entry.get("artifactType") in [sbom.CYCLONEDX_TYPE, vex.MEDIA_TYPE]:
+                    # The scan before a push reads these.
+                    suffix = entry["annotations"][REFERENCE].partition(".")[2]
+                    target.refer(entry, **{REFERENCE: f"{config['architecture']}.{suffix}"})
         index = target.add(layout.encode({"schemaVersion": 2, "mediaType": layout.INDEX, "manifests": images}), layout.INDEX)
         target.refer(index, kind="dev.cosignproject.cosign/imageIndex", **{REFERENCE: parts[0].image()["annotations"][REFERENCE]})
         if key:

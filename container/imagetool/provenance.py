@@ -7,6 +7,8 @@ from . import programs, recipe
 SLSA = "https://slsa.dev/provenance/v1"
 SPDX = "https://spdx.dev/Document"
 CYCLONEDX = "https://cyclonedx.org/bom"
+OPENVEX: str = "https://openvex.dev/ns"
+DEBIAN_LOCK: str = "urn:swift-etcd:debian-lock:v1"
 BUILD_TYPE = "urn:swift-etcd:make-image:v1"
 
 
@@ -28,7 +30,7 @@ def predicate(found, variant):
             entry["digest"] = {"sha256": part.sha256}
         elif part.location:
             entry.update(uri=f"git+{part.location}", digest={"gitCommit": part.revision})
-        if part.kind != "program":
+        if part.kind not in ["program", "distroless"]:
             dependencies.append(entry)
     source = {"uri": f"git+{recipe.SOURCE}" if recipe.SOURCE else "urn:swift-etcd:source"}
     source["digest"] = {"gitCommit": programs.revision().removesuffix("-dirty")}

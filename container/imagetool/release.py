@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from . import components, debian, layout, packages, programs, provenance, recipe, rootfs, sbom, signing
+from . import components, debian, layout, packages, programs, proofs, provenance, recipe, rootfs, sbom, signing, vex
 from .layout import REFERENCE, Layout
 
 PROVENANCE_TYPE = "application/vnd.in-toto+json"
@@ -56,21 +56,22 @@ def build(variants):
     time = programs.source_date()
     tree = rootfs.distroless(debs)
     found = components.collect(tree, debs)
+    statements = proofs.tried(proofs.read(), proofs.of_build(tree.entries))
     for variant in variants:
         print(f"putting {image_name(variant)} together", flush=True)
         if variant == "dev":
             tar, status = debian.build(time)
-            own = [part for part in found if part.kind != "debian"]
-            publish(variant, tar, own + components.installed(tree, status), time)
+            own = [part for part in found if part.kind not in ["debian", "distroless"]]
+            publish(variant, tar, own + components.installed(tree, status), statements, debs, time)
         else:
-            size = publish(variant, tree.tar(time), found, time)
+            size = publish(variant, tree.tar(time), found, statements, debs, time)
             (recipe.RELEASE / "components.tsv").write_text(components.as_table(found))
             if size > recipe.SIZE_BUDGET:
                 raise SystemExit(f"the image has {size} bytes, more than the {recipe.SIZE_BUDGET} it may have")
     write_sums()
 
 
-def publish(variant, tar, found, time):
+def publish(variant, tar, found, statements, debs, time):
     """Writes layout, docker archive and SBOMs of a variant; returns the compressed size."""
     name = image_name(variant)
     target = Layout(recipe.RELEASE / name)
@@ -83,6 +84,8 @@ def publish(variant, tar, found, time):
         "cyclonedx.json": (sbom.CYCLONEDX_TYPE, sbom.cyclonedx(found, image["digest"], time)),
         "provenance.json": (PROVENANCE_TYPE, components.as_json(
             provenance.statement(image["digest"], provenance.SLSA, provenance.predicate(found, variant)))),
+        "openvex.json": (vex.MEDIA_TYPE, vex.document(statements, found, variant, image["digest"], time)),
+        "debian-lock.json": (packages.LOCK_TYPE, packages.as_lock(debs).encode()),
     }
     for suffix, (media_type, data) in documents.items():
         (recipe.RELEASE / f"{name}.{suffix}").write_bytes(data)
@@ -95,9 +98,9 @@ def publish(variant, tar, found, time):
     return size
 
 
-def images():
+def images(folder: Path | None = None) -> list[Layout]:
     """The layouts of the release."""
-    return [Layout(path.parent) for path in sorted(recipe.RELEASE.glob("*/index.json"))]
+    return [Layout(path.parent) for path in sorted((folder or recipe.RELEASE).glob("*/index.json"))]
 
 
 def write_sums():
@@ -117,7 +120,8 @@ def sign(key):
         read = lambda suffix: json.loads((recipe.RELEASE / f"{name}.{suffix}").read_bytes())
         signing.sign_layout(target, [
             (provenance.SLSA, read("provenance.json")["predicate"]), (provenance.SPDX, read("spdx.json")),
-            (provenance.CYCLONEDX, read("cyclonedx.json"))], key)
+            (provenance.CYCLONEDX, read("cyclonedx.json")), (provenance.OPENVEX, read("openvex.json")),
+            (provenance.DEBIAN_LOCK, read("debian-lock.json"))], key)
     write_sums()
     sums = recipe.RELEASE / "SHA256SUMS"
     signature = signing.sign(sums.read_bytes(), key)

@@ -3,11 +3,10 @@
 import datetime
 import hashlib
 import re
-import urllib.parse
 import uuid
 
 from . import recipe
-from .components import as_json, hashes
+from .components import Component, as_json, hashes
 
 SPDX_TYPE = "application/spdx+json"
 CYCLONEDX_TYPE = "application/vnd.cyclonedx+json"
@@ -22,8 +21,25 @@ def timestamp(seconds):
     return datetime.datetime.fromtimestamp(seconds, datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
+def image_url(image_digest: str) -> str:
+    return f"pkg:oci/{recipe.IMAGE_NAME}@{image_digest.replace(':', '%3A')}"
+
+
+def spdx_reference(purl: str) -> list[dict[str, str]]:
+    return [{"referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl", "referenceLocator": purl}]
+
+
 def spdx_name(text):
     return re.sub(r"[^A-Za-z0-9.-]", "-", text)
+
+
+def spdx_identifier(part: Component) -> str:
+    return f"SPDXRef-Package-{part.kind}-{spdx_name(part.name)}"
+
+
+def dependencies(part: Component, found: list[Component]) -> list[Component]:
+    """As in the image's own list of packages: see `recipe.DISTROLESS_PACKAGE`."""
+    return [other for other in found if part.kind == "distroless" and other.kind.startswith("debian")]
 
 
 def verification_code(files):
@@ -38,19 +54,27 @@ def spdx(found, image_digest, time):
         "downloadLocation": recipe.SOURCE or "NOASSERTION", "filesAnalyzed": False, "primaryPackagePurpose": "CONTAINER",
         "licenseConcluded": "NOASSERTION", "licenseDeclared": recipe.LICENSES, "copyrightText": "NOASSERTION",
         "checksums": [{"algorithm": "SHA256", "checksumValue": image_digest.removeprefix("sha256:")}],
+        "externalRefs": spdx_reference(image_url(image_digest)),
     }
-    relations = [("SPDXRef-DOCUMENT", "DESCRIBES", "SPDXRef-Image")]
-    listed, files = [image], []
+    # Trivy checks Debian packages only in a document that names the system, which it finds by the beginning of this identifier.
+    system = {
+        "SPDXID": "SPDXRef-OperatingSystem-debian", "name": "debian", "versionInfo": recipe.DEBIAN_NUMBER,
+        "downloadLocation": "NOASSERTION", "filesAnalyzed": False, "primaryPackagePurpose": "OPERATING-SYSTEM",
+    }
+    relations = [("SPDXRef-DOCUMENT", "DESCRIBES", "SPDXRef-Image"), ("SPDXRef-Image", "CONTAINS", system["SPDXID"])]
+    listed, files = [image, system], []
     for part in found:
-        identifier = f"SPDXRef-Package-{part.kind}-{spdx_name(part.name)}"
+        identifier = spdx_identifier(part)
         package = {
-            "SPDXID": identifier, "name": part.name, "versionInfo": part.version, "filesAnalyzed": False,
+            "SPDXID": identifier, "name": part.repository or part.name, "versionInfo": part.version, "filesAnalyzed": False,
             "downloadLocation": f"git+{part.location}@{part.revision}" if part.location else "NOASSERTION",
             "licenseConcluded": "NOASSERTION", "licenseDeclared": part.license, "copyrightText": "NOASSERTION",
             "supplier": "Organization: Debian" if part.kind.startswith("debian") else "NOASSERTION",
-            "externalRefs": [{
-                "referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl", "referenceLocator": part.purl}],
+            "externalRefs": spdx_reference(part.purl),
         }
+        if part.upstream:
+            # Trivy reads the source package from this sentence.
+            package["sourceInfo"] = f"built package from: {' '.join(part.upstream)}"
         if part.files:
             package.update(
                 filesAnalyzed=True, licenseInfoFromFiles=["NOASSERTION"],
@@ -62,6 +86,7 @@ def spdx(found, image_digest, time):
         relations.append(("SPDXRef-Image", "CONTAINS", identifier))
         if part.kind in ["swift", "bundled", "debian-linked"]:
             relations.append((f"SPDXRef-Package-program-{recipe.TITLE}", "STATIC_LINK", identifier))
+        relations += [(identifier, "DEPENDS_ON", spdx_identifier(other)) for other in dependencies(part, found)]
         for path, data in part.files:
             sha1, sha256 = hashes(data)
             file = f"SPDXRef-File-{sha1[:12]}-{spdx_name(path)}"
@@ -88,7 +113,7 @@ def spdx(found, image_digest, time):
 
 def cyclonedx(found, image_digest, time):
     """The same document in CycloneDX's format."""
-    purl = f"pkg:oci/{recipe.IMAGE_NAME}@{image_digest.replace(':', '%3A')}"
+    purl = image_url(image_digest)
     # Trivy checks Debian packages only in a document that names the system.
     components = [{"type": "operating-system", "bom-ref": "debian", "name": "debian", "version": recipe.DEBIAN_NUMBER}]
     references = ["debian"]
@@ -100,15 +125,15 @@ def cyclonedx(found, image_digest, time):
             "version": part.version, "purl": part.purl,
             "properties": [{"name": "swift-etcd:kind", "value": part.kind}],
         }
-        if part.purl.startswith("pkg:swift/"):
-            # Advisories name a Swift package by its repository, and trivy looks for "group/name".
-            component["group"] = part.purl.removeprefix("pkg:swift/").rpartition("/")[0]
-        if upstream := dict(urllib.parse.parse_qsl(part.purl.partition("?")[2])).get("upstream"):
+        if part.repository:
+            # Trivy looks for "group/name".
+            component["group"] = part.repository.rpartition("/")[0]
+        if part.upstream:
             # Trivy reads the source package from properties of its own.
-            source, _, version = upstream.partition("@")
+            source, version = part.upstream
             component["properties"] += [
                 {"name": "aquasecurity:trivy:SrcName", "value": source},
-                {"name": "aquasecurity:trivy:SrcVersion", "value": version or part.version}]
+                {"name": "aquasecurity:trivy:SrcVersion", "value": version}]
         if part.license.startswith("LicenseRef-"):
             component["licenses"] = [{"license": {"name": part.license.removeprefix("LicenseRef-")}}]
         elif part.license != "NOASSERTION":
@@ -137,5 +162,6 @@ def cyclonedx(found, image_digest, time):
         },
         "components": components,
         "dependencies": [
-            {"ref": purl, "dependsOn": references}, *[{"ref": reference, "dependsOn": []} for reference in references]],
+            {"ref": purl, "dependsOn": references}, {"ref": "debian", "dependsOn": []},
+            *[{"ref": part.purl, "dependsOn": [other.purl for other in dependencies(part, found)]} for part in found]],
     })

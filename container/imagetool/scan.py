@@ -5,10 +5,11 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Container
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from . import recipe, sbom
+from . import recipe, sbom, vex
 from .layout import Layout
 
 # Trivy replaces its database when that is a day old. The second day allows for a late one.
@@ -19,8 +20,9 @@ KEPT_VARIABLES = {"TRIVY_CACHE_DIR", "TRIVY_DB_REPOSITORY", "TRIVY_SKIP_DB_UPDAT
 SCANNED_KINDS = ("pkg:deb/", "pkg:swift/")
 
 
-def objections(bill: str, report: str, version: str, now: datetime) -> list[str]:
-    """Why an image must not be published, given its CycloneDX document and the JSON of `trivy sbom` and `trivy version`."""
+def objections(bill: str, report: str, version: str, now: datetime, harmless: Container[tuple[str, str]] = ()) -> list[str]:
+    """Why an image must not be published, given its CycloneDX document, the JSON of `trivy sbom` and `trivy version`, and the result of
+    `vex.harmless`."""
     try:
         updated = datetime.fromisoformat(json.loads(version)["VulnerabilityDB"]["UpdatedAt"])
         if abs(now - updated) > DATABASE_AGE_MAX:
@@ -36,7 +38,8 @@ def objections(bill: str, report: str, version: str, now: datetime) -> list[str]
         seen = {package["Identifier"]["BOMRef"] for result in results for package in result.get("Packages", [])}
         fixable = [
             f"{finding['PkgName']} {finding['InstalledVersion']} has {finding['VulnerabilityID']}, which {finding['FixedVersion']} fixes"
-            for result in results for finding in result.get("Vulnerabilities", []) if finding.get("FixedVersion")]
+            for result in results for finding in result.get("Vulnerabilities", []) if finding.get("FixedVersion")
+            if (finding["VulnerabilityID"], vex.without_version(finding["PkgIdentifier"]["PURL"])) not in harmless]
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         return [f"trivy's report cannot be read: {error!r}"]
     if not seen:
@@ -46,8 +49,12 @@ def objections(bill: str, report: str, version: str, now: datetime) -> list[str]
         if part.get("purl", "").startswith(SCANNED_KINDS) and part["bom-ref"] not in seen]
 
 
+def find_trivy() -> str | None:
+    return shutil.which("trivy", path=recipe.WORK / "conda/bin") or shutil.which("trivy")
+
+
 def trivy(*arguments: str) -> str:
-    program = shutil.which("trivy", path=recipe.WORK / "conda/bin") or shutil.which("trivy")
+    program = find_trivy()
     if not program:
         raise SystemExit("trivy is missing, so nothing can be scanned: install it, or micromamba for `make conda-tools`")
     environment = {name: value for name, value in os.environ.items() if name in KEPT_VARIABLES or not name.startswith("TRIVY_")}
@@ -63,22 +70,34 @@ def report_on(bill: Path) -> str:
     return trivy("sbom", "--ignorefile=/dev/null", "--list-all-pkgs", "--skip-version-check", "--disable-telemetry", str(bill))
 
 
-def check(layouts: list[Layout]) -> None:
-    """Fails unless each image of each architecture may be published."""
-    if not layouts:
-        raise SystemExit("there is no image yet: run `make image` first")
+def attached(target: Layout, media_type: str) -> dict[str, Path]:
+    """The documents of one type, by the digest of their image."""
+    manifests = [target.load(entry) for entry in target.index() if entry.get("artifactType") == media_type]
+    return {manifest["subject"]["digest"]: target.blob_path(manifest["layers"][0]["digest"]) for manifest in manifests}
+
+
+def problems(layouts: list[Layout]) -> list[str]:
+    """The objections to each image of each architecture."""
     found = []
     for target in layouts:
-        attached = [target.load(entry) for entry in target.index() if entry.get("artifactType") == sbom.CYCLONEDX_TYPE]
-        bills = {manifest["subject"]["digest"]: target.blob_path(manifest["layers"][0]["digest"]) for manifest in attached}
+        bills, statements = attached(target, sbom.CYCLONEDX_TYPE), attached(target, vex.MEDIA_TYPE)
         for image in target.load(target.image()).get("manifests", [target.image()]):
             name = f"{target.path.name} for {target.load(target.load(image)['config'])['architecture']}"
-            if bill := bills.get(image["digest"]):
-                reasons = objections(bill.read_text(), report_on(bill), trivy("version"), datetime.now(UTC))
+            digest = image["digest"]
+            if bill := bills.get(digest):
+                harmless = vex.harmless(statements[digest].read_bytes(), digest) if digest in statements else set()
+                reasons = objections(bill.read_text(), report_on(bill), trivy("version"), datetime.now(UTC), harmless)
             else:
                 reasons = ["it has no bill of materials: build it, or its index, again"]
             found += [f"{name}: {reason}" for reason in reasons]
-    if found:
+    return found
+
+
+def check(layouts: list[Layout]) -> None:
+    """Fails unless all images may be published."""
+    if not layouts:
+        raise SystemExit("there is no image yet: run `make image` first")
+    if found := problems(layouts):
         raise SystemExit("\n".join(found))
     # A push prints only its digests to stdout, for cosign.
-    print("The scan has found no vulnerability that has a fix.", file=sys.stderr)
+    print("The scan has found no vulnerability that has a fix and can affect the programs.", file=sys.stderr)
