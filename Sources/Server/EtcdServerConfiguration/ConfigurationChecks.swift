@@ -169,6 +169,11 @@ struct ConfigurationChecks {
         if percent > 100 {
             throw ConfigurationError("--auto-shrink-free-percent must be between 0 and 100 (set to \(percent))")
         }
+        // Go's etcd starts with such a value, so it is no error.
+        if configuration.storage.batchInterval < .milliseconds(1) {
+            let message = "--backend-batch-interval is below 1ms, so 1ms is used; in a configuration file, a number means nanoseconds"
+            warnings.append(Warning(message: message, fields: [.string("given", "\(configuration.storage.batchInterval)")]))
+        }
         let budget = configuration.requests.readMemoryBudget
         if budget < 1 << 20 { throw ConfigurationError("--read-memory-budget must be at least 1048576 (set to \(budget))") }
         let prefixes = configuration.monitoring.prefixMetrics

@@ -123,6 +123,12 @@ import Testing
         #expect(throws: (any Error).self) { try compaction("periodic", "9223372036854775807") }
     }
 
+    @Test(arguments: [("-1s", true), ("5ns", true), ("0s", false), ("1ms", false)])
+    func aBatchIntervalThatIsRaisedGetsAWarning(interval: String, warns: Bool) throws {
+        let lines = try run(["--backend-batch-interval=\(interval)"]).lines
+        #expect(lines.contains { $0.message.hasPrefix("--backend-batch-interval is below 1ms") } == warns)
+    }
+
     @Test func zeroMeansTheBuiltInValue() throws {
         let configuration = try run(["--warning-unary-request-duration", "0s"]).configuration
         #expect(configuration.requests.warningUnaryRequestDuration == .milliseconds(300))

@@ -149,8 +149,8 @@ struct BackupStates: Sendable {
         }
         if found.unreachableEntries > 0 {
             let earlier = found.plan.mark.map { ". Revision \($0.revision) can be read" } ?? ""
-            throw refusal(
-                "files are missing or damaged, so no full snapshot leads to the last \(found.unreachableEntries) entries" + earlier)
+            let entries = found.unreachableEntries == 1 ? "entry" : "\(found.unreachableEntries) entries"
+            throw refusal("files are missing or damaged, so no full snapshot leads to the last \(entries)" + earlier)
         }
         for text in found.warnings(revisionFlag: "--rev", timeText: timeText) { Terminal.error("Warning: \(text)\n") }
         let reached: Int64 = try replay(found.plan, onto: file)

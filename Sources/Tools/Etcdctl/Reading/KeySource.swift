@@ -148,9 +148,11 @@ struct KeySource: Sendable {
             try requireUnused(directory.database)
             let store = try OfflineStore(directory, self)
             if store.uncertainEntries > 0 {
+                let (entries, are, them) =
+                    store.uncertainEntries == 1 ? ("entry", "is", "it") : ("\(store.uncertainEntries) entries", "are", "them")
                 Terminal.error(
-                    "Warning: the last \(store.uncertainEntries) entries of the log in \(name) are left out: "
-                        + "the member had not recorded them as committed\n")
+                    "Warning: the last \(entries) of the log in \(name) \(are) left out: the member had not recorded \(them) as committed\n"
+                )
             }
             return store
         }
