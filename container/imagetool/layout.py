@@ -4,9 +4,7 @@ import gzip
 import hashlib
 import io
 import json
-import subprocess
 import tarfile
-import tempfile
 from pathlib import Path
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
@@ -28,14 +26,6 @@ def compress(data):
     with gzip.GzipFile(fileobj=buffer, mode="wb", compresslevel=9, mtime=0, filename="") as file:
         file.write(data)
     return buffer.getvalue()
-
-
-def compress_well(data):
-    """Compresses to gzip's format with zopfli: smaller, but much slower."""
-    with tempfile.NamedTemporaryFile() as file:
-        file.write(data)
-        file.flush()
-        return subprocess.run(["zopfli", "-c", "--i5", file.name], check=True, capture_output=True).stdout
 
 
 def digest(data):
@@ -101,9 +91,9 @@ class Layout:
             raise ValueError(f"{self.path}: not one image, but {len(images)}")
         return images[0]
 
-    def add_image(self, layer_tar, config, annotations, name, compressor=compress):
+    def add_image(self, layer_tar, config, annotations, name):
         """Adds an image of one layer; returns its descriptor."""
-        compressed = compressor(layer_tar)
+        compressed = compress(layer_tar)
         config = {**config, "rootfs": {"type": "layers", "diff_ids": [digest(layer_tar)]}}
         manifest = {
             "schemaVersion": 2, "mediaType": MANIFEST, "config": self.add(encode(config), CONFIG),

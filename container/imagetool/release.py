@@ -77,8 +77,7 @@ def publish(variant, tar, found, statements, debs, time):
     target = Layout(recipe.RELEASE / name)
     target.create()
     config = configuration(time)
-    compressor = layout.compress if variant == "dev" else layout.compress_well
-    image = target.add_image(tar, config, config["config"]["Labels"], tags(variant)[0], compressor)
+    image = target.add_image(tar, config, config["config"]["Labels"], tags(variant)[0])
     documents = {
         "spdx.json": (sbom.SPDX_TYPE, sbom.spdx(found, image["digest"], time)),
         "cyclonedx.json": (sbom.CYCLONEDX_TYPE, sbom.cyclonedx(found, image["digest"], time)),

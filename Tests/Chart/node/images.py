@@ -1,4 +1,4 @@
-"""Writes .build-image/chart/images.tar: the image that we ship, without its slow compression, and those that the tests need beside it."""
+"""Writes .build-image/chart/images.tar: the image that we ship, without compression, and those that the tests need beside it."""
 
 import hashlib
 import json
