@@ -146,6 +146,9 @@ def measure(steps: Callable[[Store], Steps], options: Options, program: Path) ->
             if program == options.ours:
                 raise
             print(f"{program} has given up in a round: {error}")
+        finally:
+            # Rounds take minutes, and a failure of a later step or round must not lose their figures.
+            print(f"One round of {program}:", "; ".join(f"{name}: {value:,.2f}" for name, value in figures.items()), flush=True)
     return figures
 
 

@@ -2,9 +2,12 @@
 
 import base64
 import contextlib
+import functools
 import http.client
+import itertools
 import json
 import os
+import random
 import socket
 import subprocess
 import sys
@@ -22,12 +25,33 @@ QUOTA_BYTES = 8 << 30
 PATIENCE_SECONDS = 600
 # A member that writes nothing for so long has failed, or has reached its quota.
 STANDSTILL_SECONDS = 60
+PORTS = range(10_000, 65_536)
+EPHEMERAL_PORTS = Path("/proc/sys/net/ipv4/ip_local_port_range")
 Value = TypeVar("Value")
 
 
+@functools.cache
+def port_candidates() -> Iterator[int]:
+    """Avoids the ports that Linux gives to outgoing connections: a load could take one before its member binds it, or restarts."""
+    lowest, highest = map(int, EPHEMERAL_PORTS.read_text().split())
+    # A machine that gives away all ports leaves no better choice.
+    ports = [port for port in PORTS if not lowest <= port <= highest] or list(PORTS)
+    return itertools.cycle(random.sample(ports, len(ports)))
+
+
+def is_free(port: int) -> bool:
+    with socket.socket() as probe, contextlib.suppress(OSError):
+        probe.bind(("127.0.0.1", port))
+        return True
+    return False
+
+
 def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    """A port is only returned again after all others."""
+    ports = list(itertools.islice(filter(is_free, itertools.islice(port_candidates(), len(PORTS))), count))
+    if len(set(ports)) < count:
+        raise OSError(f"fewer than {count} ports are free outside the range in {EPHEMERAL_PORTS}")
+    return ports
 
 
 def b64(data: bytes) -> str:
@@ -177,11 +201,9 @@ class Cluster(contextlib.ExitStack):
         self.round_trip_seconds = round_trip_seconds
         self.has_tls = has_tls
         self.members: list[Member] = []
-        # Ports that are found together differ from each other. These are enough for eight members.
-        self.ports = free_ports(32)
 
     def prepare(self, program: Path) -> Member:
-        port, secure_port, peer_port, relay_port = (self.ports.pop() for _ in range(4))
+        port, secure_port, peer_port, relay_port = free_ports(4)
         if self.round_trip_seconds:
             self.enter_context(distance.relay(relay_port, peer_port, self.round_trip_seconds))
         host = "https://127.0.0.1" if self.has_tls else "http://127.0.0.1"

@@ -1,9 +1,12 @@
 """The benchmarks publish only whole runs, with the spread of each ratio. No test here measures anything."""
 
+import socket
 import sys
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree import ElementTree
 
 import pytest
@@ -13,6 +16,8 @@ from support import ROOT
 sys.path.append(str(ROOT / "Benchmarks"))
 
 import compare
+import large_store
+import members
 import pages
 from cases import Options
 from ratios import Row, interleave, spread, summary
@@ -53,6 +58,34 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def is_unchanged(root: Path) -> bool:
     return (root / pages.MANUAL).read_text() == PAGE and not (root / pages.CHART).exists()
+
+
+def test_no_outgoing_connection_or_other_member_can_take_a_port() -> None:
+    lowest, highest = map(int, Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+    ports = [port for _ in range(100) for port in members.free_ports(4)]
+    assert len(set(ports)) == 400
+    assert [port for port in ports if lowest <= port <= highest] == [] or (lowest <= 10_000 and highest == 65_535)
+
+
+def test_a_port_in_use_is_not_chosen(monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        monkeypatch.setattr(members, "port_candidates", lambda: iter([taken.getsockname()[1]]))
+        with pytest.raises(OSError, match="fewer than 1 ports are free"):
+            members.free_ports(1)
+
+
+def test_a_failure_keeps_the_figures_of_a_large_store(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    def steps(_: object) -> large_store.Steps:
+        yield "rate", (rate := next(rates))
+        if rate == 4:
+            raise OSError("the disk is full")
+
+    rates = iter(range(1, 5))
+    monkeypatch.setattr(large_store, "started", lambda *_: nullcontext(SimpleNamespace(members=[None])))
+    with pytest.raises(OSError, match="the disk is full"):
+        large_store.compare(steps, Options(Path("ours"), Path("go"), Path(), Path(), Path(), "", rounds=7))
+    turns = enumerate(["ours", "go", "go", "ours"], 1)
+    assert capsys.readouterr().out.splitlines() == [f"One round of {name}: rate: {rate}.00" for rate, name in turns]
 
 
 def test_one_bad_round_shows_in_the_spread() -> None:
