@@ -7,7 +7,10 @@ declaration has changed so that all its uses still compile, delete its old line 
 
 import argparse
 import json
+import os
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -18,12 +21,39 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
 BASELINE = ROOT / "Tests/Released/libraries.txt"
-# SwiftPM's commands for the compiler, which name the toolchain, the target and the headers of C modules.
-DESCRIPTION = ROOT / ".build/debug/description.json"
+DEBUG = ROOT / ".build/debug"
+# SwiftPM's commands for the compiler, which name the toolchain, the target and the headers of C modules. Swift Build, which builds for
+# SwiftPM from 6.4 on, writes no such file.
+DESCRIPTION = DEBUG / "description.json"
 # Conformances that the compiler infers, and that depend on its version.
 INFERRED = {"Swift.BitwiseCopyable", "Swift.Copyable", "Swift.Escapable", "Swift.SendableMetatype"}
 
 Json = dict[str, Any]
+
+
+def swift_build_commands() -> dict[str, Json]:
+    """Makes the same commands from the folders of Swift Build."""
+    modules = {path.stem for path in DEBUG.glob("*.swiftmodule")}
+    targets = [*ROOT.glob("Sources/CLibraries/*"), *ROOT.glob(".build/checkouts/*/Sources/*")]
+    headers = [target / "include" for target in targets if (target / "include").is_dir()]
+    maps = [path for folder in targets + headers for path in folder.glob("module.modulemap")]
+    generated = DEBUG.resolve().parents[1].glob("Intermediates.noindex/GeneratedModuleMaps*/*.modulemap")
+    maps += [path for path in generated if path.stem not in modules]
+    for_clang = [f"-I{folder}" for folder in headers] + [f"-fmodule-map-file={path}" for path in maps]
+    swift = shlex.split(os.environ.get("SWIFT") or "swift")
+    target = json.loads(subprocess.check_output([*swift, "-print-target-info"]))["target"]["triple"]
+    arguments = ["-target", target, "-swift-version", "6", "-module-cache-path", str(ROOT / ".build/interfaces")]
+    arguments += [word for flag in for_clang for word in ("-Xcc", flag)]
+    command = {"executable": shutil.which(swift[0]), "importPath": str(DEBUG), "otherArguments": arguments}
+    return {module: command | {"moduleName": module} for module in modules}
+
+
+def compiler_commands() -> dict[str, Json]:
+    if DESCRIPTION.exists():
+        return {command["moduleName"]: command for command in json.loads(DESCRIPTION.read_bytes())["swiftCommands"].values()}
+    if not any(DEBUG.glob("*.swiftmodule")):
+        sys.exit("There is no debug build. Run `make unit` first.")
+    return swift_build_commands()
 
 
 def symbol_graphs(command: Json) -> list[Json]:
@@ -60,12 +90,12 @@ def declarations(graphs: list[Json]) -> Iterator[str]:
 
 def interfaces() -> set[str]:
     """Returns the lines of all libraries, and of the modules of this package that they expose or re-export."""
-    if not DESCRIPTION.exists():
-        sys.exit("There is no debug build. Run `make unit` first.")
-    commands = {command["moduleName"]: command for command in json.loads(DESCRIPTION.read_bytes())["swiftCommands"].values()}
+    commands = compiler_commands()
     modules = re.findall(r'\.library\(name: "(\w+)"', (ROOT / "Package.swift").read_text("utf-8"))
     lines = set()
     for module in modules:
+        if module not in commands:
+            sys.exit(f"The module {module} has not been built. Run `make unit` first.")
         lines |= {f"{module} {line}" for line in declarations(symbol_graphs(commands[module]))}
         for source in ROOT.glob(f"Sources/*/{module}/**/*.swift"):
             for found in re.finditer(r"^(?:@_exported )?public import (?:\w+ )?(\w+)\S*", source.read_text("utf-8"), re.MULTILINE):
