@@ -14,32 +14,35 @@ DEBUG_FLAGS ?= -debug-info-format none $(addprefix -Xswiftc , -warnings-as-error
 	-wmo -num-threads 2 -disable-batch-mode -no-emit-module-separately-wmo)
 # The results and times of all tests, for `make report`.
 REPORTS = .build/reports
-SWIFT_TEST = env SWIFT_ETCD_LOAD=1 $(SWIFT) test $(DEBUG_FLAGS) --skip-build
+SWIFT_TEST = env SWIFT_ETCD_LOAD=1 ETCD_GOLDEN="$(ETCD_GOLDEN)" $(SWIFT) test $(DEBUG_FLAGS) --skip-build
 PYTEST = .venv/bin/python -m pytest --junitxml=$(REPORTS)/$@.xml
 GO_PROGRAM = $${ETCD_GO:-$$(PYTHONPATH=Tests/Interop .venv/bin/python -c 'import harness; print(harness.go_program("etcd"))')}
+# Quote each use of this and of CURDIR: the path of a checkout may have spaces.
 PROGRAMS = $(CURDIR)/.build-image/programs
-# The recordings of Go etcd, for Swift and Python tests.
-export ETCD_GOLDEN ?= $(CURDIR)/Tests/Golden
+# The recordings of Go etcd. Not exported, because a member warns of each ETCD_ variable that it does not know.
+ETCD_GOLDEN ?= $(CURDIR)/Tests/Golden
 FORMATTED = Package.swift Sources Tests Examples Benchmarks Fuzz
 IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
 .PHONY: record-release help tools build run install test test-release test-long test-quick test-tooling test-page debug-build unit report extra-builds \
 	interfaces interop interop-tools interop-debug interop-release \
 	auto-members crash power faults simulate simulation-suite planted-bugs model bench microbench load function-order \
-	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb
+	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb \
+	image-update-debian-lock
 
 ##@ Everyday
 
 help: ## Show this list
-	@awk -F':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-19s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-24s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 run: tools ## Build the programs, and start a member with etcd's defaults
-	@test -x $(RELEASE)/etcd || echo "The first build takes ten minutes or more on two cores. SwiftPM shows how far it is."
-	@$(MAKE) --no-print-directory build
-	exec $(RELEASE)/etcd
+	@MAKE="$(MAKE)" exec dev/run.sh build $(RELEASE)
+	@exec dev/run.sh start $(RELEASE)
 
-test: ## Check the format, and run the tests of the libraries and programs, with one debug build
-	@MAKE="$(MAKE)" dev/steps.sh lint test-tooling debug-build unit interfaces interop-debug
+test: tools ## Check the format, and run the tests of the libraries and programs, with one debug build; CI=true prints all output
+	@command -v python3 >/dev/null || dev/install-tools.sh lint
+	@dev/check-version.sh python
+	@MAKE="$(MAKE)" dev/steps.sh --log .build/logs/test.log lint test-tooling debug-build unit interfaces interop-debug
 
 build: tools ## Build the optimised programs
 	@# The first product has the modules of the three others, so that all compile side by side.
@@ -50,7 +53,7 @@ install: build ## Copy etcd, etcdctl and etcdutl to PREFIX/bin (default /usr/loc
 
 test-quick: lint debug-build interop-tools ## Run what a change most likely breaks, before a commit: under five minutes once everything is built
 	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests
-	ETCD_UNDER_TEST=$(CURDIR)/.build/debug/etcd .venv/bin/python -m pytest -q --timeout 120 Tests/Interop/test_cluster.py -k "leadership_moves or promoted_learners"
+	ETCD_UNDER_TEST="$(CURDIR)/.build/debug/etcd" .venv/bin/python -m pytest -q --timeout 120 Tests/Interop/test_cluster.py -k "leadership_moves or promoted_learners"
 
 unit: debug-build ## Run unit, scenario and property tests: FILTER=a part of the name of a module, suite or function
 ifdef FILTER
@@ -78,9 +81,9 @@ test-release: ## Test the optimised programs, simulator, images, package, chart 
 report: ## Print the times of `make test test-release`, and fail if they have skipped a test that Tests/skips.txt does not list
 	@dev/report.py
 
-tools: ## Look for the C libraries that the build needs; install missing ones with apt, or name their packages
+tools: ## Check the version of Swift, and look for the C libraries; install missing ones with apt, or name their packages
 	@dev/install-tools.sh build
-	@command -v $(firstword $(SWIFT)) >/dev/null || { echo "$(firstword $(SWIFT)) is missing: install Swift 6.3 from swift.org." >&2; exit 1; }
+	@SWIFT="$(SWIFT)" dev/check-version.sh swift
 
 lint: ## Check the format, new Python files, and that the planted bugs still match the sources
 	@dev/install-tools.sh lint
@@ -97,7 +100,7 @@ debug-build: tools ## Build the programs and the Swift tests without optimisatio
 	@mkdir -p $(REPORTS)
 
 interfaces: ## Compare the public interfaces of the libraries that `make unit` has built with the recorded ones
-	dev/library-interfaces.py check
+	SWIFT="$(SWIFT)" dev/library-interfaces.py check
 
 programs: tools ## Build the programs for images, packages and interop tests, and the simulator, in .build-image/programs
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) programs simulate
@@ -110,19 +113,19 @@ interop-tools:
 	dev/test-environment.sh
 
 interop: programs debug-build interop-tools ## Run all tests with Go's etcd, etcdctl and etcdutl, and with other client libraries, on optimised programs
-	dev/interop-tests.sh $(PROGRAMS) $(MARKS)
-	ETCD_UNDER_TEST=$(PROGRAMS)/etcd timeout 600 $(SWIFT_TEST) --filter EtcdClientTests --xunit-output $(REPORTS)/swift-ours.xml
+	dev/interop-tests.sh "$(PROGRAMS)" $(MARKS)
+	ETCD_UNDER_TEST="$(PROGRAMS)/etcd" timeout 600 $(SWIFT_TEST) --filter EtcdClientTests --xunit-output $(REPORTS)/swift-ours.xml
 	go=$(GO_PROGRAM); ETCD_UNDER_TEST=$$go GO_ETCD=$$go timeout 600 \
 		$(SWIFT_TEST) --filter 'EtcdClientTests|GoPeerTests' --xunit-output $(REPORTS)/swift-go.xml
 
 interop-debug: interop-tools ## Run those of them that need no optimisation, on the programs that `make unit` has built
-	dev/interop-tests.sh $(CURDIR)/.build/debug unoptimised
+	dev/interop-tests.sh "$(CURDIR)/.build/debug" unoptimised
 
 interop-release: MARKS = "not unoptimised"
 interop-release: interop ## Run the others, on optimised programs
 
 simulation-suite: programs ## Run the simulator's tests that need many seeds, optimised
-	$(PROGRAMS)/simulate --suite
+	"$(PROGRAMS)/simulate" --suite
 
 extra-builds: export SWIFT_ETCD_FUZZ = 1
 extra-builds: export SWIFT_ETCD_MICROBENCH = 1
@@ -133,7 +136,7 @@ extra-builds: tools ## Compile the fuzz targets and the microbenchmarks
 test-page: programs ## Test the status page in Chromium, and save screenshots in .build/status-page
 	@dev/install-tools.sh page
 	dev/test-environment.sh page
-	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PAGE_SCREENSHOTS=.build/status-page $(PYTEST) -q Tests/Page
+	ETCD_UNDER_TEST="$(PROGRAMS)/etcd" PAGE_SCREENSHOTS=.build/status-page $(PYTEST) -q Tests/Page
 
 image-test: programs image-tools ## Build and test the images and the Debian package
 	@dev/install-tools.sh test
@@ -167,13 +170,13 @@ fuzz: ## Run every fuzz target for a time: SECONDS=time for each (default 600); 
 	dev/fuzz.sh $(or $(SECONDS),600)
 
 crash: build interop-tools ## Kill a member with SIGKILL, 200 times at random and 210 times at named steps
-	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_CRASH_ROUNDS=200 ETCD_CRASH_POINT_ROUNDS=15 .venv/bin/python -m pytest Tests/Interop/test_disk.py Tests/Interop/test_crash_points.py -k 'kill_rounds or every_step'
+	ETCD_UNDER_TEST="$(CURDIR)/$(RELEASE)/etcd" ETCD_CRASH_ROUNDS=200 ETCD_CRASH_POINT_ROUNDS=15 .venv/bin/python -m pytest Tests/Interop/test_disk.py Tests/Interop/test_crash_points.py -k 'kill_rounds or every_step'
 
 power: build interop-tools ## Simulate 50 power failures on a loop-mounted file system; needs root
-	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_POWER_ROUNDS=50 .venv/bin/python -m pytest Tests/Interop/test_faults.py -k power
+	ETCD_UNDER_TEST="$(CURDIR)/$(RELEASE)/etcd" ETCD_POWER_ROUNDS=50 .venv/bin/python -m pytest Tests/Interop/test_faults.py -k power
 
 auto-members: build interop-tools ## Interrupt and damage clusters that run with --initial-cluster-state=auto
-	ETCD_UNDER_TEST=$(CURDIR)/$(RELEASE)/etcd ETCD_LONG_TESTS=1 .venv/bin/python -m pytest Tests/Interop/test_auto.py
+	ETCD_UNDER_TEST="$(CURDIR)/$(RELEASE)/etcd" ETCD_LONG_TESTS=1 .venv/bin/python -m pytest Tests/Interop/test_auto.py
 
 examples: tools ## Build and run the packages in Examples
 	@dev/install-tools.sh test
@@ -191,7 +194,7 @@ else
 endif
 	@dev/install-chart-tools.sh node
 	$(MAKE) programs load
-	python3 -B Benchmarks/compare.py --ours $(PROGRAMS)/etcd --load $(RELEASE)/load $(if $(ETCD_GO_PROGRAMS),,--baseline "$(GO_PROGRAM)")
+	python3 -B Benchmarks/compare.py --ours "$(PROGRAMS)/etcd" --load $(RELEASE)/load $(if $(ETCD_GO_PROGRAMS),,--baseline "$(GO_PROGRAM)")
 
 microbench: tools ## Measure the time and allocations of single frequent operations
 	SWIFT_ETCD_MICROBENCH=1 $(SWIFT) run -c release EtcdMicrobenchmarks
@@ -209,14 +212,17 @@ function-order: programs load ## Count what an ordinary call runs, and list thes
 
 record-release: COMMIT = $$(git rev-parse --short=8 HEAD)
 record-release: programs interop-tools ## Record what this commit stores and offers, in Tests/Released, and its chart
-	Tests/Released/released.py record $(PROGRAMS) Tests/Released/$(COMMIT)
-	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PYTHONPATH=Tests:Tests/Interop .venv/bin/python Tests/Interop/released/record_scenes.py Tests/Released/$(COMMIT)
+	Tests/Released/released.py record "$(PROGRAMS)" Tests/Released/$(COMMIT)
+	ETCD_UNDER_TEST="$(PROGRAMS)/etcd" PYTHONPATH=Tests:Tests/Interop .venv/bin/python Tests/Interop/released/record_scenes.py Tests/Released/$(COMMIT)
 	@dev/install-chart-tools.sh helm-4
 	.build-image/chart/helm-4/bin/helm package container/helm --destination .build-image/chart/package
 	mv .build-image/chart/package/*.tgz Tests/Chart/released/$(COMMIT).tgz
 
 image-update-lock: image-tools ## Pin the current versions of the Debian and Swift packages
 	$(IMAGETOOL) update-lock
+
+image-update-debian-lock: image-tools ## Pin the current versions of only the Debian packages
+	$(IMAGETOOL) update-lock debian
 
 ##@ Images and packages
 

@@ -20,7 +20,7 @@ from pathlib import Path
 from processes import Faults, Process, await_log
 
 OURS = os.environ.get("ETCD_UNDER_TEST", "")
-GOLDEN = os.environ.get("ETCD_GOLDEN", "")
+GOLDEN = os.environ.get("ETCD_GOLDEN", str(Path(__file__).resolve().parents[1] / "Golden"))
 GO_PROGRAMS = os.environ.get("ETCD_GO_PROGRAMS", "")
 OTHER_GO_PROGRAMS = os.environ.get("ETCD_GO_OTHER_PROGRAMS", "")
 

@@ -223,21 +223,22 @@ def test_files_may_be_pipes(tmp_path):
     script = tmp_path / "member"
     files = {"cert-file": "server.crt", "key-file": "server.key", "trusted-ca-file": "ca.crt", "peer-cert-file": "peer.crt",
              "peer-key-file": "peer.key", "peer-trusted-ca-file": "peer-ca.crt"}
-    script.write_text(f'#!/bin/bash\nexec {harness.OURS} "$@" ' + " ".join(f"--{flag}=<(cat m0/{name})" for flag, name in files.items()))
+    script.write_text(f'#!/bin/bash\nexec "{harness.OURS}" "$@" ' + " ".join(f"--{flag}=<(cat m0/{name})" for flag, name in files.items()))
     script.chmod(0o755)
     [(port, _)] = start(tmp_path, [str(script)], [["--client-cert-auth"]])
 
     def shell(line):
         return subprocess.run(["bash", "-c", line], capture_output=True, text=True, timeout=60)
 
-    command = f"{os.environ['CTL_UNDER_TEST']} --endpoints=https://localhost:{port} put a b"
+    command = f"{shlex.quote(os.environ['CTL_UNDER_TEST'])} --endpoints=https://localhost:{port} put a b"
     for line in (
         f"{command} --cacert <(cat alice/ca.crt) --cert <(cat alice/client.crt) --key <(cat alice/client.key)",
         f"cat alice/client.* | {command} --cacert alice/ca.crt --cert /dev/stdin --key /dev/stdin",
     ):
         assert (done := shell(line)).stdout == "OK\n", done.stderr
-    assert "FAIL" not in shell(f"{UTL} cert check <(cat alice/client.crt) --as=client --cacert <(cat alice/ca.crt) || echo FAIL").stdout
-    assert "it is empty" in shell(f"{UTL} cert check alice/client.crt --as=client --crl-file <(true) 2>&1").stdout
+    utl = shlex.quote(UTL)
+    assert "FAIL" not in shell(f"{utl} cert check <(cat alice/client.crt) --as=client --cacert <(cat alice/ca.crt) || echo FAIL").stdout
+    assert "it is empty" in shell(f"{utl} cert check alice/client.crt --as=client --crl-file <(true) 2>&1").stdout
     assert "read /dev/zero: it has more than 16 MiB" in shell(f"{command} --cacert /dev/zero").stderr
 
 
