@@ -20,7 +20,6 @@ from urllib.parse import urlsplit
 DEFAULT_URLS = {"client": "http://localhost:2379", "peer": "http://localhost:2380", "metrics": "", "client-http": ""}
 # The member's last log lines of the start come within this time, so that the advice stands below them.
 SETTLE_SECONDS = 0.3
-TRIAL_SECONDS = 20
 # The state of a socket in /proc/net/tcp.
 LISTENING = "0A"
 
@@ -84,16 +83,16 @@ def advice(etcdctl: Path, pid: int) -> str:
         return "The member serves clients. Its log has the addresses, in the lines with \"serving client traffic\". Ctrl-C stops it."
     heading = f"The member listens on {', '.join(listened)}. Ctrl-C stops it."
     settings = client_settings(min(listened, key=lambda url: url.startswith(("https", "unixs"))))
-    command = " ".join([*(f"{name}={shlex.quote(value)}" for name, value in settings.items()), shlex.quote(str(etcdctl))])
+    program = shlex.quote(str(etcdctl))
+    command = " ".join([*(f"{name}={shlex.quote(value)}" for name, value in settings.items()), program])
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCDCTL_")} | settings
-    trial = subprocess.run(
-        [etcdctl, "get", "greeting"], env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TRIAL_SECONDS)
+    trial = subprocess.run([etcdctl, "get", "greeting"], env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True)
     if trial.returncode == 0:
         return f"{heading} In another terminal, try:\n\n    {command} put greeting hello\n    {command} get greeting"
     error = trial.stderr.strip().rpartition("\n")[2]
     return (
         f"{heading} A trial of etcdctl has failed:\n{error}\n"
-        f"If the member needs a password or certificates, this command lists the flags for them:\n\n    {shlex.quote(str(etcdctl))} --help")
+        f"If the member needs a password or certificates, this command lists the flags for them:\n\n    {program} options")
 
 
 def announce(notices: socket.socket, lifeline: int, etcdctl: Path, pid: int) -> None:

@@ -78,7 +78,9 @@ def test_a_configuration_file_replaces_the_variables(tmp_path):
 
 
 def test_no_command_is_printed_that_lacks_a_password(tmp_path):
-    with started(tmp_path, f"http://127.0.0.1:{harness.free_port()}", ETCD_INITIAL_ROOT_PASSWORD="a long secret") as (process, output):
+    (tmp_path / "password").write_text("a long secret")
+    variables = {"ETCD_INITIAL_CLUSTER_STATE": "auto", "ETCD_INITIAL_ROOT_PASSWORD_FILE": str(tmp_path / "password")}
+    with started(tmp_path, f"http://127.0.0.1:{harness.free_port()}", **variables) as (process, output):
         text = advice(process, output)
         assert "put greeting" not in text and "--user" in paste(text), text
 
