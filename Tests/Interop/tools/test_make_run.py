@@ -79,7 +79,14 @@ def test_a_configuration_file_replaces_the_variables(tmp_path):
 
 def test_no_command_is_printed_that_lacks_a_password(tmp_path):
     (tmp_path / "password").write_text("a long secret")
-    variables = {"ETCD_INITIAL_CLUSTER_STATE": "auto", "ETCD_INITIAL_ROOT_PASSWORD_FILE": str(tmp_path / "password")}
+    peer = f"http://127.0.0.1:{harness.free_port()}"
+    variables = {
+        "ETCD_LISTEN_PEER_URLS": peer,
+        "ETCD_INITIAL_ADVERTISE_PEER_URLS": peer,
+        "ETCD_INITIAL_CLUSTER": f"default={peer}",
+        "ETCD_INITIAL_CLUSTER_STATE": "auto",
+        "ETCD_INITIAL_ROOT_PASSWORD_FILE": str(tmp_path / "password"),
+    }
     with started(tmp_path, f"http://127.0.0.1:{harness.free_port()}", **variables) as (process, output):
         text = advice(process, output)
         assert "put greeting" not in text and "--user" in paste(text), text
