@@ -1,51 +1,28 @@
 #!/bin/bash
-# The part of run.sh inside the namespaces. Its arguments are the cgroups that it may use.
+# The part of run.sh inside the sandbox: it starts the node, and exits when the node is ready.
 set -euo pipefail
-[ $PPID = 1 ] && [ -n "${STATE:-}" ] || { echo "only run.sh starts this script" >&2; exit 2; }
+[ $PPID = 1 ] && [ -n "${SANDBOX:-}" ] || { echo "only run.sh starts this script" >&2; exit 2; }
 root=$(realpath "$(dirname "$0")/../../..")
-cd "$STATE"
 address=10.99.0.1 domain=cluster.local pki=/etc/kubernetes/pki
-export PATH=$TOOLS/node/bin:$TOOLS/runtime/usr/bin:/usr/sbin:/usr/bin HOME=$STATE KUBECONFIG=/etc/kubernetes/super-admin.conf
-unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
+export PATH=$TOOLS/node/bin:$TOOLS/runtime/usr/bin:/usr/sbin:/usr/bin KUBECONFIG=/etc/kubernetes/super-admin.conf
+printf '%s\n' "PATH=$TOOLS/helm-4/bin:$PATH" "KUBECONFIG=$KUBECONFIG" >> environment
 
 start() { "$@" > "logs/$1.log" 2>&1 & }
 await() {
     for _ in $(seq 180); do "$@" > /dev/null 2>&1 && return; sleep 1; done
-    echo "still failing: $*. See $STATE/logs" >&2
+    echo "still failing: $*. See $SANDBOX/logs" >&2
     return 1
 }
 
-# Private files.
-mkdir logs etc etc.work lib log cgroup sysctl volumes
-mount -t overlay overlay -o "lowerdir=/etc,upperdir=$STATE/etc,workdir=$STATE/etc.work" /etc
-mount --bind lib /var/lib
-mount --bind log /var/log
-mount -t tmpfs tmpfs /run
-mount --bind /dev/null /dev/kmsg
-
-# Only our own cgroups stay in sight, and the machine's settings become read-only. Those of the network belong to the namespace.
-mount -t tmpfs tmpfs cgroup
-for group in "$@"; do
-    name=$(cut -d/ -f5 <<< "$group")
-    mkdir "cgroup/$name"
-    mount --bind "$group" "cgroup/$name"
-done
-umount --lazy /sys
-mount -t sysfs -o ro sysfs /sys
-mount --move cgroup /sys/fs/cgroup
-mount --bind /proc/sys /proc/sys
-mount --bind /proc/sys/net /proc/sys/net
-mount -o remount,bind,ro /proc/sys
+mkdir logs sysctl volumes
 # The kubelet insists on writing these, so files stand in.
 for setting in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on_oops kernel/keys/root_max{keys,bytes}; do
     cat "/proc/sys/$setting" > "sysctl/${setting##*/}"
     mount --bind "sysctl/${setting##*/}" "/proc/sys/$setting"
 done
-mount --make-rshared /
 
 # A network without a way out. Services need a default route, and a bridge without a fixed address would change it with its ports.
 hostname node
-ip link set lo up
 ip link add pods address 02:00:00:00:00:01 type bridge
 ip address add $address/16 dev pods
 ip link set pods up
@@ -133,11 +110,9 @@ start coredns
     for name in v{1..300}; do
         mkdir volumes/$name
         echo '{"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "'$name'"}, "spec": {"storageClassName": "local",
-          "capacity": {"storage": "10Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": "'"$STATE/volumes/$name"'"},
+          "capacity": {"storage": "10Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": "'"$SANDBOX/volumes/$name"'"},
           "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/os", "operator": "Exists"}]}]}}}}'
     done
 } | kubectl create -f - > /dev/null
 await kubectl wait --for=condition=Ready node/node --timeout=1s
 await kubectl get serviceaccount default
-touch ready
-sleep 4h
