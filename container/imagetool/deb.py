@@ -45,6 +45,8 @@ def build():
     for name in others:
         (TREE / "usr/bin" / name).hardlink_to(TREE / "usr/bin" / first)
     put("lib/systemd/system/etcd.service", (recipe.CONTAINER / "etcd.service").read_bytes())
+    # postinst takes this copy if dpkg has deleted the unit together with Debian's.
+    put("usr/share/swift-etcd/etcd.service", (recipe.CONTAINER / "etcd.service").read_bytes())
     put("usr/lib/sysusers.d/swift-etcd.conf", (SOURCES / "sysusers.conf").read_bytes())
     put("etc/default/etcd", (SOURCES / "etcd.default").read_bytes())
     documents(moment)
@@ -115,7 +117,7 @@ def control():
         version=VERSION, architecture=recipe.ARCHITECTURE, maintainer=MAINTAINER,
         size=(size + 1023) // 1024).encode())
     put("DEBIAN/conffiles", b"/etc/default/etcd\n")
-    for script in ["postinst", "prerm", "postrm"]:
+    for script in ["preinst", "postinst", "prerm", "postrm"]:
         put(f"DEBIAN/{script}", (SOURCES / script).read_bytes(), 0o755)
     sums = [
         f"{packages.md5(path)}  {path.relative_to(TREE)}\n"
