@@ -44,11 +44,7 @@ def build():
     put(f"usr/bin/{first}", (programs.PROGRAMS / first).read_bytes(), 0o755)
     for name in others:
         (TREE / "usr/bin" / name).hardlink_to(TREE / "usr/bin" / first)
-    put("lib/systemd/system/etcd.service", (recipe.CONTAINER / "etcd.service").read_bytes())
-    # postinst takes this copy if dpkg has deleted the unit together with Debian's.
-    put("usr/share/swift-etcd/etcd.service", (recipe.CONTAINER / "etcd.service").read_bytes())
-    put("usr/lib/sysusers.d/swift-etcd.conf", (SOURCES / "sysusers.conf").read_bytes())
-    put("etc/default/etcd", (SOURCES / "etcd.default").read_bytes())
+    service()
     documents(moment)
     for name, text in manual.pages(programs.PROGRAMS, recipe.PROGRAMS, moment).items():
         put(f"usr/share/man/man1/{name}.1.gz", compressed(text.encode()))
@@ -70,6 +66,14 @@ def put(path, data, mode=0o644):
 
 def compressed(data):
     return gzip.compress(data, compresslevel=9, mtime=0)
+
+
+def service() -> None:
+    put("lib/systemd/system/etcd.service", (recipe.CONTAINER / "etcd.service").read_bytes())
+    # postinst takes this copy if dpkg has deleted the unit together with Debian's.
+    put("usr/share/swift-etcd/etcd.service", (recipe.CONTAINER / "etcd.service").read_bytes())
+    put("usr/lib/sysusers.d/swift-etcd.conf", (SOURCES / "sysusers.conf").read_bytes())
+    put("etc/default/etcd", (SOURCES / "etcd.default").read_bytes())
 
 
 def documents(moment):
