@@ -29,6 +29,7 @@ def unpacked(package, tmp_path_factory):
 def test_the_package_has_service_user_and_manual_pages(unpacked):
     for path in [
         "lib/systemd/system/etcd.service", "usr/lib/sysusers.d/swift-etcd.conf", "etc/default/etcd",
+        "usr/share/swift-etcd/etcd.service", "DEBIAN/preinst", "usr/share/doc/swift-etcd/Operations/Debian.md.gz",
         "usr/share/doc/swift-etcd/copyright", "usr/share/man/man1/etcd.1.gz",
         "usr/share/doc/swift-etcd/OPERATIONS.md.gz", "usr/share/doc/swift-etcd/Operations/Security.md.gz",
     ]:

@@ -5,9 +5,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
-
 import roots
 from machines import Machine
+
 from support import ROOT
 
 SANDBOX = ROOT / "Tests/support/sandbox.sh"

@@ -5,6 +5,7 @@ import subprocess
 import time
 
 import roots
+
 from support import ROOT
 
 SECONDS_MAX = 180

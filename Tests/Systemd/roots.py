@@ -1,4 +1,4 @@
-"""Installs Debian 12 and 13 into folders that later runs use again. Run this file to do so before the tests."""
+"""Installs Debian 12 and 13 into folders that later runs use again."""
 
 import os
 import shutil
@@ -40,9 +40,3 @@ def root(number):
     (folder / "etc/apt/sources.list").write_text("deb [trusted=yes] file:/srv/debian ./\n")
     stamp.write_text(PACKAGES + LOCAL_ARCHIVE)
     return folder
-
-
-# Without root, the tests say why they are skipped.
-if __name__ == "__main__" and os.geteuid() == 0:
-    for number in RELEASES:
-        root(number)

@@ -7,7 +7,6 @@ import subprocess
 from pathlib import Path
 
 import pytest
-
 from machines import blocks
 
 PAGE = {mark.removeprefix("under systemd: "): commands for mark, commands in blocks("Debian.md")}
@@ -72,7 +71,8 @@ def assert_ours_survives_the_purge(machine, expected):
     machine.reboot()
     assert member(machine) == expected
     assert machine.run("cat /etc/default/etcd") == settings
-    assert machine.run("dpkg -S /usr/bin/etcd; dpkg --audit; dpkg --verify swift-etcd | sed /default.etcd/d") == "swift-etcd: /usr/bin/etcd\n"
+    assert machine.run("dpkg --search /usr/bin/etcd") == "swift-etcd: /usr/bin/etcd\n"
+    assert machine.run("dpkg --audit; dpkg --verify swift-etcd | sed /default.etcd/d") == ""
 
 
 @pytest.mark.parametrize("debian", [12, 13])
