@@ -15,13 +15,9 @@ SANDBOX = ROOT / "Tests/support/sandbox.sh"
 
 @pytest.fixture(scope="session", autouse=True)
 def requirements():
-    missing = subprocess.check_output([SANDBOX, "--missing"], text=True).splitlines()
-    if not Path("/sys/fs/cgroup/unified").is_dir():
-        missing.append("cgroup v2 at /sys/fs/cgroup/unified")
-    if not shutil.which("mmdebstrap"):
-        missing.append("the program mmdebstrap")
-    if missing:
-        pytest.skip(f"machines with systemd need {', '.join(missing)}")
+    has_cgroups = all(Path("/sys/fs/cgroup", name).is_dir() for name in ["systemd", "unified"])
+    if subprocess.check_output([SANDBOX, "--missing"]) or not has_cgroups or not shutil.which("mmdebstrap"):
+        pytest.skip("needs root, cgroup v1 beside v2, iproute2 and mmdebstrap")
 
 
 @pytest.fixture(scope="session")

@@ -98,15 +98,16 @@ def test_a_member_of_debian_13_keeps_its_name_settings_and_data(boot, tool):
     assert_ours_survives_the_purge(machine, debians_member())
 
 
-def test_a_member_keeps_folders_groups_and_drop_ins_of_the_operator(boot):
+def test_a_member_keeps_folders_rights_and_drop_ins_of_the_operator(boot):
     machine = boot(13)
     machine.run("""
         mkdir -m 777 /srv/etcd /home/wal
         groupadd secrets
         mkdir -p /etc/systemd/system/etcd.service.d
-        printf '[Service]\\nEnvironment=ETCD_NAME=chosen\\nSupplementaryGroups=secrets\\n' > /etc/systemd/system/etcd.service.d/local.conf
+        printf '%s\\n' '[Service]' Environment=ETCD_NAME=chosen SupplementaryGroups=secrets AmbientCapabilities=CAP_NET_BIND_SERVICE \\
+            'ExecStartPre=/bin/touch /root/started' > /etc/systemd/system/etcd.service.d/local.conf
         install -m 660 -g secrets /dev/null /var/log/etcd.log""")
-    flags = ["--wal-dir=/home/wal/m1", "--log-outputs=/var/log/etcd.log"]
+    flags = ["--wal-dir=/home/wal/m1", "--log-outputs=/var/log/etcd.log", "--listen-metrics-urls=http://127.0.0.1:81"]
     run_debians_member(machine, f'ETCD_DATA_DIR=/srv/etcd/m1\nDAEMON_ARGS="{" ".join(flags)}"')
     machine.run(PAGE["replace"])
     assert_ours_survives_the_purge(machine, debians_member(name="chosen", directory="/srv/etcd/m1", flags=flags))
