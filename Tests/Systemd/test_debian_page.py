@@ -123,6 +123,16 @@ def test_a_member_of_debian_13_can_go_back_and_forth(boot):
     assert_ours_survives_the_purge(machine, debians_member())
 
 
+def test_a_restore_does_not_guess_the_directory_of_debians_member(boot):
+    machine = boot(13)
+    run_debians_member(machine)
+    machine.run(PAGE["save"] + PAGE["replace"] + "systemctl stop etcd; mv /var/lib/etcd/default /var/lib/etcd-aside")
+    restore = "etcdutl snapshot restore --config-file=/etc/default/etcd --from=/var/backups/etcd-old.db"
+    assert "give --data-dir" in machine.attempt(restore).stderr
+    machine.run(f"echo ETCD_DATA_DIR=/var/lib/etcd/default >> /etc/default/etcd; {restore}; systemctl start etcd")
+    assert member(machine) == debians_member()
+
+
 def test_a_member_of_debian_12_moves_with_a_snapshot(boot):
     machine = boot(12)
     run_debians_member(machine)
@@ -147,20 +157,23 @@ def test_data_of_3_4_stay_untouched_and_the_printed_commands_save_them(boot, too
     assert_ours_survives_the_purge(machine, debians_member())
 
 
-@pytest.mark.parametrize("debian", [12, 13])
-@pytest.mark.parametrize("over_debians", [False, True], ids=["alone", "over-debians"])
-def test_an_upgrade_changes_no_name_directory_or_flag(boot, previous, debian, over_debians):
+@pytest.mark.parametrize(("debian", "over_debians", "directory"), [
+    (12, False, "/var/lib/etcd"), (13, False, "/var/lib/etcd"), (12, True, "/var/lib/etcd"), (13, True, "/var/lib/etcd/default"),
+], ids=["12", "13", "over-debian-12", "over-debian-13"])
+def test_an_upgrade_changes_no_name_directory_or_flag(boot, previous, debian, over_debians, directory):
     machine = boot(debian)
     machine.receive(previous)
     if over_debians:
         run_debians_member(machine, "")
+        # Beside Debian's data, the previous package starts no member until the operator has chosen a directory.
+        machine.run(f"echo ETCD_DATA_DIR={directory} >> /etc/default/etcd")
     # With DAEMON_ARGS, this member would not start: a flag must not repeat a variable.
     machine.run(f"""
         apt-get install -y -o Dpkg::Options::=--force-confold ./previous.deb
         printf '%s\\n' 'DAEMON_ARGS="{FLAGS}"' ETCD_QUOTA_BACKEND_BYTES=123456789 >> /etc/default/etcd
         systemctl enable --now etcd
         etcdctl put old ours""")
-    expected = {"name": "default", "directory": "/var/lib/etcd", "flags": [], "user": "etcd", "value": "ours"}
+    expected = {"name": "default", "directory": directory, "flags": [], "user": "etcd", "value": "ours"}
     assert member(machine) == expected
     service = "systemctl show etcd --property=Environment,WorkingDirectory,DropInPaths; cat /etc/default/etcd"
     started = "systemctl show etcd --property=InvocationID"

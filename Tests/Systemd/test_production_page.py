@@ -2,12 +2,6 @@
 
 from machines import blocks
 
-# The page takes for granted that the operator can log in to the members. All machines have the same host key.
-ALLOW_LOGIN = """
-ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519
-echo "10.0.0.* $(cat /etc/ssh/ssh_host_ed25519_key.pub)" > .ssh/known_hosts
-cat .ssh/id_ed25519.pub
-"""
 AS_ROOT = """
 export ETCDCTL_ENDPOINTS=https://10.0.0.11:2379,https://10.0.0.12:2379,https://10.0.0.13:2379
 export ETCDCTL_CACERT=certificates/root/ca.crt ETCDCTL_CERT=certificates/root/client.crt ETCDCTL_KEY=certificates/root/client.key
@@ -17,9 +11,11 @@ export ETCDCTL_CACERT=certificates/root/ca.crt ETCDCTL_CERT=certificates/root/cl
 def test_the_page_leads_from_empty_machines_to_production(boot):
     members = [boot(debian, f"m{n}", f"10.0.0.1{n}") for n, debian in enumerate([12, 13, 13], start=1)]
     operator = boot(12, "operator", "10.0.0.2")
-    key = operator.run("mkdir -p .ssh" + ALLOW_LOGIN).strip()
+    # The page takes for granted that the operator can log in to the members, and that they have a disk at /backup.
+    key = operator.run("mkdir -p .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub").strip()
     for member in members:
         member.run(f"mkdir -p .ssh /backup; echo '{key}' > .ssh/authorized_keys")
+    operator.run("ssh-keyscan 10.0.0.11 10.0.0.12 10.0.0.13 > .ssh/known_hosts")
 
     steps = blocks("Production.md")
     operator.run(steps[0][1])
