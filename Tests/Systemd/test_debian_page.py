@@ -150,6 +150,8 @@ def test_data_of_3_4_stay_untouched_and_the_printed_commands_save_them(boot, too
     # The service is still enabled, so a reboot tries to start it.
     machine.reboot()
     machine.wait_for("journalctl -u etcd | grep 'older than 3.5'")
+    # Without a snapshot, the restore must stop before it moves the data or starts an empty member.
+    assert machine.attempt("set +e\n" + PAGE["restore"]).returncode != 0
     assert machine.run(FILES) == before
     machine.run(printed)
     assert member(machine) == debians_member()
