@@ -105,7 +105,7 @@ struct SettingsFile {
         let isDebians = [debian, "doc/etcd-server", "DAEMON_ARGS"].contains { signs.contains($0) }
         if unit != nil, !isDebians { return package }
         if call.changed.contains("data-dir") { return call.string("data-dir") }
-        let usual = isDebians ? "\(debian) with Debian's own package, and " : ""
+        let usual = isDebians ? "\(debian) for a member that comes from Debian's own package, and otherwise " : ""
         throw failure("\(path) has no ETCD_DATA_DIR: give --data-dir, which is \(usual)\(package) with swift-etcd's package and image")
     }
 
