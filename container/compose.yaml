@@ -8,9 +8,12 @@
 #   sudo chown -R 65532:65532 container/certificates/etcd-?
 # Without etcdutl, this does the same with openssl:
 #   sudo container/make-certificates.sh container/certificates etcd-1 etcd-2 etcd-3
-# Then: docker compose -f container/compose.yaml up -d, and ask with
+# Start the members, and check their health:
+#   docker compose -f container/compose.yaml up -d --wait
 #   docker compose -f container/compose.yaml exec etcd-1 etcdctl --endpoints=https://etcd-1:2379 \
 #     --cacert=/etc/etcd/ca.crt --cert=/etc/etcd/client.crt --key=/etc/etcd/client.key endpoint health --cluster
+# This removes the containers, and keeps the volumes with the data:
+#   docker compose -f container/compose.yaml down
 name: etcd
 
 x-member: &member
@@ -21,8 +24,6 @@ x-member: &member
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   stop_grace_period: 90s
-  ulimits:
-    nofile: 65536
   networks: [etcd]
   healthcheck:
     test:
