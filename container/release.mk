@@ -1,7 +1,7 @@
 # The targets that audit and publish a release. The Makefile includes this file.
 
 .PHONY: image-audit image-scan image-push release-files release release-index conda-tools test-install test-dependent test-arm \
-	test-chart chart-cluster-tools chart-images test-chart-cluster
+	test-chart chart-cluster-tools chart-images test-chart-cluster docker-engine test-docker
 
 ##@ Releases
 
@@ -42,6 +42,18 @@ test-arm: programs ## Build for arm64 on x86-64, and run a cluster of both archi
 	dev/test-environment.sh
 	SWIFT="$(SWIFT)" container/cross-arm64.sh
 	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PYTHONPATH=Tests/Interop .venv/bin/python -m pytest -q -p verdicts --timeout 600 Tests/Image/emulated_arm64.py
+
+docker-engine:
+	@dev/install-docker.sh engine
+
+image-test: docker-engine
+
+test-docker: programs image-tools docker-engine ## Run the manual's commands for Docker and Compose on a private engine, which needs root
+	@dev/install-tools.sh test
+	@dev/install-docker.sh compose
+	dev/test-environment.sh
+	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) build $(VARIANTS)
+	.venv/bin/python -m pytest -v --timeout 600 Tests/Docker
 
 test-chart: ## Lint and render the Helm chart, also with wrong values
 	@dev/install-chart-tools.sh helm-4

@@ -21,9 +21,15 @@ jobs:
       # The tests create namespaces, mounts and containers. With cgroup v2, podman gets no controllers below a cgroup that has processes,
       # so it needs the runner's root cgroup. Without an init, orphans that have ended would stay in the table of processes.
       options: --privileged --cgroupns=host --init
+      # The runner's Docker looks for the folders of bind mounts on the runner, so this folder has the same path on both sides.
+      volumes:
+        - /srv/docker-tests:/srv/docker-tests
     env:
       # A runner keeps nothing.
       CHECK_CACHE: ""
+      # A runner has no cgroup v1 for a private engine, so the tests of Docker use the runner's. Set this nowhere else: the tests
+      # take the manual's names of containers and volumes, which a developer may use for real data.
+      MACHINES_DOCKER_FOLDER: /srv/docker-tests
     steps:
       - run: apt-get update -qq && apt-get install -y -qq make python3 python3-venv curl
       - uses: actions/checkout@v4
@@ -35,6 +41,14 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      # GitHub mounts the socket of the runner's Docker into this container, but no client. Debian's client is too old for that engine.
+      - name: Install Docker's client
+        run: |
+          micromamba create -qy -p /opt/docker -c conda-forge docker-cli docker-compose
+          install /opt/docker/bin/docker /usr/local/bin
+          install -D -t /usr/local/lib/docker/cli-plugins /opt/docker/bin/docker-compose
+          docker version
+          docker compose version
       - name: Install Go etcd
         if: matrix.go-etcd != '3.5.1'
         working-directory: /opt
@@ -53,7 +67,7 @@ jobs:
       - name: Start a cluster for the chart
         if: github.event_name == 'schedule'
         run: |
-          micromamba create -qy -p /opt/kind -c conda-forge kubernetes-kind docker-cli
+          micromamba create -qy -p /opt/kind -c conda-forge kubernetes-kind
           export PATH="/opt/kind/bin:$PATH"
           kind create cluster --wait 5m
           # conda-forge has no kubectl for Arm.

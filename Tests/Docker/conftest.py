@@ -1,0 +1,1 @@
+from support.docker import docker, engine  # noqa: F401
