@@ -160,7 +160,7 @@ def machines_engine(shared):
         yield docker
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def engine():
     shared = os.environ.get("MACHINES_DOCKER_FOLDER")
     with machines_engine(shared) if shared else private_engine() as docker:
