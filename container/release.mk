@@ -1,7 +1,7 @@
 # The targets that audit and publish a release. The Makefile includes this file.
 
 .PHONY: image-audit image-scan image-push release-files release release-index conda-tools test-install test-dependent test-arm \
-	test-chart chart-cluster-tools chart-images test-chart-cluster docker-engine test-docker
+	test-chart chart-cluster-tools chart-images test-chart-cluster docker-engine test-docker test-systemd
 
 ##@ Releases
 
@@ -41,7 +41,7 @@ test-arm: programs ## Build for arm64 on x86-64, and run a cluster of both archi
 	@dev/install-tools.sh arm64
 	dev/test-environment.sh
 	SWIFT="$(SWIFT)" container/cross-arm64.sh
-	ETCD_UNDER_TEST=$(PROGRAMS)/etcd PYTHONPATH=Tests/Interop .venv/bin/python -m pytest -q -p verdicts --timeout 600 Tests/Image/emulated_arm64.py
+	ETCD_UNDER_TEST="$(PROGRAMS)/etcd" PYTHONPATH=Tests/Interop .venv/bin/python -m pytest -q -p verdicts --timeout 600 Tests/Image/emulated_arm64.py
 
 docker-engine:
 	@dev/install-docker.sh engine
@@ -54,6 +54,12 @@ test-docker: programs image-tools docker-engine ## Run the manual's commands for
 	dev/test-environment.sh
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) build $(VARIANTS)
 	.venv/bin/python -m pytest -v --timeout 600 Tests/Docker
+
+test-systemd: programs image-tools ## Run the Debian package and its pages under systemd, on Debian 12 and 13; needs root
+	@dev/install-tools.sh test
+	dev/test-environment.sh
+	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) deb
+	.venv/bin/python -m pytest -v --timeout 1800 Tests/Systemd
 
 test-chart: ## Lint and render the Helm chart, also with wrong values
 	@dev/install-chart-tools.sh helm-4

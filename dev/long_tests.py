@@ -28,7 +28,7 @@ SEEDS_PER_SIMULATOR = 10
 # A command that overruns its share by this much hangs. The longest case, of the chart, may take half an hour.
 OVERRUN_SECONDS_MAX = 2400
 
-# The last four are tests, too, but they build what they test, so they cannot run beside the others.
+# The last five are tests, too, but they build what they test, so they cannot run beside the others.
 BUILDS = {
     "programs": "make programs interop-tools chart-images && dev/install-tools.sh model",
     "build-planted-bugs": "dev/planted-bugs.py --build",
@@ -37,6 +37,7 @@ BUILDS = {
     "examples": f"{UNDER_TEST} make examples",
     "test-dependent": "make test-dependent",
     "test-docker": "make test-docker",
+    "test-systemd": "make test-systemd",
 }
 
 # Files whose long tests repeat, with real waits, what a unit test and a shorter test of processes show.
