@@ -58,7 +58,7 @@ def collect(tree, debian):
             package["name"], package["version"], package["license"],
             debian_url(package["name"], package["version"], package["architecture"], package["source"], package.get("source_version")),
             kind, sha256=package["sha256"]))
-    name, version = recipe.DISTROLESS_PACKAGE, recipe.DISTROLESS_VERSION
+    name, version = recipe.DISTROLESS_PACKAGE, recipe.DPKG_VERSION
     found.append(Component(name, version, recipe.LICENSES, debian_url(name, version, recipe.ARCHITECTURE, name, None), "distroless"))
     by_name = {component.name: component for component in found}
     for path, entry in sorted(tree.entries.items()):

@@ -75,7 +75,7 @@ RUNTIME_FILES = {
 # it, so that scanners apply them to no other image. Trivy knows the image's own digest only when it reads from a registry.
 DISTROLESS_PACKAGE: str = "swift-etcd-distroless"
 # With a tilde, dpkg sorts a candidate before its release.
-DISTROLESS_VERSION: str = PROJECT_VERSION.replace("-", "~")
+DPKG_VERSION: str = PROJECT_VERSION.replace("-", "~")
 
 # It has the licence of GCC's libraries, and no code. So it is pinned, but it is no component.
 GCC_LICENSE_PACKAGE: str = "gcc-14-base"

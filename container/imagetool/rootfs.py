@@ -83,7 +83,7 @@ def distroless(debian):
 def status(included: list[dict[str, str]]) -> bytes:
     """The list of packages, for vulnerability scanners. Trivy follows dependencies only within one file."""
     own = (
-        f"Package: {recipe.DISTROLESS_PACKAGE}\nVersion: {recipe.DISTROLESS_VERSION}\nArchitecture: {recipe.ARCHITECTURE}\n"
+        f"Package: {recipe.DISTROLESS_PACKAGE}\nVersion: {recipe.DPKG_VERSION}\nArchitecture: {recipe.ARCHITECTURE}\n"
         f"Maintainer: {recipe.TITLE} maintainers\nDepends: {', '.join(package['name'] for package in included)}\n"
         f"Description: {recipe.DESCRIPTION}\n")
     controls = [*map(packages.control, included), own.encode()]
