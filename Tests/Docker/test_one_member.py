@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from support.docker import until
-from support.docker_manual import shown
+from support.docker_manual import shown, shown_block
 
 
 def member(docker):
@@ -56,6 +56,15 @@ def test_least_rights(docker):
     container = check_data_survive_a_new_address(docker, shown("--cap-drop"))
     rights = docker.inspect(container)["HostConfig"]
     assert rights["ReadonlyRootfs"] and rights["CapDrop"] == ["ALL"] and rights["SecurityOpt"] == ["no-new-privileges"]
+
+
+def test_the_configuration_file_keeps_the_data_of_the_defaults(docker):
+    first = docker.start(shown("--name etcd -v"))
+    docker.check_put_and_get()
+    docker.sh(f"docker stop {first}")
+    (docker.folder / "etcd.yaml").write_text(shown_block("advertise-client-urls: http://127.0.0.1:2379"))
+    docker.start(shown("--config-file=/etc/etcd.yaml"))
+    docker.check_get()
 
 
 def test_data_in_memory(docker):
