@@ -35,7 +35,7 @@ def test_user_and_data_directory_exist(layout):
         entries = {entry.name: entry for entry in archive}
         passwd = archive.extractfile(entries["etc/passwd"]).read().decode()
         group = archive.extractfile(entries["etc/group"]).read().decode()
-    assert "\netcd:x:65532:65532:etcd:/var/lib/etcd:" in passwd and passwd.count("root:x:0:0") == 1
+    assert "\netcd:x:65532:65532:etcd:/var/lib/etcd:" in passwd and len(re.findall(r"(?m)^root:[x*]:0:0:", passwd)) == 1
     assert "\netcd:x:65532:" in group
     data = entries["var/lib/etcd"]
     assert (data.uid, data.gid, data.mode) == (65532, 65532, 0o700)

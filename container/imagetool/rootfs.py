@@ -1,5 +1,6 @@
 """The files of the distroless image, and the tar that holds them: sorted, with fixed owners and times."""
 
+import hashlib
 import io
 import os
 import stat
@@ -109,6 +110,10 @@ def add_package(tree, package, debian):
     if certificates:
         bundle = b"".join(data if data.endswith(b"\n") else data + b"\n" for data in certificates)
         tree.file("etc/ssl/certs/ca-certificates.crt", bundle, package=name)
+    # Without this list, syft takes a library that names its source package for a further package.
+    own = sorted((path, entry.data) for path, entry in tree.entries.items() if entry.package == name and entry.data is not None)
+    sums = "".join(f"{hashlib.md5(data).hexdigest()}  {path}\n" for path, data in own)
+    tree.file(f"var/lib/dpkg/info/{name}.md5sums", sums.encode(), package=name)
 
 
 def add_accounts(tree):
