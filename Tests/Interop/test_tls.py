@@ -5,6 +5,7 @@ import ipaddress
 import os
 import socket
 import ssl
+import struct
 import subprocess
 import time
 
@@ -156,7 +157,7 @@ def test_clients_verify_the_server_certificate(tmp_path, authority):
         rejections = refusals(member)
         # The lines are about the client with another authority and about the plain text. Connections that only test whether
         # the port is open are not logged.
-        assert all("tls: " in line or "connection reset" in line for line in rejections) and ".cc:" not in member.log()
+        assert all("tls: " in line for line in rejections) and ".cc:" not in member.log()
         for piece in (b"", b"\x16\x03"):
             with socket.create_connection(("127.0.0.1", member.client)) as raw:
                 raw.sendall(piece)
@@ -168,6 +169,20 @@ def test_clients_verify_the_server_certificate(tmp_path, authority):
         renewed = authority.issue("server", common_name="renewed")
         assert shown(member)[0] == renewed[2].public_bytes(serialization.Encoding.DER)
         assert etcdctl(member, authority.path).stdout == "OK\n"
+
+
+def test_a_client_that_resets_its_connection_in_the_handshake_is_not_rejected(tmp_path, authority):
+    server = authority.issue("server")
+    with SecureMember(tmp_path / "m", extra=["--cert-file", server[0], "--key-file", server[1]]) as member:
+        sent = ssl.MemoryBIO()
+        with pytest.raises(ssl.SSLWantReadError):
+            authority.client_context().wrap_bio(ssl.MemoryBIO(), sent, server_hostname="localhost").do_handshake()
+        with socket.create_connection(("127.0.0.1", member.client), timeout=30) as raw:
+            raw.sendall(sent.read())
+            assert raw.recv(1)
+            raw.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        assert shown(member, alpn=["h2"])[1] == "h2"
+    assert refusals(member) == []
 
 
 def test_invalid_client_certificates_are_refused(tmp_path, authority):

@@ -4,6 +4,7 @@ import EtcdBase
 import EtcdCertificates
 import EtcdGoCompatibility
 import FoundationEssentials
+import Glibc
 import NIOCore
 import NIOSSL
 import NIOTLS
@@ -190,8 +191,10 @@ final class IdentityCheck: ChannelDuplexHandler {
         // The handshake has ended, so this error did not keep the client out.
         if handshakeTimer == nil { return context.close(promise: nil) }
         let reason = tlsFailureText("\(error)") ?? "\(error)"
-        // Clients that only check whether the port is open are not reported as rejected.
-        if reason == tlsEndText { return context.close(promise: nil) }
+        // A client that leaves is not rejected. It may only check the port, or exit because another endpoint has answered. If it has
+        // not read all data, its system resets the connection instead of closing it.
+        let isReset: Bool = (error as? IOError).map { [ECONNRESET, EPIPE].contains($0.errnoCode) } ?? false
+        if reason == tlsEndText || isReset { return context.close(promise: nil) }
         refuse(context, reason)
     }
 
