@@ -86,6 +86,16 @@ extension MemberDirectory {
         return paths.first { (try? disk.exists(DataDirectory($0).member)) ?? $0.hasSuffix(".etcd") }.map { .dataBelow($0) }
     }
 
+    /// The data directories directly above and below this one. They arise when a default changes, as when a container gets a
+    /// configuration file, and the operator then misses keys.
+    package var nestedDirectories: [String] {
+        let own: [String] = [DataDirectory.memberName, DataDirectory.stagingName]
+        let below: [String] = ((try? names(in: layout.path)) ?? []).filter { !own.contains($0) }.map { join(layout.path, $0) }
+        return ([parentDirectory(of: layout.path)] + below).filter { path in
+            !disk.isSameFile(path, layout.path) && (try? disk.exists(DataDirectory(path).database)) == true
+        }
+    }
+
     // MARK: The database
 
     /// A database that cannot be read may have applied something, unless a crash has interrupted its creation.

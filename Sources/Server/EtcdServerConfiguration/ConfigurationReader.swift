@@ -96,6 +96,7 @@ struct ConfigurationReader {
         logRunning()
         sizePools(memoryBytes: ControlGroups.memoryBytes(readFile) ?? .max)
         deriveAddresses(defaultHost: defaultHost(), defaultInitialCluster: defaultInitialCluster)
+        warnOfLocalListener()
         if configuration.dataDirectory.isEmpty {
             configuration.dataDirectory = configuration.name + ".etcd"
             log(
@@ -378,6 +379,18 @@ struct ConfigurationReader {
         if case .failed(let reason) = defaultHost {
             log(.info, "failed to detect default host", [.error(reason)])
         }
+    }
+
+    /// An image means its member to be reached from outside. Some settings switch the image's address off without naming another one.
+    private mutating func warnOfLocalListener() {
+        guard !configuration.explicitlySet.contains(where: { $0.lowercased() == "listen-client-urls" }),
+            configuration.listen.clientURLs == [.localClient], let defaults = try? ImageDefaults(environment[ImageDefaults.variable] ?? ""),
+            let unused = defaults.groups.joined().first(where: { $0.flag.name == "listen-client-urls" }),
+            unused.value != EndpointURL.localClient.description
+        else { return }
+        log(
+            .warn, "listening only on localhost; for clients from outside, set listen-client-urls and advertise-client-urls",
+            [.string("variable-name", ImageDefaults.variable), .string("unused-listen-client-urls", unused.value)])
     }
 
     // MARK: Log lines

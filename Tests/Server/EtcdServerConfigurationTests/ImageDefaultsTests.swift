@@ -40,6 +40,17 @@ import Testing
         #expect(failure.message.contains("--advertise-client-urls"))
     }
 
+    @Test func aMemberThatFallsBackToLocalhostWarns() throws {
+        func warns(_ flags: [String], _ environment: [String: String]) throws -> Bool {
+            try run(flags, environment: environment).1.contains { $0.message.hasPrefix("listening only on localhost") }
+        }
+        let advertised = "--advertise-client-urls=http://a:2379"
+        #expect(try warns([advertised], image))
+        #expect(try !warns([advertised, "--listen-client-urls=http://localhost:2379"], image))
+        #expect(try !warns([advertised], [:]))
+        #expect(try !warns([], image))
+    }
+
     @Test func peerDefaultsCanBeLeftOut() throws {
         let (configuration, _) = try run([], environment: ServerConfiguration.withoutPeerDefaults(image))
         #expect(configuration.listen.peerURLs.map(\.description) == ["http://localhost:2380"])

@@ -41,8 +41,14 @@ extension EtcdServer {
         // The other flags count when `Bootstrap` asks again. Later steps also report an error of the system, with advice.
         var flags = StartFlags(mode: .existing, forcesNewCluster: false, repairsDatabase: false)
         flags.hasDefaultDirectory = !configuration.explicitlySet.contains("data-dir")
-        guard let state = try? files.state(), case .blocked(let obstacle) = StartDecision(state, flags) else { return }
-        throw ServerStartError(description: obstacle.text(files.layout), message: obstacle.headline)
+        if let state = try? files.state(), case .blocked(let obstacle) = StartDecision(state, flags) {
+            throw ServerStartError(description: obstacle.text(files.layout), message: obstacle.headline)
+        }
+        for path in files.nestedDirectories {
+            logger.warn(
+                "found another data directory; if keys are missing, set data-dir to it",
+                [.string("data-dir", configuration.dataDirectory), .string("other-data-dir", path)])
+        }
     }
 
     /// Checks the settings for errors that the checks of the single flags cannot find.
