@@ -241,5 +241,23 @@ def test_a_wrong_lock_is_named(tmp_path, monkeypatch, text, reason):
         packages.fetch()
 
 
+def test_an_archive_that_does_not_answer_is_asked_once(tmp_path, monkeypatch, request):
+    tries = []
+
+    def fail():
+        tries.append(True)
+        raise SystemExit("apt-get update has failed")
+
+    monkeypatch.setattr(packages, "CACHE", tmp_path)
+    monkeypatch.setattr(packages.archive, "sources", fail)
+    monkeypatch.setenv("IMAGE_ALLOW_NEWER", "1")
+    packages.current_archive.cache_clear()
+    request.addfinalizer(packages.current_archive.cache_clear)
+    assert packages.fetch(must=False) == []
+    with pytest.raises(SystemExit, match="apt does not reach Debian's archive"):
+        packages.fetch()
+    assert len(tries) == 1
+
+
 def test_the_workflows_are_valid():
     output(tool("actionlint"), "-shellcheck=", "-pyflakes=", *(ROOT / ".github/workflows").glob("*.yml"))

@@ -57,10 +57,12 @@ def md5(path):
 
 
 def download(name, version=None):
-    """Downloads a package into CACHE and returns its path; None if the archive no longer has the version, or does not answer."""
+    """Downloads a package into CACHE and returns its path; None, after the reason, if the archive does not give it."""
     CACHE.mkdir(parents=True, exist_ok=True)
+    if not (debian := current_archive()):
+        return None
     try:
-        path = current_archive().download(name, version)
+        path = debian.download(name, version)
     except SystemExit as failure:
         print(failure, file=sys.stderr)
         return None
@@ -68,8 +70,13 @@ def download(name, version=None):
 
 
 @functools.cache
-def current_archive() -> archive.Archive:
-    return archive.Archive(recipe.ARCHITECTURE, archive.sources(), recipe.WORK / "apt")
+def current_archive() -> archive.Archive | None:
+    """None if the archive does not answer. It is asked only once, because each try can take minutes."""
+    try:
+        return archive.Archive(recipe.ARCHITECTURE, archive.sources(), recipe.WORK / "apt")
+    except SystemExit as failure:
+        print(failure, file=sys.stderr)
+        return None
 
 
 def fetch(wanted=None, must=True):
@@ -94,6 +101,8 @@ def fetch(wanted=None, must=True):
         elif path is None and not must:
             print(f"warning: {name} cannot be had")
             continue
+        elif path is None and not current_archive():
+            raise SystemExit(f"{name} {version} cannot be downloaded, because apt does not reach Debian's archive")
         elif path is None:
             raise SystemExit(f"{name} {version} is not in the archive any more; `make image-update-lock` takes today's")
         if sha256(path) != package["sha256"]:
