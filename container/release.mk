@@ -53,13 +53,13 @@ test-docker: programs image-tools docker-engine ## Run the manual's commands for
 	@dev/install-docker.sh compose
 	dev/test-environment.sh
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) build $(VARIANTS)
-	.venv/bin/python -m pytest -v --timeout 600 Tests/Docker
+	.venv/bin/python -m pytest -v --timeout 600 -p support.no_skips Tests/Docker
 
 test-systemd: programs image-tools ## Run the Debian package and its pages under systemd, on Debian 12 and 13; needs root
 	@dev/install-tools.sh test
 	dev/test-environment.sh
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) deb
-	.venv/bin/python -m pytest -v --timeout 1800 Tests/Systemd
+	.venv/bin/python -m pytest -v --timeout 1800 -p support.no_skips Tests/Systemd
 
 test-chart: ## Lint and render the Helm chart, also with wrong values
 	@dev/install-chart-tools.sh helm-4

@@ -5,6 +5,8 @@ import time
 
 import pytest
 
+pytest_plugins = ["support.no_skips"]
+
 START = time.monotonic()
 
 
@@ -35,11 +37,8 @@ def pytest_runtestloop(session):
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
-    """The long tests run nowhere else, so none may be skipped."""
     report = yield
     # If pytest knows before a test's teardown that it is the last one, the shared fixtures end with it, while their folders exist.
     if report.when != "teardown" and time.monotonic() - START > item.config.getoption("share_seconds"):
         item.session.shouldstop = "the time is up"
-    if report.skipped:
-        report.outcome, report.longrepr = "failed", f"a long test cannot run here: {report.longrepr[2]}"
     return report
