@@ -140,6 +140,19 @@ def test_a_member_of_debian_12_moves_with_a_snapshot(boot):
     assert_ours_survives_the_purge(machine, debians_member())
 
 
+def test_a_restore_that_fails_moves_nothing_and_can_be_repeated(boot):
+    machine = boot(12)
+    machine.run("mkdir -p /srv/etcd; chmod 777 /srv/etcd")
+    # Debian's service takes the name from the host, and the restore cannot.
+    run_debians_member(machine, "ETCD_DATA_DIR=/srv/etcd/m1\nETCD_INITIAL_CLUSTER=m1=http://localhost:2380")
+    machine.run("chmod 755 /srv/etcd\n" + PAGE["save"])
+    restore = PAGE["restore"].replace("data=/var/lib/etcd/default", "data=/srv/etcd/m1")
+    assert "--name" in machine.attempt("set +e\n" + restore).stderr
+    assert machine.run("ls /srv/etcd") == "m1\n"
+    machine.run("echo ETCD_NAME=m1 >> /etc/default/etcd\n" + restore)
+    assert member(machine) == debians_member(directory="/srv/etcd/m1", flags=[])
+
+
 @pytest.mark.parametrize("tool", INSTALL)
 def test_data_of_3_4_stay_untouched_and_the_printed_commands_save_them(boot, tool):
     machine = boot(12)
