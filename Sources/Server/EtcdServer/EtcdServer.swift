@@ -532,6 +532,10 @@ extension MemberHost {
                     .string("cluster-id", hexadecimal(cluster)), .string("local-member-id", hexadecimal(member)),
                     .uint("wal-commit-index", walCommit), .uint("commit-index", commit),
                 ])
+        case .forcedUncommitted(let kept, let dropped):
+            logger.warn(
+                "the log ends with entries that may not have been committed; those that are kept may include writes that had timed out",
+                [.int("kept-entries", kept), .int("dropped-entries", dropped)])
         case .recovered(let lost, let commit):
             logger.warn(
                 "removed the lost voter without a quorum, and kept the whole log",

@@ -490,6 +490,36 @@ struct DatabaseAheadTests {
         #expect(again.leads && !again.isAhead && again.voters == [1] && again.revision == revision + 1)
     }
 
+    @Test("--force-new-cluster keeps entries behind the commit index, up to the member's own removal", arguments: [false, true])
+    func forcedUncommitted(removesMember: Bool) throws {
+        var directory = WrittenDirectory()
+        for id: MemberID in 1...3 { directory.logAddition(id) }
+        directory.members = (1...3).map { WrittenDirectory.member($0) }
+        (directory.applied, directory.committed) = (3, 3)
+        let put = InternalRaftRequest.encode(header: RequestHeader(id: 1), kind: .put, request: PutRequest(key: "k").encoded())
+        directory.append(data: put)
+        directory.logAddition(4)
+        directory.log(ConfChange(type: .removeNode, nodeID: removesMember ? 1 : 2))
+        directory.append(data: put)
+        let member = try directory.start(forcing: true)
+        let revision: Int64 = removesMember ? 2 : 3
+        #expect(member.leads && member.voters == [1] && member.revision == revision)
+        _ = try member.stop()
+        let again = try StartedMember(directory.disk)
+        #expect(again.leads && again.voters == [1] && again.revision == revision)
+    }
+
+    @Test("--force-new-cluster applies no entries of a log that contradicts the database")
+    func forcedContradicted() throws {
+        var directory = ahead(voters: 1...3)
+        let revision = try ahead(voters: 1...3).start(forcing: true).revision
+        directory.committed = directory.entries.last?.index
+        let put = InternalRaftRequest.encode(header: RequestHeader(id: 1), kind: .put, request: PutRequest(key: "k").encoded())
+        for _ in 0..<12 { directory.append(term: 4, data: put) }
+        let member = try directory.start(forcing: true)
+        #expect(member.leads && member.revision == revision)
+    }
+
     @Test("with --force-new-cluster a learner becomes the only voter, also at every later start")
     func forcedLearner() throws {
         var directory = WrittenDirectory()

@@ -104,7 +104,7 @@ struct JoiningTests {
             (.ignoreDoubt, .lostSector, "leader completeness"),
             (.takeFormerID, .founderCutOff, "own log"),
             (.keepFormerSelf, .founderCutOff, "healing"),
-            (.recoverByForce, .survivorOfTwo, "state machine safety"),
+            (.recoverByForce, .laggingSurvivor, "state machine safety"),
             (.believeStatus, .forbiddingProxy, "healing"),
             (.forceAgain, .forgottenForce, "state machine safety"),
         ])

@@ -63,7 +63,8 @@ extension Bootstrap {
             var committed: Membership = state.membership
             _ = committed.apply(plan.entries.filter { $0.index > plan.applied && $0.index <= plan.hardState.commit }, learnersMax: .max)
             if committed.removed.contains(identity.memberID) { throw .forcedRemovedMember }
-            plan.forceNewCluster(identity.memberID)
+            let (kept, dropped) = plan.forceNewCluster(identity.memberID)
+            if kept + dropped > 0 { record(.forcedUncommitted(kept: kept, dropped: dropped)) }
         }
         if case let lost = settings.lostVoters, !lost.isEmpty {
             let isRecovered = try plan.recover(identity.memberID, without: lost)

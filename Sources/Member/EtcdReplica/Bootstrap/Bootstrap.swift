@@ -34,6 +34,8 @@ package enum BootstrapEvent: Sendable {
     case startingLocalMember(MemberID, ClusterID)
     case restartingLocalMember(MemberID, ClusterID, commit: LogIndex)
     case forcingRestart(MemberID, ClusterID, walCommit: LogIndex, commit: LogIndex)
+    /// A forced start has found entries that the log does not record as committed.
+    case forcedUncommitted(kept: Int, dropped: Int)
     /// The lost one of two voters was removed, and the log up to `commit` counts as committed.
     case recovered(without: Set<MemberID>, commit: LogIndex)
     /// `BootstrapSettings.lostVoters` has no other voter, or this member is none.

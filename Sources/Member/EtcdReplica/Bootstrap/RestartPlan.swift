@@ -49,10 +49,20 @@ struct RestartPlan {
         (hardState.term, hardState.vote, changesHardState) = (term, localID, true)
     }
 
-    /// Drops uncommitted entries, and removes every member except `localID`.
-    mutating func forceNewCluster(_ localID: MemberID) {
-        // The only member of a cluster is a quorum by itself, so all entries of its log are committed.
-        if members().all == [localID], let last = entries.last { hardState.commit = max(hardState.commit, last.index) }
+    /// Commits the log, and removes every member except `localID`. The commit index is not synced by itself, so the entries behind it may
+    /// be acknowledged writes.
+    /// - Returns: how many entries behind the commit index were kept and dropped.
+    mutating func forceNewCluster(_ localID: MemberID) -> (kept: Int, dropped: Int) {
+        let uncommitted: ArraySlice<Entry> = entries.drop { $0.index <= hardState.commit }
+        // A log that lacks the database's last entry is of another history, unless no other member could have written one.
+        let isOwnHistory: Bool = newSnapshot == nil || members().all == [localID]
+        let kept: ArraySlice<Entry> = isOwnHistory ? uncommitted.prefix { !$0.removes(localID) } : []
+        if let last = kept.last {
+            // A crash may have kept entries without the state that came with them.
+            if last.term > hardState.term { hardState = HardState(term: last.term) }
+            hardState.commit = last.index
+            changesHardState = true
+        }
         entries.removeAll { $0.index > hardState.commit }
         let members = members()
         // This member becomes a voter before the others are removed, because Raft allows no configuration without voters.
@@ -66,6 +76,7 @@ struct RestartPlan {
         for id in members.all.sorted() where id != localID { force(ConfChange(type: .removeNode, nodeID: id)) }
         // Raft must not wait for a quorum of the members that are about to be removed.
         start.confState = ConfState(voters: [localID])
+        return (kept.count, uncommitted.count - kept.count)
     }
 
     /// Removes the other one of two voters, and commits the whole log. Each committed entry is in the logs of both, but this member may
@@ -125,5 +136,12 @@ struct RestartPlan {
             }
         }
         return (members, learners)
+    }
+}
+
+extension Entry {
+    fileprivate func removes(_ id: MemberID) -> Bool {
+        guard type == .confChange, let change = try? ConfChange(decoding: data) else { return false }
+        return change.type == .removeNode && change.nodeID == id
     }
 }
