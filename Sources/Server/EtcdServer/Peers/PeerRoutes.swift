@@ -59,7 +59,10 @@ final class PeerRoutes {
 
     private func members(_ request: PeerRequest) -> PeerResponse {
         guard request.method == "GET" else { return .methodNotAllowed("GET") }
-        return json(.array(member.membership.members.map(\.json)), clusterHeader)
+        var headers: HTTPHeaders = clusterHeader
+        // A change of the members is applied only when it is durable.
+        if member.isStalled || member.state.replica.hasStoppedApplying { headers.add(name: ClusterLookup.staleHeader, value: "true") }
+        return json(.array(member.membership.members.map(\.json)), headers)
     }
 
     private func version(_ request: PeerRequest) -> PeerResponse {

@@ -11,6 +11,9 @@ import NIOCore
 import NIOHTTP1
 
 struct ClusterLookup {
+    /// Marks a list of members that may lack the last changes.
+    static let staleHeader: String = "X-Member-Stale"
+
     private let client: NIOLoopBound<PeerHTTPClient>
     private let loop: any EventLoop
     private let logger: ServerLogger
@@ -36,7 +39,7 @@ struct ClusterLookup {
         _ members: [InitialMember], name: String, learnersMax: Int, requestTimeout: TimeAmount
     ) throws(ServerStartError) -> ExistingCluster {
         let urls = members.filter { $0.name != name }.flatMap { $0.peerURLs.map(\.description) }.sorted()
-        guard let (cluster, known) = fetch(urls, Self.timeout, isLoud: true) else {
+        guard let (cluster, known) = fetch(urls, Self.timeout, isJoining: true) else {
             throw ServerStartError(
                 description: "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs")
         }
@@ -62,15 +65,17 @@ struct ClusterLookup {
     /// lost.
     func isBootstrapped(_ members: [InitialMember], name: String, id: MemberID, timeout: TimeAmount) -> Bool {
         let urls = members.filter { $0.name != name }.flatMap { $0.peerURLs.map(\.description) }.sorted()
-        guard let (_, known) = fetch(urls, timeout, isLoud: false) else { return false }
+        guard let (_, known) = fetch(urls, timeout, isJoining: false) else { return false }
         return known.contains { $0.id == id && !$0.clientURLs.isEmpty }
     }
 
     // MARK: Requests and checks
 
+    /// - Parameter isJoining: whether failures are logged, and a stale list counts only if no member has another.
     private func fetch(
-        _ urls: [String], _ timeout: TimeAmount, isLoud: Bool
+        _ urls: [String], _ timeout: TimeAmount, isJoining: Bool
     ) -> (cluster: ClusterIdentity, members: [ClusterMember])? {
+        var stale: (cluster: ClusterIdentity, members: [ClusterMember])?
         for text in urls {
             guard let url = PeerURL(text) else { continue }
             let address = LogField.string("address", text + "/members")
@@ -78,21 +83,23 @@ struct ClusterLookup {
             switch get(url, "/members", timeout) {
             case .success(let reply): response = reply
             case .failure(let error):
-                if isLoud { logger.warn("failed to get cluster response", [address, .error(error)]) }
+                if isJoining { logger.warn("failed to get cluster response", [address, .error(error)]) }
                 continue
             }
             guard let list = (try? JSONValue(parsing: response.body))?.array else {
-                if isLoud { logger.warn("failed to unmarshal cluster response", [address]) }
+                if isJoining { logger.warn("failed to unmarshal cluster response", [address]) }
                 continue
             }
             guard let cluster = ClusterIdentity(headers: response.headers) else {
-                if isLoud { logger.warn("failed to parse cluster ID", [address]) }
+                if isJoining { logger.warn("failed to parse cluster ID", [address]) }
                 continue
             }
             let members = list.compactMap { ClusterMember(json: $0) }
-            return members.isEmpty ? nil : (cluster: cluster, members: members)
+            let answer = members.isEmpty ? nil : (cluster: cluster, members: members)
+            guard isJoining, response.headers.contains(name: Self.staleHeader) else { return answer }
+            stale = stale ?? answer
         }
-        return nil
+        return stale
     }
 
     /// The configured member with the peer URLs of `member`; nil if there is none.
