@@ -92,6 +92,11 @@ package struct CallMetadata: Sendable {
     package var requiresLeader: Bool
     /// Whether the call came through the JSON gateway.
     package var isGateway: Bool
+    /// Whether the call has `client-api-version`, which clientv3 and our own client send.
+    package var namesClientVersion: Bool = false
+
+    /// Whether the client is known to resume a watch at another member after `Unavailable`. Other clients might give the watch up.
+    var resumesWatches: Bool { requiresLeader || namesClientVersion }
 
     /// The caller's token: the value of the metadata field `token`, or of `authorization` without "Bearer ".
     package var token: String? {

@@ -86,7 +86,7 @@ package struct Replica: ~Copyable {
     /// it need not change.
     private var versionChange: (version: SemanticVersion, index: LogIndex)?
     /// The last entry whose changes are in the database.
-    var committedIndex: LogIndex = 0
+    package internal(set) var committedIndex: LogIndex = 0
     var held: HeldCommits = HeldCommits()
     /// The limit on the entries that are fetched with receipts, and on the changes that are applied ahead of the log.
     package var unsavedBytesMax: Int = Limits.unsavedBytes
@@ -140,14 +140,16 @@ package struct Replica: ~Copyable {
     }
 
     /// Call this after each heartbeat interval.
-    /// - Parameter receiptTakers: the other members that know receipts.
-    package mutating func tick(now: Instant, receiptTakers: @autoclosure () -> [MemberID] = []) {
+    /// - Parameters:
+    ///   - takesWrites: false if the services hold writes back until the database has more.
+    ///   - receiptTakers: the other members that know receipts.
+    package mutating func tick(now: Instant, takesWrites: Bool = true, receiptTakers: @autoclosure () -> [MemberID] = []) {
         consensus.tick(now: now)
         let status = consensus.fullStatus
         if sending.isCatchingUp { releaseLog(status, now: now) }
         let awaitsDatabase = apply.state.isWaitingForJob && !isInstalling && !hasStoppedApplying
         let target = stall.tick(status, lastIndex: consensus.window.last, lastTerm: consensus.logEnd.term, awaitsDatabase: awaitsDatabase)
-        stall.recordApplied(apply.appliedIndex, takesWrites: !apply.isDatabaseBehind)
+        stall.recordApplied(apply.appliedIndex, takesWrites: takesWrites && !apply.isDatabaseBehind)
         consensus.sendReceipts(to: wantsReceipts ? receiptTakers() : [])
         guard let target else { return }
         consensus.transferLeadership(to: target)

@@ -61,6 +61,7 @@ final class GRPCApplication: HTTP2ServerApplication {
             default: break
             }
         }
+        metadata.namesClientVersion = clientVersion != nil
         let route = Route(
             head: stream.head, rpc: rpc, metadata: metadata, client: clientListener.statistics.client(version: clientVersion),
             parent: clientListener.tracer == nil ? nil : TraceContext(stream.head.fields))

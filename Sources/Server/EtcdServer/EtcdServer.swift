@@ -466,7 +466,7 @@ extension MemberHost {
         let begun = DispatchTime.now().uptimeNanoseconds
         let meter = DiskMeter()
         let files = ReservingFileSystem(
-            MeteredFileSystem(meter: meter, walDirectory: settings.directory.wal),
+            MeteredFileSystem(meter: meter, walDirectory: settings.directory.wal, database: settings.directory.database),
             reserve: WriteReserve(walDirectory: settings.directory.wal, meter: meter))
         let notice = LockNotice(settings.databasePath, logger)
         defer { notice.end() }

@@ -107,6 +107,7 @@ final class MemberHost {
         schedule.every(TimeAmount(heartbeat)) { [self] in
             metrics.recordTick(at: Self.now(), due: Instant(nanoseconds: schedule.runningDue.uptimeNanoseconds), interval: heartbeat)
             findingMonitor?.tellMember()
+            times.databaseWait = threads.databaseWait
             iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
         }
         sampleLateness()

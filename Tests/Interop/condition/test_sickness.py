@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import threading
@@ -15,13 +16,14 @@ import grpc
 import pytest
 
 from cluster import Cluster
-from harness import Member, b64, wait_for
+from harness import Member, b64, etcdctl, wait_for
 from network import PartitionedCluster
 from processes import Faults
 from support.members import RIGHT, call, findings, finish, paste, value, wait_served
 from test_faults import LoopDisk, frozen, needs_root
 from test_tls import Authority
 
+CLIENT_V3 = ("client-api-version", "3.5.1")
 needs_fsfreeze = pytest.mark.skipif(shutil.which("fsfreeze") is None, reason="needs fsfreeze")
 
 
@@ -42,10 +44,12 @@ def wait_end(member, code):
 
 @contextlib.contextmanager
 def own_disk(folder, flags=(), others="ours"):
-    """A cluster that the first member leads, and the disk with the last one's log."""
+    """A cluster that the first member leads, and the disk with the last one's log. Among ours, the last one has the lowest peer URL."""
     disk = LoopDisk(folder, 400)
     try:
         cluster = Cluster(folder, kinds=(others, others, "ours"))
+        if others == "ours":
+            cluster.members.sort(key=lambda member: member.peer_url, reverse=True)
         cluster.members[2].extra += [f"--wal-dir={disk.mount}/wal", *flags]
         with cluster:
             cluster.lead(cluster.members[0])
@@ -69,12 +73,82 @@ def test_a_member_with_a_stalled_log_serves_and_stores_nothing_ahead_of_it(tmp_p
             assert value(sick) == "unsaved-599"
             finding = wait_finding(first, "disk-stalled")
             assert (finding["members"], finding["severity"]) == ([sick.name], "warning") and sick.get("/readyz")[0] == 503
-            assert "unhealthy cluster" in finish(paste(f"etcdctl snapshot save {tmp_path}/snapshot", sick), 5)
+            saving = paste(f"etcdctl snapshot save {tmp_path}/snapshot", sick)
+            wait_for(lambda: re.search(r'grpc_server_started_total{grpc_method="Snapshot".*} 1', sick.get("/metrics")[1]["text"]))
+            assert "a write of its log does not end" in str(cluster.status(sick)["errors"]) and saving.poll() is None
             assert b"unsaved" not in (sick.directory / "member/snap/db").read_bytes()
+        finish(saving)
+        assert b"unsaved-599" in (tmp_path / "snapshot").read_bytes()
         wait_end(first, "disk-stalled")
         sick.stop()
         assert b"unsaved-599" in (sick.directory / "member/snap/db").read_bytes() and "the log cannot continue the backup" not in sick.log()
         finish(paste(f"etcdutl backup verify {tmp_path}/backup", first))
+
+
+@needs_root
+@needs_fsfreeze
+def test_endpoint_health_fails_at_a_hanging_disk_of_an_idle_cluster(tmp_path):
+    with own_disk(tmp_path) as (cluster, disk):
+        first, _, sick = cluster.members
+        etcdctl(sick, "endpoint", "health")
+        with frozen(disk.mount, 120):
+            failed = etcdctl(sick, "endpoint", "health", "--command-timeout=2s", check=False)
+            assert failed.returncode == 1
+            assert "Unable to fetch the alarm list" in finish(paste("etcdctl endpoint health --command-timeout=2s", sick), 1)
+            etcdctl(first, "endpoint", "health")
+        wait_end(first, "disk-stalled")
+        etcdctl(sick, "endpoint", "health")
+
+
+@needs_root
+@needs_fsfreeze
+def test_endpoint_health_fails_while_only_the_database_hangs(tmp_path):
+    disk = LoopDisk(tmp_path, 200)
+    try:
+        cluster = Cluster(tmp_path)
+        first, _, sick = cluster.members
+        sick.directory = disk.mount / "data"
+        sick.extra += [f"--wal-dir={tmp_path}/wal"]
+        with cluster:
+            cluster.lead(first)
+            with frozen(disk.mount, 120):
+                sick.put("k", RIGHT)
+                wait_for(lambda: "a write of its database does not end" in str(cluster.status(sick).get("errors")))
+                assert "Unable to fetch the alarm list" in finish(paste("etcdctl endpoint health --command-timeout=2s", sick), 1)
+            etcdctl(sick, "endpoint", "health")
+    finally:
+        disk.detach()
+
+
+@needs_root
+@needs_fsfreeze
+def test_a_hanging_disk_raises_no_alarm_for_the_cluster(tmp_path):
+    with own_disk(tmp_path, flags=["--quota-backend-bytes=4000000"]) as (cluster, disk):
+        first, _, sick = cluster.members
+        with frozen(disk.mount, 120):
+            for _ in range(50):
+                revision = first.put("large", "v" * 100_000)
+                assert call(first, "kv/compaction", revision=revision)
+            wait_for(lambda: not call(sick, "kv/put", key=b64("small")) and "calls-fail" in findings(sick), 60)
+            assert "alarms" not in first.post("/v3/maintenance/alarm", {})[1]
+            first.put("k", RIGHT)
+
+
+@needs_root
+@needs_fsfreeze
+def test_a_new_member_prefers_a_list_of_members_that_is_not_stale(tmp_path):
+    with own_disk(tmp_path) as (cluster, disk):
+        first, _, sick = cluster.members
+        new = cluster.make("ours")
+        with frozen(disk.mount, 120):
+            wait_for(lambda: call(first, "cluster/member/add", peerURLs=[new.peer_url], isLearner=True))
+            wait_for(lambda: "disk-stalled" in findings(sick))
+            cluster.members.append(new)
+            # The new member asks the lowest URL first.
+            new.initial, new.state = ",".join(f"{member.name}={member.peer_url}" for member in cluster.members), "existing"
+            new.start(wait=False)
+            wait_for(lambda: new.process.poll() is not None or call(new, "kv/range", key=b64("k"), serializable=True))
+            assert new.process.poll() is None, new.log_tail()
 
 
 @needs_root
@@ -84,16 +158,26 @@ def test_a_stalled_member_that_cannot_apply_sends_its_clients_elsewhere(tmp_path
         first, _, sick = cluster.members
         health = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=120)
         assert next(health) == b"\x08\x01"
+
+        def watch(*metadata):
+            # The request creates a watch of the key "k".
+            return channel.stream_stream("/etcdserverpb.Watch/Watch")(iter([b"\x0a\x03\x0a\x01k"]), metadata=metadata, timeout=120)
+
+        resuming, other = watch(CLIENT_V3), watch()
+        assert next(resuming) and next(other)
         with frozen(disk.mount, 120):
             # A change of the members waits for the disk, and so does all that follows it.
             assert call(first, "cluster/member/update", ID=str(cluster.id(first)), peerURLs=[first.peer_url])
             assert next(health) == b"\x08\x02"
+            assert resuming.code() == watch(CLIENT_V3).code() == grpc.StatusCode.UNAVAILABLE
             assert wait_finding(first, "calls-fail")["members"] == wait_finding(first, "member-lags")["members"] == [sick.name]
             assert "unhealthy cluster" in finish(paste("etcdctl put k refused", sick), 1)
             assert call(sick, "kv/range", key=b64("k"), serializable=True)
             finish(paste("etcdctl put once v", SimpleNamespace(endpoint=f"{sick.endpoint},{first.endpoint}")))
             assert call(first, "kv/range", key=b64("once"))["kvs"][0]["version"] == "1"
         assert next(health) == b"\x08\x01"
+        first.put("k", RIGHT)
+        assert RIGHT.encode() in next(other)
         wait_served(sick)
 
 

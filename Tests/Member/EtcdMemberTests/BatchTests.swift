@@ -32,23 +32,26 @@ struct BatchTests {
         #expect(isDue(after: 100))
     }
 
-    @Test("the quota counts them without a commit, and its alarm stays on")
+    @Test("a write that may not fit has them committed, and the file decides")
     func quota() throws {
         let host = try HostedMember(quotaBytes: 500_000, requestBytesMax: 60_000)
         let state = try #require(host.state)
-        let before = state.statistics
         #expect(try (0..<20).count { _ in try put(50_000, host) } == 9)
         try host.run([.runPeriodicTasks(unixOffset: 0)])
-        #expect(state.alarms.contains(.noSpace) && state.statistics == before)
+        #expect(state.alarms.contains(.noSpace) && state.statistics.sizeBytes + 50_000 >= 500_000)
     }
 
-    @Test("the finding of a store that fills counts them, too")
-    func finding() throws {
+    @Test("behind a disk that hangs, they hold writes back, and raise no alarm and no finding")
+    func hangingDatabase() throws {
         let host = try HostedMember(quotaBytes: 500_000, requestBytesMax: 60_000)
         let state = try #require(host.state)
-        let before = state.statistics
-        for _ in 0..<8 { try put(50_000, host) }
-        #expect(state.findings.contains { $0.code == .storeFilling } && state.statistics == before)
+        host.isDatabasePaused = true
+        #expect(try (0..<10).count { _ in try put(50_000, host) } == 9)
+        host.responses = []
+        host.time += 8_000_000_000
+        try host.run([.runPeriodicTasks(unixOffset: 0), .tick(connections: [:])])
+        #expect(host.responses.count { if case .end(_, .timeout) = $0 { true } else { false } } == 1)
+        #expect(!state.alarms.contains(.noSpace) && !state.findings.contains { $0.code == .storeFilling })
     }
 
     @Test("they raise no alarm if they fit into free pages")

@@ -47,6 +47,21 @@ struct CorruptionTests {
         return nil
     }
 
+    @Test("a rejected watch stream ends with the next tick, and none of its requests is served meanwhile")
+    func rejectedWatch() throws {
+        let host = try HostedMember()
+        let watcher = RecordingClient()
+        let create = CheckedRequest(.watch, WatchRequest.create(WatchCreateRequest(key: "k")).encoded())
+        try host.observe(.outvoted(MemberCorruption(revision: 7)))
+        host.services?.watch(create, CallMetadata(), watcher)
+        try host.observe(.agreed(revision: 7))
+        host.services?.watch(create, CallMetadata(), watcher)
+        try host.run([])
+        #expect(watcher.isOpen && watcher.messages.isEmpty)
+        try host.run([.tick(connections: [:])])
+        #expect(watcher.error == .declined)
+    }
+
     @Test("a corrupt member refuses reads with an error that clients repeat elsewhere, and passes on writes")
     func refusals() throws {
         let host = try HostedMember()
@@ -59,8 +74,7 @@ struct CorruptionTests {
         putWithPrevious.prevKV = true
         let refused: [(RPC, Bytes)] = [
             (.range, RangeRequest(key: "k").encoded()), (.range, RangeRequest(key: "k", serializable: true).encoded()),
-            (.txn, TxnRequest(success: [.put(put)]).encoded()), (.watch, WatchRequest.create(WatchCreateRequest(key: "k")).encoded()),
-            (.put, putWithPrevious.encoded()), (.snapshot, Bytes()),
+            (.txn, TxnRequest(success: [.put(put)]).encoded()), (.put, putWithPrevious.encoded()), (.snapshot, Bytes()),
         ]
         for (rpc, request) in refused { #expect(try error(host, rpc, request) == .declined) }
         #expect(try host.response(to: .put, put.encoded()) != nil)

@@ -33,6 +33,9 @@ final class HostedMember {
     var hostResponses: [HostResponse] = []
     /// While this is true, the log handles no requests.
     var isLogPaused = false
+    /// While this is true, the backend writer handles no requests.
+    var isDatabasePaused = false
+    private var commitRequests: [CommitRequest] = []
     /// While this is true, `run` ends although requests wait for another iteration.
     var endsWithMore = false
     /// While this is true, no job is carried out.
@@ -142,7 +145,10 @@ final class HostedMember {
                 events.append(.logged(try log?.receive(logRequests) ?? []))
                 logRequests = []
             }
-            if !effects.commit.isEmpty { events.append(.committed(try commit?.receive(effects.commit) ?? [])) }
+            commitRequests += effects.commit
+            if !isDatabasePaused, !commitRequests.isEmpty {
+                events.append(.committed(try commit?.receive(exchange(&commitRequests, with: [])) ?? []))
+            }
         } while member?.hasWork == true || !events.isEmpty || (!endsWithMore && member?.hasMore == true)
     }
 

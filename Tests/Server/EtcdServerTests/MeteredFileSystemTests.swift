@@ -10,20 +10,23 @@ import Testing
 
 @Suite("Disk metrics")
 struct MeteredFileSystemTests {
-    @Test("the WAL and snapshot files are measured, other files are not")
+    @Test("the WAL and snapshot files are measured, and the database shows its progress")
     func kinds() throws {
         let root = FileManager.default.temporaryDirectory.appendingPathComponent("meter-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: root) }
         let meter = DiskMeter()
-        let files = MeteredFileSystem(meter: meter, walDirectory: root + "/wal")
+        let files = MeteredFileSystem(meter: meter, walDirectory: root + "/wal", database: root + "/snap/db")
         for directory in ["/wal", "/snap"] { try files.createDirectory(root + directory, mode: 0o700) }
         let log = try files.open(root + "/wal/0.tmp", .createNew)
         try log.write(Bytes([1, 2, 3]), at: 0)
         try log.write([Bytes([1]), Bytes([2])], at: 3)
         try log.synchronizeData()
         let database = try files.open(root + "/snap/db", .createNew)
+        #expect(meter.databaseProgressed.value == nil)
         try database.write(Bytes([1]), at: 0)
+        #expect(exchange(&meter.databaseProgressed.value, with: nil) != nil)
         try database.synchronizeData()
+        #expect(meter.databaseProgressed.value != nil)
         meter.begins()
         let snapshot = try files.open(root + "/snap/tmp-1.snap", .createNew)
         try snapshot.write(Bytes([1]), at: 0)

@@ -18,6 +18,7 @@ final class ContinuationQueue {
         case leadership(Renewal, leads: Bool)
         case permission(PermissionContinuation, EtcdError?)
         case token(TokenContinuation, EtcdError?)
+        case disk(DiskContinuation, EtcdError?)
         case hash(HashContinuation, Result<HashKVResult, MVCCError>)
         /// `AdmissionControl` has not parked the call, or has stopped.
         case refusedCall(CallContinuation, any ResponseWriter, EtcdError)
@@ -50,6 +51,7 @@ extension MemberServices {
         case .leadership(let renewal, let leads): leases.leadershipChecked(for: renewal, leads: leads)
         case .permission(let continuation, let error): resume(continuation, refusal: error)
         case .token(let continuation, let error): resume(continuation, error)
+        case .disk(let continuation, let error): resume(continuation, error)
         case .hash(let continuation, let outcome): resume(continuation, outcome)
         case .refusedCall(let continuation, let writer, let error): fail(continuation, writer, error)
         case .capacityFreed: startWaitingCalls()

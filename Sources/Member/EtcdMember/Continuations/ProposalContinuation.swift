@@ -23,6 +23,7 @@ indirect enum ProposalContinuation {
     /// The entry raises or ends the NOSPACE alarm.
     /// - Parameter refused: the recipient of the request that has exceeded the quota.
     case alarm(refused: ProposalTracker.Recipient?)
+    case alarmList(any ResponseWriter)
     case host(token: UInt64)
     /// Nothing follows. Unlike a proposal without a recipient, this one waits for a leader.
     case nothing
@@ -34,7 +35,7 @@ indirect enum ProposalContinuation {
     var writer: (any ResponseWriter)? {
         switch self {
         case .login(let login, _): login.writer
-        case .unlock(let writer), .downgrade(_, let writer): writer
+        case .unlock(let writer), .downgrade(_, let writer), .alarmList(let writer): writer
         case .keyQueueLease(let operation, _, _), .keyQueueTxn(let operation, _): operation.writer
         default: nil
         }
@@ -58,6 +59,7 @@ extension MemberServices {
         case .keyQueueTxn(let operation, let next): operation.transacted(outcome, then: next)
         case .queueKeyDeleted(let key, let revision): queues.keys.deleted(key, modRevision: revision, outcome)
         case .alarm(let refused): shared.proposer.alarmChanged(refusing: refused)
+        case .alarmList(let writer): maintenance.alarmsListed(writer, outcome)
         case .host(let token): member.respond(toHost: token, .applied(outcome))
         case .nothing: break
         }

@@ -20,7 +20,6 @@ indirect enum ReadContinuation {
     /// The leader has returned the keys of a lease in `body`.
     case leaseKeys(TimeToLiveCall, body: Bytes)
     case expiredLeases([LeaseID])
-    case alarms(AlarmType, any ResponseWriter)
     case downgrade(DowngradeCall)
     case keyQueue(KeyQueueOperation, RangeRequest, KeyQueueOperation.AfterRead)
     case comparison(number: UInt64)
@@ -43,7 +42,6 @@ extension MemberServices {
         case .timeToLive(let call): leases.respondAsLeader(to: call)
         case .leaseKeys(let call, let body): leases.respond(to: call, withKeysIn: body)
         case .expiredLeases(let ids): leases.revokeIfStillExpired(ids)
-        case .alarms(let type, let writer): maintenance.listAlarms(type, writer)
         case .downgrade(let call): maintenance.begin(call)
         case .keyQueue(let operation, let request, let next): operation.readCurrent(request, then: next)
         case .comparison(let number): damage.comparison.caughtUp(true, number: number)
@@ -54,8 +52,7 @@ extension MemberServices {
     func fail(_ continuation: ReadContinuation, _ error: EtcdError) {
         switch continuation {
         case .txn(let call): call.writer.finish(error)
-        case .rangeStream(_, _, let writer), .memberList(let writer), .memberAdd(_, let writer), .alarms(_, let writer):
-            writer.finish(error)
+        case .rangeStream(_, _, let writer), .memberList(let writer), .memberAdd(_, let writer): writer.finish(error)
         case .probe(let probe): probe.finish(error)
         case .refusedWrite(let write): authorizer.fail(write, error)
         case .unknownTokens: authorizer.readIndexEnded(isApplied: false)

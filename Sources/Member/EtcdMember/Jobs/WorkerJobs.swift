@@ -65,6 +65,15 @@ final class WorkerJobs {
 
     func flushed(_ token: UInt64) -> FlushContinuation? { flushes.removeValue(forKey: token) }
 
+    /// Removes and returns the clients whose snapshots wait for the database.
+    func takeWaitingSnapshots() -> [any ResponseWriter] {
+        flushes.keys.sorted().compactMap { token in
+            guard case .snapshot(let writer) = flushes[token] else { return nil }
+            flushes[token] = nil
+            return writer
+        }
+    }
+
     /// Drops the continuations, so that later results are ignored.
     func stop() { (running, flushes) = ([:], [:]) }
 }

@@ -32,8 +32,6 @@ struct BackgroundTasks {
     var settledTerm: Term = 0
     var hasReportedV2Keys = false
     var pagesForgottenAt = Instant(nanoseconds: 0)
-    /// Whether the disk was hanging when the host was last notified.
-    var isStalled = false
     /// Whether a damaged database kept entries from being applied in the last step.
     var hasStoppedApplying = false
     /// Whether the next step should propose the due checkpoints of leases.

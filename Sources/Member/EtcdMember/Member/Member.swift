@@ -144,7 +144,10 @@ package struct Member: ~Copyable {
             state.connections = connections
             state.roles.merge(roles) { $1 }
             let known = state.roles
-            state.replica.tick(now: state.now, receiptTakers: known.filter(\.value.knowsPartialFailures).map(\.key))
+            state.databaseWait = times.databaseWait
+            let takesWrites: Bool = !state.isQuotaTakenByBacklog
+            state.replica.tick(
+                now: state.now, takesWrites: takesWrites, receiptTakers: known.filter(\.value.knowsPartialFailures).map(\.key))
             recordStall()
             controlDamage()
             exchangeVitals(times)
@@ -243,6 +246,7 @@ package struct Member: ~Copyable {
         passResults()
         if state.replica.hasStoppedApplying { applyingStopped() } else { recordFirstCommit() }
         tasks.hasStoppedApplying = state.replica.hasStoppedApplying
+        services.shared.diskWaits.release()
         services.resumeRequests()
     }
 

@@ -24,7 +24,13 @@ extension MemberState {
         sealedAt = now
     }
 
-    /// The sizes of the database once it has everything that is applied. New rows take its free pages first.
+    /// Whether writes wait in `DiskWaits`, because the file has room only without the changes that wait for it.
+    var isQuotaTakenByBacklog: Bool {
+        let demand = SpaceDemand(bytes: 1)
+        return quota.policy.admission(of: demand, expectedSize) != .admitted && quota.policy.admission(of: demand, statistics) == .admitted
+    }
+
+    /// An estimate of the sizes of the database once it has everything that is applied. New rows take its free pages first.
     var expectedSize: DatabaseStatistics {
         var size = statistics
         size.sizeInUseBytes += UInt64(replica.apply.state.backend.uncommittedBytes)

@@ -83,6 +83,10 @@ package final class MemberState {
     var vitals: VitalsMonitor
     /// Whether a stalled disk makes this member send its clients to the others.
     package internal(set) var isAside: Bool = false
+    /// Since when `isStalled` has been true.
+    var stalledSince: Instant?
+    /// `HostTimes.databaseWait` at the last tick.
+    var databaseWait: Duration = .zero
     /// Notices and responses that the host gets with the next effects.
     var effects = ServiceEffects()
     /// The time of the current step.

@@ -3,6 +3,7 @@
 
 import EtcdAdmission
 import EtcdAuth
+import EtcdBBolt
 import EtcdBase
 import EtcdCondition
 import EtcdLease
@@ -13,7 +14,7 @@ import EtcdRaftMessages
 import EtcdReplica
 import EtcdStateMachine
 
-/// The arguments of `RequestProposer.propose`, while the request waits for another check of its permission.
+/// The arguments of `RequestProposer.propose`, while the request waits for another check of its permission or of the quota.
 struct ClientProposal {
     let kind: RaftRequestKind
     let request: Bytes
@@ -28,6 +29,7 @@ final class RequestProposer {
     private let proposals: ProposalTracker
     private let authorizer: CallAuthorizer
     private let admission: AdmissionControl
+    private let diskWaits: DiskWaits
     private let jobs: WorkerJobs
     private let recorder: RequestRecorder
     private let limiter: ClientLimiter
@@ -36,13 +38,14 @@ final class RequestProposer {
 
     init(
         _ member: MemberState, _ proposals: ProposalTracker, _ authorizer: CallAuthorizer, _ admission: AdmissionControl,
-        _ jobs: WorkerJobs, _ recorder: RequestRecorder, _ processorUsage: ProcessorUsage,
+        _ diskWaits: DiskWaits, _ jobs: WorkerJobs, _ recorder: RequestRecorder, _ processorUsage: ProcessorUsage,
         _ continuations: ContinuationQueue
     ) {
         self.member = member
         self.proposals = proposals
         self.authorizer = authorizer
         self.admission = admission
+        self.diskWaits = diskWaits
         self.jobs = jobs
         self.recorder = recorder
         limiter = admission.limiter
@@ -61,10 +64,11 @@ final class RequestProposer {
     ///   - demand: the space that the request needs; nil if the request has to be decoded for that.
     ///   - decoded: the write, so that the check of its permission need not decode `request`.
     ///   - isPermitted: whether the caller has already checked the permission.
+    ///   - countsBacklog: whether the request waits if the changes that wait for the database could fill the quota.
     func propose(
         _ kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, for recipient: ProposalTracker.Recipient,
         response: ResponseSize? = nil, demand: SpaceDemand? = nil, decoded: @autoclosure () -> RequestOp? = nil,
-        isPermitted: Bool = false
+        isPermitted: Bool = false, countsBacklog: Bool = true
     ) {
         if proposals.isStopped { return refuse(recipient, .stopped) }
         let status = member.raftStatus
@@ -74,19 +78,25 @@ final class RequestProposer {
         if status.commit > member.appliedIndex + gapMax {
             return refuse(recipient, admission.refusal(of: recipient.caller, by: .unappliedEntries))
         }
+        var proposal: ClientProposal {
+            ClientProposal(kind: kind, request: request, metadata: metadata, recipient: recipient, response: response, demand: demand)
+        }
         if !isPermitted, member.isAuthEnabled {
             let write = decoded().map(WriteOperation.decoded) ?? .encoded(kind, request)
-            let proposal = ClientProposal(
-                kind: kind, request: request, metadata: metadata, recipient: recipient, response: response, demand: demand)
             guard authorizer.isPermitted(write, memoryBytes: request.count, metadata, otherwise: .proposal(proposal)) else { return }
         }
-        let size = member.expectedSize
-        switch demand.map({ member.quota.policy.admission(of: $0, size) }) ?? member.quota.admission(of: kind, request, size) {
-        case .admitted: break
-        case .reserved:
-            if let event = member.quota.refused() { member.record(.quota(event)) }
-            return refuse(recipient, .noSpace)
-        case .exceeded: return raiseNoSpace(refusing: recipient)
+        func verdict(_ size: DatabaseStatistics) -> QuotaPolicy.Admission {
+            demand.map { member.quota.policy.admission(of: $0, size) } ?? member.quota.admission(of: kind, request, size)
+        }
+        // Only the file refuses a write. The backlog of a slow disk may be mostly changes that replace each other.
+        if verdict(member.expectedSize) != .admitted {
+            switch verdict(member.statistics) {
+            case .admitted: if countsBacklog { return diskWaits.wait(then: .write(proposal)) }
+            case .reserved:
+                if let event = member.quota.refused() { member.record(.quota(event)) }
+                return refuse(recipient, .noSpace)
+            case .exceeded: return raiseNoSpace(refusing: recipient)
+            }
         }
         let id = proposals.newID()
         var header = RequestHeader(id: id)
@@ -120,10 +130,10 @@ final class RequestProposer {
             reservation: reservation)
     }
 
-    func propose(permitted proposal: ClientProposal) {
+    func propose(permitted proposal: ClientProposal, countsBacklog: Bool = true) {
         propose(
             proposal.kind, proposal.request, proposal.metadata, for: proposal.recipient, response: proposal.response,
-            demand: proposal.demand, isPermitted: true)
+            demand: proposal.demand, isPermitted: true, countsBacklog: countsBacklog)
     }
 
     /// The lease that a caller requests; nil if it exists. The request will then be refused, and the lease of another caller must not
@@ -175,7 +185,7 @@ final class RequestProposer {
     /// Compares the size of the database with the quota, and ends this member's NOSPACE alarm if there is room again. `StaleAlarms`
     /// has those of former members.
     func updateQuota() {
-        for event in member.quota.update(member.expectedSize) { member.record(.quota(event)) }
+        for event in member.quota.update(member.statistics) { member.record(.quota(event)) }
         guard member.raftStatus.lead != 0, member.quota.endsAlarm(member.expectedSize) else { return }
         member.record(.quota(.alarmEnds))
         changeAlarm(.deactivate)

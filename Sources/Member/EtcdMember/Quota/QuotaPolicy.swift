@@ -1,5 +1,5 @@
 // The quota for the size of the database: which requests this member refuses before it proposes them, and when its NOSPACE alarm
-// ends. The rules need only `MemberState.expectedSize`.
+// ends. The rules need only the sizes of the database.
 //
 // Applying an entry follows other rules (`StateMachine.recordQuota`). They are exactly etcd's, because all members of a cluster
 // must do the same with an entry.

@@ -8,6 +8,7 @@ import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
+import EtcdReplica
 import EtcdStateMachine
 import EtcdWireFormat
 
@@ -23,11 +24,14 @@ struct DowngradeCall {
 final class MaintenanceService {
     /// Reading a snapshot pauses while its client has more unread bytes than this.
     private static let snapshotQueueBytesMax: Int = 1 << 20
+    /// A snapshot waits for a slow disk, because that is when an operator needs one. It fails after this time without any progress.
+    private static let snapshotStallSecondsMax: Int = 30
 
     private let member: MemberState
     private let proposer: RequestProposer
     private let reads: ReadIndexQueue
     private let admission: AdmissionControl
+    private let diskWaits: DiskWaits
     private let forwarder: LeaderForwarder
     private let recorder: RequestRecorder
     private let jobs: WorkerJobs
@@ -45,6 +49,7 @@ final class MaintenanceService {
         proposer = shared.proposer
         reads = shared.reads
         admission = shared.admission
+        diskWaits = shared.diskWaits
         forwarder = shared.forwarder
         recorder = shared.recorder
         jobs = shared.jobs
@@ -58,10 +63,7 @@ final class MaintenanceService {
         let request = try decode(encoded, AlarmRequest.init(decoding:))
         if request.action == .get {
             try member.authorize(.anyUser, metadata)
-            // etcd always proposes this request, and `etcdctl endpoint health` takes the response as a proof that writes succeed.
-            guard member.stallError == nil else { return proposer.propose(.alarm, request.encoded(), metadata, for: .client(writer)) }
-            // Another member may have raised or ended an alarm that this member has not applied yet.
-            reads.wait(then: .alarms(request.alarm, writer), now: member.now)
+            proposer.propose(.alarm, request.encoded(), metadata, for: .step(.alarmList(writer)), isPermitted: true)
         } else {
             try member.authorize(.administration, metadata)
             // Members of Go etcd 3.5 end when they apply an unknown alarm, and again at each start.
@@ -72,8 +74,12 @@ final class MaintenanceService {
         }
     }
 
-    func listAlarms(_ type: AlarmType, _ writer: any ResponseWriter) {
-        writer.succeed(member.message(member.view.latestRevision, AlarmResponse(alarms: member.alarms.list(type)).encoded()))
+    /// `etcdctl endpoint health` takes the response as a proof that this member stores entries. Rolling restarts rely on that.
+    func alarmsListed(_ writer: any ResponseWriter, _ outcome: Result<Reply, EtcdError>) {
+        switch outcome {
+        case .success(let reply): diskWaits.wait(then: .alarmList(reply, writer))
+        case .failure(let error): writer.finish(error)
+        }
     }
 
     func status(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
@@ -116,6 +122,8 @@ final class MaintenanceService {
         if raft.lead == 0 { writer.explicit(8, EtcdError.noLeader.message) }
         for alarm in member.alarms.members { writer.explicit(8, alarm.text) }
         if member.quota.refusesWrites { writer.explicit(8, QuotaMonitor.refusalText) }
+        if let stall = member.stalledDisk { writer.explicit(8, "etcdserver: the disk of this member does not answer: \(stall.cause)") }
+        if member.replica.stall.isQuorumStalled { writer.explicit(8, EtcdError.quorumStalled.message) }
         if let refusal = member.readRefusal { writer.explicit(8, refusal) }
         if let report = databaseCheck.reportWithKeys { writer.explicit(8, report) }
         if let problem = repair?.status.problem { writer.explicit(8, problem) }
@@ -207,9 +215,18 @@ final class MaintenanceService {
 
     func snapshot(_ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.administration, metadata)
-        // The database waits for the log.
-        if member.isStalled { throw .declined }
         jobs.flush(then: .snapshot(writer))
+    }
+
+    /// To be called with every tick.
+    func expireSnapshots() {
+        // The database waits for the log.
+        let logWait: Duration = member.stalledSince.map { member.now - $0 } ?? .zero
+        guard max(logWait, member.databaseWait) >= .seconds(Self.snapshotStallSecondsMax) else { return }
+        let text =
+            "the disk of this member has not answered for \(Self.snapshotStallSecondsMax) seconds; save the snapshot at another member"
+        // After Unavailable, Go's client would ask this member again for ever.
+        for writer in jobs.takeWaitingSnapshots() { writer.finish(EtcdError(code: .failedPrecondition, message: "etcdserver: \(text)")) }
     }
 
     func beginSnapshot(of reader: ReadTransaction, _ writer: any ResponseWriter) {

@@ -36,8 +36,8 @@ extension MemberServices {
     /// Handles one request of a watch stream.
     package func watch(_ request: CheckedRequest, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         if isLearner { return writer.finish(.notSupportedForLearner) }
-        if !member.condition.allows(.read) || member.replica.hasStoppedApplying { return writer.finish(.declined) }
-        if member.isAside, metadata.requiresLeader { return writer.finish(.declined) }
+        if !member.condition.allows(.read) || member.replica.hasStoppedApplying { return watchService.reject(writer) }
+        if member.isAside, metadata.resumesWatches { return watchService.reject(writer) }
         watchService.watch(request, metadata, writer)
     }
 

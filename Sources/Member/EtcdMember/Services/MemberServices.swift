@@ -246,6 +246,9 @@ package final class MemberServices {
         usage.expire(now: now)
         shared.proposer.expire()
         shared.reads.expire(now: now)
+        shared.diskWaits.expire()
+        maintenance.expireSnapshots()
+        watchService.endRejectedStreams()
         resumeRequests()
     }
 
@@ -262,6 +265,8 @@ package final class MemberServices {
         shared.reads.stop(now: now)
         shared.authorizer.stop()
         shared.admission.stop()
+        shared.diskWaits.stop()
+        watchService.endRejectedStreams()
         maintenance.stop()
         resumeRequests()
         // The forwarder stops after that, because failed steps may have added retries.

@@ -12,6 +12,7 @@ struct SharedComponents {
     let processorUsage: ProcessorUsage
     let jobs: WorkerJobs
     let authorizer: CallAuthorizer
+    let diskWaits: DiskWaits
     let proposer: RequestProposer
 
     init(_ member: MemberState) {
@@ -25,6 +26,7 @@ struct SharedComponents {
         proposals = ProposalTracker(settings, admission)
         reads = ReadIndexQueue(settings, recorder, continuations)
         authorizer = CallAuthorizer(member, reads, admission, jobs, continuations)
-        proposer = RequestProposer(member, proposals, authorizer, admission, jobs, recorder, processorUsage, continuations)
+        diskWaits = DiskWaits(member, admission, continuations)
+        proposer = RequestProposer(member, proposals, authorizer, admission, diskWaits, jobs, recorder, processorUsage, continuations)
     }
 }

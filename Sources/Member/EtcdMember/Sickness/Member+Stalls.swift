@@ -16,13 +16,16 @@ extension Member {
         } else {
             state.replica.apply.state.lessor.pause(since: state.now)
         }
-        if exchange(&tasks.isStalled, with: state.isStalled) != state.isStalled { state.record(.stallChanged) }
+        if state.isStalled != (state.stalledSince != nil) {
+            state.stalledSince = state.isStalled ? state.now : nil
+            state.record(.stallChanged)
+        }
         guard state.isAside != mustStepAside else { return }
         state.isAside.toggle()
         services.health.isAside = state.isAside
         guard state.isAside else { return }
         // Renewals of leases go on, because the leader decides them.
-        services.watches.endStreamsRequiringLeader(.unhealthy)
+        services.watches.endResumableStreams()
         services.shared.reads.failAll(.unhealthy, state.now)
     }
 

@@ -12,10 +12,12 @@ import EtcdStateMachine
 extension MemberState {
     /// A disk is slow from here on even if all are. It is the default interval of heartbeats.
     private static let syncMax: Duration = .milliseconds(100)
+    /// A sync of a large commit can take seconds on a sound disk.
+    private static let databaseWaitMax: Duration = .seconds(5)
 
     var sicknesses: [Finding] {
-        let room = StoreRoom(sizeBytes: expectedSize.sizeBytes, quotaBytes: quota.policy.bytes)
-        let refusesWrites = quota.refusesWrites || quota.policy.admission(of: SpaceDemand(bytes: 1), expectedSize) == .reserved
+        let room = StoreRoom(sizeBytes: statistics.sizeBytes, quotaBytes: quota.policy.bytes)
+        let refusesWrites = quota.refusesWrites || quota.policy.admission(of: SpaceDemand(bytes: 1), statistics) == .reserved
         let behind = replica.hasStoppedApplying ? nil : vitals.entriesBehind(applied: appliedIndex)
         let found: [Finding?] = [
             stalledDisk ?? slowDisk, starvation, room.finding(refusesWrites: refusesWrites, revision: latestRevision),
@@ -27,8 +29,10 @@ extension MemberState {
         return found.compactMap(\.self)
     }
 
-    private var stalledDisk: Finding? {
-        guard isStalled else { return nil }
+    var stalledDisk: Finding? {
+        guard isStalled else {
+            return databaseWait >= Self.databaseWaitMax ? Finding(.diskStalled, cause: "a write of its database does not end") : nil
+        }
         return Finding(.diskStalled, cause: isDatabaseStalled ? "a read of its database does not end" : "a write of its log does not end")
     }
 

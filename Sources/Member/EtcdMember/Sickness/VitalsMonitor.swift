@@ -10,6 +10,8 @@ package struct HostTimes: Sendable {
     package var sync: Duration?
     /// How late a timer for a random moment has run. Ticks would fall into step with the periods of a CPU limit.
     package var lateness: Duration?
+    /// For how long a commit to the database has finished no write or sync. A defragmentation is no commit.
+    package var databaseWait: Duration = .zero
 
     package init() {}
 }

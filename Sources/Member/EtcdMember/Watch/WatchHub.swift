@@ -239,8 +239,13 @@ package final class WatchHub {
     }
 
     /// Called when there has been no leader for too long.
-    func endStreamsRequiringLeader(_ error: EtcdError = .noLeader) {
-        for stream in WatcherSweep.ordered(streams.values) where stream.metadata.requiresLeader { close(stream, error) }
+    func endStreamsRequiringLeader() {
+        for stream in WatcherSweep.ordered(streams.values) where stream.metadata.requiresLeader { close(stream, .noLeader) }
+    }
+
+    /// Ends the streams whose clients continue at another member.
+    func endResumableStreams() {
+        for stream in WatcherSweep.ordered(streams.values) where stream.metadata.resumesWatches { close(stream, .unhealthy) }
     }
 
     /// Ends all streams, so that their clients continue at another member.

@@ -65,7 +65,7 @@ final class FindingMonitor {
                 isAutomatic: member.configuration.backup.restoresItself, hasCopies: !member.configuration.backup.commandText.isEmpty)
         }
         member.state.hostFindings =
-            [restoreFinding, keyFinding, backupFinding, stalledCommit].compactMap(\.self) + certificateFindings + blockedOutputs
+            [restoreFinding, keyFinding, backupFinding].compactMap(\.self) + certificateFindings + blockedOutputs
             + settingFindings
     }
 
@@ -89,12 +89,6 @@ final class FindingMonitor {
         let age: Double = measured.age(now: Date().timeIntervalSince1970)
         let problem: String? = BackupAge.problem(isFailing: measured.isFailing, hasFullSnapshot: measured.hasFullSnapshot, seconds: age)
         return problem.map { Finding(.backupFailing, cause: $0, detail: measured.error) }
-    }
-
-    private var stalledCommit: Finding? {
-        guard !member.isStalled, let begun = member.threads.commitBegun.value, MemberHost.now() >= begun + .seconds(Self.pauseSecondsMax)
-        else { return nil }
-        return Finding(.diskStalled, cause: "a write of its database does not end")
     }
 
     private var blockedOutputs: [Finding] {

@@ -39,7 +39,7 @@ final class MemberThreads: Sendable {
     /// Set when `stop` waits for the jobs under way. They pause no more then.
     let isStopping = Flag()
     /// Nil unless batches are being written. Other work of that thread may take any time.
-    let commitBegun: SharedInstant = SharedInstant()
+    private let commitBegun: SharedInstant = SharedInstant()
     private let hasLogFailed: Flag = Flag()
     private let workers: [JobKind: WorkerThreads<(UInt64, Job)>]
     private let walWriter: Guarded<WALWriter>
@@ -106,6 +106,13 @@ final class MemberThreads: Sendable {
             return (kind, threads)
         }
         workers = Dictionary(uniqueKeysWithValues: kinds)
+    }
+
+    /// See `HostTimes.databaseWait`.
+    var databaseWait: Duration {
+        guard let begun = commitBegun.value else { return .zero }
+        let since: Instant = max(begun, diskMeter.databaseProgressed.value ?? begun)
+        return HostClock.now() - since
     }
 
     func post(_ requests: [LogRequest]) { logThread.post(contentsOf: requests) }

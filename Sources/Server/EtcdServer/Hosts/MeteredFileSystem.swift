@@ -1,5 +1,5 @@
-// The system's files, with a measurement of how long writes and syncs of the WAL and of snapshot files take. The modules that
-// write these files have no clock.
+// The system's files, with a measurement of how long writes and syncs of the WAL and of snapshot files take, and of when the
+// database has made progress. The modules that write these files have no clock.
 
 import Dispatch
 import EtcdBase
@@ -28,6 +28,8 @@ final class DiskMeter: Sendable {
 
     /// The size of the rows that wait for the database, in bytes.
     let uncommittedBytes = Atomic(0)
+    /// When the last write or sync of the database ended.
+    let databaseProgressed: SharedInstant = SharedInstant()
 
     /// All that was measured so far.
     var all: Measurements { measurements.withLock { $0 } }
@@ -50,6 +52,7 @@ final class DiskMeter: Sendable {
     }
 
     fileprivate func wrote(_ kind: MeteredFile.Kind, _ seconds: Double) {
+        if kind == .database { return databaseProgressed.value = HostClock.now() }
         measurements.withLock { measurements in
             // Writes to a snapshot file are part of the time that `synchronized` records.
             guard kind == .log else { return }
@@ -63,6 +66,7 @@ final class DiskMeter: Sendable {
         measurements.withLock { measurements in
             switch kind {
             case .log: measurements.walSync.observe(seconds)
+            case .database: return databaseProgressed.value = HostClock.now()
             case .snapshot:
                 let whole = Double(now - opened) / 1e9
                 let before =
@@ -80,16 +84,20 @@ struct MeteredFileSystem: FileSystem {
     let meter: DiskMeter
     /// The directory of the WAL. Writes to its files are measured as writes to the WAL.
     let walDirectory: String
+    /// The path of the database. The name of a defragmented file begins with it.
+    let database: String
     private let base = POSIXFileSystem { work in startThread(named: "etcd-release", work) }
 
-    init(meter: DiskMeter, walDirectory: String) {
+    init(meter: DiskMeter, walDirectory: String, database: String) {
         self.meter = meter
         self.walDirectory = walDirectory
+        self.database = database
     }
 
     func open(_ path: String, _ options: OpenOptions) throws(FileError) -> any File {
         let file = try base.open(path, options)
         guard options.write else { return file }
+        if path.hasPrefix(database) { return MeteredFile(file, .database, meter) }
         if path.hasSuffix(".snap") { return MeteredFile(file, .snapshot, meter) }
         return path.hasPrefix(walDirectory + "/") ? MeteredFile(file, .log, meter) : file
     }
@@ -108,6 +116,7 @@ private final class MeteredFile: File {
     enum Kind {
         case log
         case snapshot
+        case database
     }
 
     private let base: any File
@@ -152,6 +161,7 @@ private final class MeteredFile: File {
     func writeZeroes(from start: UInt64, to end: UInt64, forWritesOf size: Int) throws(FileError) {
         try base.writeZeroes(from: start, to: end, forWritesOf: size)
     }
+    func bypassCache(_ bypasses: Bool) -> Bool { base.bypassCache(bypasses) }
     func tryLock() throws(FileError) -> Bool { try base.tryLock() }
     func lock() throws(FileError) { try base.lock() }
     func unlock() throws(FileError) { try base.unlock() }
