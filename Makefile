@@ -52,7 +52,7 @@ install: build ## Copy etcd, etcdctl and etcdutl to PREFIX/bin (default /usr/loc
 	$(INSTALL) -D -m 755 -t "$(DESTDIR)$(PREFIX)/bin" $(RELEASE)/etcd $(RELEASE)/etcdctl $(RELEASE)/etcdutl
 
 test-quick: lint debug-build interop-tools ## Run what a change most likely breaks, before a commit: under five minutes once everything is built
-	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests
+	$(SWIFT_TEST) --parallel --skip 'EtcdSimulationTests|ProcessorProfilerTests'
 	ETCD_UNDER_TEST="$(CURDIR)/.build/debug/etcd" .venv/bin/python -m pytest -q --timeout 120 Tests/Interop/test_cluster.py -k "leadership_moves or promoted_learners"
 
 unit: debug-build ## Run unit, scenario and property tests: FILTER=a part of the name of a module, suite or function
@@ -61,7 +61,9 @@ ifdef FILTER
 		{ echo 'No test matches $(value FILTER).' >&2; exit 2; }
 	$(SWIFT_TEST) --filter '$(value FILTER)'
 else
-	$(SWIFT_TEST) --parallel --skip EtcdSimulationTests --xunit-output $(REPORTS)/swift-unit.xml
+	$(SWIFT_TEST) --parallel --skip 'EtcdSimulationTests|ProcessorProfilerTests' --xunit-output $(REPORTS)/swift-unit.xml
+	@# These profile their own process, with a busy thread. Beside other tests, each of their awaits would queue for minutes.
+	$(SWIFT_TEST) --filter ProcessorProfilerTests --xunit-output $(REPORTS)/swift-profiler.xml
 	@# Simulations would keep all threads busy, so that timeouts in the other tests expire.
 	$(SWIFT_TEST) --parallel --filter EtcdSimulationTests --xunit-output $(REPORTS)/swift-simulation.xml
 endif
