@@ -12,7 +12,7 @@ final class DiskWaits {
         /// What was applied when the wait began.
         let index: LogIndex
         let deadline: Instant
-        let memory: MemoryPool.Holder
+        var memory: MemoryPool.Holder?
         /// Whether a write of the database has hung ever since.
         var isDatabaseHanging: Bool
     }
@@ -34,13 +34,12 @@ final class DiskWaits {
 
     func wait(then continuation: DiskContinuation) {
         if admission.isStopped { return continuations.append(.disk(continuation, .stopped)) }
-        guard let memory = admission.parkedCalls.hold(continuation.memoryBytes, for: continuation.caller) else {
-            return continuations.append(.disk(continuation, .requestTooManyRequests))
-        }
-        let one = Waiting(
+        var one = Waiting(
             continuation: continuation, index: member.appliedIndex, deadline: member.now + member.settings.services.requestTimeout,
-            memory: memory, isDatabaseHanging: isDatabaseHanging)
+            isDatabaseHanging: isDatabaseHanging)
         if isOver(one) { return continuations.append(.disk(continuation, nil)) }
+        one.memory = admission.parkedCalls.hold(continuation.memoryBytes, for: continuation.caller)
+        guard one.memory != nil else { return continuations.append(.disk(continuation, .requestTooManyRequests)) }
         waiting.append(one)
         if continuation.awaitsDatabase { member.sealBatch() }
     }
