@@ -96,13 +96,16 @@ struct ReplicatedLog: Sendable {
     }
 
     /// Whether a committed entry that is not applied yet changes the configuration.
-    var hasUnappliedConfChange: Bool {
-        if applied >= committed { return false }
-        let range = (applied + 1)..<(committed + 1)
+    var hasUnappliedConfChange: Bool { unappliedConfChanges(through: committed) > 0 }
+
+    /// The number of entries up to `index` that change the configuration, and are not applied yet.
+    func unappliedConfChanges(through index: LogIndex) -> Int {
+        if applied >= index { return 0 }
+        let range = (applied + 1)..<(index + 1)
         let boundary = min(max(unstable.start, range.lowerBound), range.upperBound)
         let stored = range.lowerBound < boundary ? storage.slice(range.lowerBound..<boundary) : []
         let unsaved = boundary < range.upperBound ? unstable.slice(boundary..<range.upperBound) : []
-        return stored.contains { $0.type != .normal } || unsaved.contains { $0.type != .normal }
+        return stored.count { $0.type != .normal } + unsaved.count { $0.type != .normal }
     }
 
     /// Finds the last index, up to `index`, whose term in this log is at most `term`. A log that has `term` at `index` cannot match

@@ -76,7 +76,7 @@ extension RaftNode {
             record(.debug, "\(hexadecimal(id)) ignoring MsgHup because already leader")
         } else if !isPromotable {
             record(.warning, "\(hexadecimal(id)) is unpromotable and can not campaign")
-        } else if log.hasUnappliedConfChange {
+        } else if log.hasUnappliedConfChange, !campaignsBehindChange || log.unappliedConfChanges(through: log.last.index) > 1 {
             record(
                 .warning,
                 "\(hexadecimal(id)) cannot campaign at term \(term) since there are still pending configuration "

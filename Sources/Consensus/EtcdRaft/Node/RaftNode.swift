@@ -41,6 +41,9 @@ package struct RaftNode: ~Copyable, Sendable {
     var leadership = Leadership()
     /// The members that get receipts if they lead. The owner sets them while a save is overdue.
     package var receiptTakers: [MemberID] = []
+    /// Whether this member campaigns although it has not applied the last change of the configuration in its log. With only one such
+    /// change, that is safe: a member that has not heard of its commit does the same, and the quorums before and after it overlap.
+    package var campaignsBehindChange: Bool = false
 
     /// Messages and read states for the next `Ready`.
     struct Outbox: Sendable {

@@ -63,6 +63,8 @@ extension Member {
         services.damage.repair.tick()
         updateFinding()
         resignIfUnfit()
+        // With the longest log, this member is the only one that can be elected. The copy that it waits for may in turn need a leader.
+        state.replica.consensus.allowCampaignBehindChange(state.replica.hasStoppedApplying && services.hasLostLeader)
     }
 
     /// Ends what would go wrong while no entries are applied. Watchers would miss changes, and a leader would revoke leases whose

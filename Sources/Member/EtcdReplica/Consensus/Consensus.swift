@@ -294,6 +294,9 @@ package struct Consensus: ~Copyable {
         try? raft.campaign()
     }
 
+    /// See `RaftNode.campaignsBehindChange`.
+    package mutating func allowCampaignBehindChange(_ isAllowed: Bool) { raft.campaignsBehindChange = isAllowed }
+
     package mutating func transferLeadership(to target: MemberID) {
         raft.transferLeadership(to: target)
     }
