@@ -81,7 +81,10 @@ def test_a_read_that_is_denied_is_not_passed_over(tmp_path):
     with Member(tmp_path / "m", extra=["--bcrypt-cost=4"]) as member:
         finish(paste("etcdctl user add root:r && etcdctl user add bob:b && etcdctl auth enable", member))
         denied = check(member, "--user=bob:b")
-        assert denied.returncode == 0 and "reads at default could not be checked (etcdserver: permission denied)" in denied.stderr
+        assert denied.returncode == 7 and "reads at default could not be checked (etcdserver: permission denied)" in denied.stderr
+        assert denied.stdout == "1 member checked only in part\nnot checked: reads at default (etcdserver: permission denied)\n"
+        unchecked = json.loads(check(member, "--user=bob:b", "-w", "json").stdout)["unchecked"]
+        assert unchecked == [{"member": "default", "check": "read", "cause": "etcdserver: permission denied"}]
         finish(paste("etcdctl --user=root:r role add checker && etcdctl --user=root:r user grant-role bob checker", member))
         finish(paste("etcdctl --user=root:r role grant-permission checker read health", member))
         assert check(member, "--user=bob:b").stderr == ""

@@ -19,7 +19,7 @@ enum ClusterCheckCommand {
         long: """
             Tries a linearizable read at every member, asks it for its findings, and prints them, the worst first. Each has its
             cause, the commands that help, and what these may lose. It changes nothing, and needs no quorum. The exit code is 0
-            without findings, 1 with a critical one, 7 with only warnings, and 2 if no endpoint responds.
+            without findings, 1 with a critical one, 7 with only warnings or if a read could not be tried, and 2 if no endpoint responds.
             """,
         example: "  etcdctl check cluster\n  etcdctl check cluster -w json"
     ) { call in
@@ -41,11 +41,13 @@ enum ClusterCheckCommand {
             reports: reports, endpoints: answers.compactMap { answer in answer.cluster.map { (answer.endpoint, $0) } },
             applied: answers.map(\.appliedIndex).max() ?? 0)
         let findings: ClusterDiagnosis = ClusterDiagnosis(cluster)
-        Terminal.out(format == .json ? String(decoding: findings.json.encoded, as: UTF8.self) + "\n" : findings.text)
+        let unchecked: [UncheckedRead] = reports.compactMap { report in report.readRefusal.map { (report.name, $0) } }
+        Terminal.out(format == .json ? String(decoding: findings.json(unchecked).encoded, as: UTF8.self) + "\n" : findings.text(unchecked))
         let (all, critical): (Int, Int) = (findings.entries.count, findings.criticalCount)
         if all > 0 {
             throw CommandExit(critical > 0 ? ExitCode.error : warningsExit, "critical findings: \(critical), warnings: \(all - critical)")
         }
+        if !unchecked.isEmpty { throw CommandExit(warningsExit, "the check is incomplete: it needs a linearizable read of the key health") }
     }
 
     private static func timeout(_ context: Context) -> Duration? {
@@ -126,6 +128,7 @@ enum ClusterCheckCommand {
             if !refusals.map(\.message).contains(error.message), error.code != .resourceExhausted {
                 report.readError = error.message
             } else if error.message != EtcdError.notSupportedForLearner.message {
+                report.readRefusal = error.message
                 Terminal.error(oneLine("Warning: reads at \(asked.name) could not be checked (\(error.message))"))
             }
         }

@@ -66,6 +66,8 @@ extension ObservedMember {
     }
 }
 
+typealias UncheckedRead = (member: String, cause: String)
+
 extension ClusterDiagnosis {
     private var memberCount: Int { cluster.members.count }
 
@@ -73,10 +75,16 @@ extension ClusterDiagnosis {
         cluster.members.compactMap { member in member.outlook.map { (member.name, $0) } }.sorted { $0.member < $1.member }
     }
 
-    var text: String { findingsText + outlooks.map { oneLine("after a total loss, from the backup of \($0): \($1.text)") }.joined() }
+    func text(_ unchecked: [UncheckedRead]) -> String {
+        let gaps: [String] = unchecked.map { oneLine("not checked: reads at \($0) (\($1))") }
+        let restores: [String] = outlooks.map { oneLine("after a total loss, from the backup of \($0): \($1.text)") }
+        return findingsText(isComplete: unchecked.isEmpty) + (gaps + restores).joined()
+    }
 
-    private var findingsText: String {
-        guard !entries.isEmpty else { return "\(memberCount) member\(memberCount == 1 ? "" : "s") checked: no findings\n" }
+    private func findingsText(isComplete: Bool) -> String {
+        guard !entries.isEmpty else {
+            return "\(memberCount) member\(memberCount == 1 ? "" : "s") checked" + (isComplete ? ": no findings\n" : " only in part\n")
+        }
         return entries.map { entry in
             let report: FindingReport = entry.report
             let lines: [(label: String, text: String)] =
@@ -87,7 +95,7 @@ extension ClusterDiagnosis {
         }.joined(separator: "\n") + "\nThe findings are explained in \(Finding.manual)\n"
     }
 
-    var json: JSONValue {
+    func json(_ unchecked: [UncheckedRead]) -> JSONValue {
         let findings: [JSONValue] = entries.map { entry in
             .object(
                 (entry.report.json.members ?? []) + [JSONValue.Member(key: "members", value: .array(entry.members.map(JSONValue.string)))])
@@ -95,9 +103,10 @@ extension ClusterDiagnosis {
         let restores: [JSONValue] = outlooks.map {
             .object([JSONValue.Member(key: "member", value: .string($0))] + ($1.json.members ?? []))
         }
+        let gaps: [JSONValue] = unchecked.map { .object(["member": .string($0), "check": .string("read"), "cause": .string($1)]) }
         return .object([
             "members": .unsigned(UInt64(memberCount)), "findings": .array(findings), "totalLoss": .array(restores),
-            "manual": .string(Finding.manual),
+            "manual": .string(Finding.manual), "unchecked": .array(gaps),
         ])
     }
 }

@@ -21,6 +21,8 @@ struct MemberReport: Sendable {
     var page: MetricsPage?
     /// The error of a linearizable read; nil if it has succeeded or was not tried.
     var readError: String?
+    /// Why that read could not be tried, for a reason that says nothing against the member.
+    var readRefusal: String?
     /// The permissions of each role. Learners report none.
     var roles: [(name: String, permissions: [Authpb_Permission])] = []
     /// The reason why not all roles could be read; nil if they could.
