@@ -26,6 +26,21 @@ extension MemberDirectory {
     fileprivate var movingNote: String { join(staging, "setting-aside") }
     fileprivate var movedNote: String { join(staging, "set-aside") }
 
+    /// What restores have written into `restore.tmp`. Somebody may have put more there, such as the snapshot to restore.
+    fileprivate func stagedPaths() throws -> [String] {
+        let notes: [String] = [logNote, movingNote, movedNote]
+        let own: [String] = [join(staging, DataDirectory.memberName)] + notes + notes.map { $0 + ".tmp" }
+        return try disk.list(staging).map { join(staging, $0) }.filter(own.contains)
+    }
+
+    /// Removes the folder, too, unless it has other files.
+    fileprivate func clearStaging() throws {
+        // No restore writes through a link.
+        guard try disk.status(staging)?.isDirectory == true, !disk.isLinkOrMountPoint(staging) else { return }
+        for path in try stagedPaths() { try disk.removeTree(path) }
+        if try disk.list(staging).isEmpty { try disk.remove(staging) } else { try disk.syncDirectory(staging) }
+    }
+
     package func unfinishedRestore() throws(FileError) -> StartObstacle? {
         guard try disk.exists(staging) else { return nil }
         guard let notes = try? disk.list(staging).map({ join(staging, $0) }) else { return .unfinishedRestore }
@@ -46,11 +61,14 @@ extension MemberDirectory {
     }
 
     /// For a start that nothing blocks. A `restore.tmp` that stayed would later make a lost member look like an unfinished restore.
+    /// - Returns: the path of the folder if it has to stay.
     /// - Throws: if a tool is still at work.
-    package func removeStaging() throws {
-        guard try disk.exists(staging) else { return }
-        try withLock { try? disk.removeTree(staging) }
+    @discardableResult
+    package func removeStaging() throws -> String? {
+        guard try disk.exists(staging) else { return nil }
+        try withLock { try? clearStaging() }
         try disk.syncDirectory(layout.path)
+        return try disk.exists(staging) ? staging : nil
     }
 
     private func number(in note: String) throws -> UInt64? { UInt64(try disk.contents(of: note).description) }
@@ -182,7 +200,7 @@ package final class Installation {
             try disk.syncDirectory(directory)
         }
         if isInPlace { try target.remove(.standing) } else { try target.apply(.install(from: staged.layout)) }
-        try disk.removeTree(target.staging)
+        try target.clearStaging()
         try disk.syncDirectory(layout.path)
         lock?.close()
     }
@@ -219,7 +237,7 @@ package final class Installation {
         try disk.removeTree(target.unfinishedDatabase)
         guard kind != .automatic, try disk.exists(target.staging) else { return }
         let kept = isUnfinished ? [target.movingNote, target.movedNote] : []
-        for path in try disk.list(target.staging).map({ join(target.staging, $0) }) where !kept.contains(path) { try disk.removeTree(path) }
+        for path in try target.stagedPaths() where !kept.contains(path) { try disk.removeTree(path) }
         try disk.syncDirectory(target.staging)
     }
 

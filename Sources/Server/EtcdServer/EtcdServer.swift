@@ -560,6 +560,10 @@ extension MemberHost {
             logger.warn("the stored key index is damaged or incomplete, so the whole database is read", [.string("path", path)])
         case .storeRestored(let revision):
             logger.info("kvstore restored", [.int("current-rev", revision)])
+        case .keptStaging(let path):
+            logger.warn(
+                "the folder of restores has other files; move it away, or a start after a loss of the data will wait for a restore",
+                [.string("path", path)])
         case .removedTemporary(let name): logger.warn("removed a file of an interrupted write", [.string("path", name)])
         }
     }

@@ -116,6 +116,14 @@ import Testing
         #expect(try machine.start(isAutomatic: true) == .empty && machine.files.unfinishedRestore() == nil)
     }
 
+    @Test func aStartKeepsOtherFilesInTheFolderOfRestores() throws {
+        let machine = try Machine(.ownData)
+        try machine.disk.createDirectory("d/restore.tmp", mode: 0o700)
+        for name in ["snapshot.db", "log-metadata"] { try machine.disk.replaceContents(of: "d/restore.tmp/\(name)", with: "data") }
+        #expect(try machine.files.removeStaging() == "d/restore.tmp")
+        #expect(try machine.disk.list("d/restore.tmp") == ["snapshot.db"])
+    }
+
     @Test(arguments: layouts)
     func noRestoreTouchesAMembersData(layout: (wal: String, mounts: [String])) throws {
         let used = try Machine(.ownData, wal: layout.wal, mounts: layout.mounts)

@@ -50,6 +50,7 @@ package enum BootstrapEvent: Sendable {
     case ignoredKeyIndex(path: String)
     case storeRestored(revision: Int64)
     case removedTemporary(String)
+    case keptStaging(path: String)
 }
 
 package struct BootstrappedMember: ~Copyable {
@@ -129,7 +130,7 @@ package struct Bootstrap {
     }
 
     private func prepareDirectories() throws {
-        try files.removeStaging()
+        if let path = try files.removeStaging() { record(.keptStaging(path: path)) }
         try fileSystem.createDirectory(settings.directory.member, mode: 0o700)
         try fileSystem.createDirectory(settings.snapshotDirectory, mode: 0o700)
         // Creating the log makes its own directory durable, but not the directories above it.
