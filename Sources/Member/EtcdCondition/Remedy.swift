@@ -126,6 +126,10 @@ package struct Remedy: Sendable, Equatable {
             case (.memberSilent, .replace): "Start it again. If it is lost for good, replace it, with the peer URL of its successor"
             case (.memberSilent, .addReplicaAgain): "Start it again. If it is lost for good, replace it"
             case (.memberSilent, .makePlace): "Start it again. Only if it is lost for good: " + action.text.uncapitalized
+            case (_, .setPasswords) where code != .passwordsDiffer, (_, .compareMembers) where code != .membersDiffer:
+                "This member repairs itself when the other members agree. " + action.text
+            case (_, .rebuildDatabase), (_, .restoreBackup), (_, .restoreDatabase):
+                action.text + (circumstances.restoredLog.isEmpty ? "" : ", with the new --wal-dir")
             default: action.text
             }
         commands = circumstances.commands(for: action, code)
@@ -286,6 +290,14 @@ extension Circumstances {
             + flag("initial-cluster-token", token) + flag("backup-spool-dir", paths.spool)
     }
 
+    /// Where the log goes if the member is restored beside its old data; empty without `--wal-dir`.
+    fileprivate var restoredLog: String {
+        let (data, wal): (String, String) = (paths.data.trimmingFinalSlashes, paths.wal.trimmingFinalSlashes)
+        if wal.isEmpty { return "" }
+        // Whoever deletes the old data later must not take the new log with them.
+        return wal.hasPrefix(data + "/") ? data + ".restored" + wal.dropFirst(data.count) : wal + ".restored"
+    }
+
     private var backupPath: String { paths.backup.isEmpty ? "BACKUP" : paths.backup }
     private var backup: String { flag("from", backupPath) + backupAccess }
     private var backupAccess: String {
@@ -306,7 +318,8 @@ extension Circumstances {
         let peers: String = flag("peer-urls", urls.joined(separator: ","))
         // With the old token, the new cluster could have the old one's ID.
         let cluster: String =
-            flag("data-dir", paths.data.trimmingFinalSlashes + ".restored") + clusterOfOne + " --initial-cluster-token=restored-$(date +%s)"
+            flag("data-dir", paths.data.trimmingFinalSlashes + ".restored") + flag("wal-dir", restoredLog) + clusterOfOne
+            + " --initial-cluster-token=restored-$(date +%s)"
         return switch action {
         case .wait, .startVoters: []
         // The cure lies outside of etcd.

@@ -97,6 +97,21 @@ def test_the_only_member_needs_no_other(tmp_path, damaged):
         wait_served(member)
 
 
+def test_the_only_member_is_restored_with_a_new_log_directory(tmp_path):
+    with Cluster(tmp_path, ("ours",), [*QUICK_ELECTIONS, f"--backup-to={tmp_path}/backup", f"--wal-dir={tmp_path}/log"]) as cluster:
+        member, = cluster.members
+        wait_for(lambda: list((tmp_path / "backup").glob("*.db")))
+        member.put("k", RIGHT)
+        member.stop()
+        database(member.directory).write_bytes(b"x" * 32768)
+        report = finish(paste(f"etcdutl check data-dir {member.directory} --wal-dir={tmp_path}/log", member), 1)
+        finish(paste(report.split("This may lose")[1].replace("BACKUP", f"{tmp_path}/backup"), member))
+        member.directory = tmp_path / "m0.restored"
+        member.extra = [*member.extra, f"--wal-dir={tmp_path}/log.restored"]
+        member.start()
+        wait_served(member)
+
+
 def test_the_only_right_copy_is_kept_and_serves_when_the_others_agree(tmp_path):
     with Cluster(tmp_path, extra=[*QUICK_ELECTIONS, "--enable-status-page"]) as cluster:
         sound, *others = cluster.members

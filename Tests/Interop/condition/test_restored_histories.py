@@ -42,7 +42,7 @@ def test_two_histories_block_the_restore_until_one_is_pruned(tmp_path):
     try:
         member.start(wait=False)
         names = re.findall(r"history (\w{16})", finish(paste(advice(member, "restore-blocked"), member)))
-        assert len(names) == 2 and all(name in reason(member) for name in names)
+        assert len(names) == 2 and all(name in reason(member) for name in names) and "with --auto-restore" not in reason(member)
         etcdutl("backup", "prune", tmp_path / "backup", f"--history={names[0]}")
         wait_for(lambda: "no new file for two minutes" in reason(member))
         # A volume that is gone is no empty backup.

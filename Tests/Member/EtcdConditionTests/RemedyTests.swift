@@ -64,6 +64,17 @@ struct RemedyTests {
         for damage in [StartDamage.log, .databaseAndMembers] { #expect(remedy(damage)?.line.hasPrefix("if the other members") == true) }
     }
 
+    @Test(
+        "a restore gets a new directory for a separate log, which the old data do not contain",
+        arguments: [("", ""), ("/log/", " --wal-dir=/log.restored"), ("/d/log", " --wal-dir=/d.restored/log")])
+    func separateLog(wal: String, flag: String) {
+        var circumstances = Circumstances(name: "m", others: .absent)
+        (circumstances.paths.data, circumstances.paths.wal) = ("/d", wal)
+        for code: Finding.Code in [.databaseUnusable, .logDamaged] {
+            #expect(Remedy(code, circumstances).commands[0].contains(" --data-dir=/d.restored\(flag) --name=m "))
+        }
+    }
+
     @Test("names and paths stay single words")
     func quoting() {
         var circumstances = Circumstances(name: "-a; b", peerURLs: ["http://[::1]:2380"], others: .sound)

@@ -80,9 +80,12 @@ final class EarlierBackup: Sendable {
 
     /// A backup with a client's write shows that this is no first start. So may one that cannot be read.
     private func read() -> BackupKnowledge {
+        let automatic: String =
+            settings.restoresItself
+            ? "if the first member of --initial-cluster does not restore it, "
+            : "with --auto-restore and the same --backup-to on all members, the first one restores it; otherwise "
         let advice: String =
-            (settings.commandText.isEmpty
-                ? "with --auto-restore and the same --backup-to on all members, the first one restores it; otherwise " : "")
+            (settings.commandText.isEmpty ? automatic : "")
             + "restore a backup on one machine" + (settings.bucket == nil ? "" : ", with the member's AWS_ variables")
             + " (Documentation/Operations/Recovery.md#restore-a-backup), or to start empty, "
             + (settings.bucket == nil ? "move the files of \(location) away" : "give --backup-to another prefix")
