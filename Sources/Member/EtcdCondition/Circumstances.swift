@@ -72,6 +72,8 @@ package struct Circumstances: Sendable, Equatable {
     package var isReadReplica: Bool = false
     /// Whether the member's own repair runs, or can still be expected.
     package var repairsItself: Bool = false
+    /// The difference between the other members for which they give this member no copy.
+    package var sourcesDispute: Finding.Code?
     package var process: Process = .running
     /// Whether the member is known not to answer at the URLs that the finding is about.
     package var isUnreachable: Bool = false

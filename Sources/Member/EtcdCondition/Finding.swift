@@ -111,7 +111,7 @@ package struct Finding: Sendable, Equatable {
     package init(mismatch code: Code, _ circumstances: Circumstances) {
         let part: String =
             switch code {
-            case .membersDiffer: "voters and learners"
+            case .membersDiffer: "voters and learners, or their peer URLs,"
             case .passwordsDiffer: "hashes of passwords"
             case .leasesDiffer: "leases"
             default: "keys or users"

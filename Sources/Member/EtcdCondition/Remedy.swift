@@ -97,6 +97,9 @@ package struct Remedy: Sendable, Equatable {
                 // Unlike a replacement, this needs no quorum without the member.
                 case _ where circumstances.process == .needsRepair: .enableRepair
                 case _ where circumstances.repairsItself: .wait
+                // A successor would get the leader's snapshot, and so decide the dispute by chance.
+                case (_, .sound) where circumstances.sourcesDispute != nil:
+                    circumstances.sourcesDispute == .passwordsDiffer ? .setPasswords : .compareMembers
                 case (_, .sound), (_, .unknown):
                     circumstances.isReadReplica ? .addReplicaAgain : circumstances.hasLearnerPlace ? .replace : .makePlace
                 case (_, .tooFew), (.memberSilent, _): .startMembers

@@ -20,10 +20,14 @@ package struct StateMark: Sendable, Equatable {
     package var leases: UInt64
     /// The IDs of the voters and of the learners.
     package var members: UInt64
+    /// Nil in the digest of a release that does not compare them.
+    package var peerURLs: UInt64?
 
     package init(
-        index: LogIndex, revision: Int64, compactRevision: Int64, users: UInt64, passwords: UInt64, leases: UInt64, members: UInt64
+        index: LogIndex, revision: Int64, compactRevision: Int64, users: UInt64, passwords: UInt64, leases: UInt64, members: UInt64,
+        peerURLs: UInt64? = nil
     ) {
+        self.peerURLs = peerURLs
         (self.index, self.revision, self.compactRevision) = (index, revision, compactRevision)
         (self.users, self.passwords, self.leases, self.members) = (users, passwords, leases, members)
     }
@@ -37,7 +41,7 @@ package struct StateMark: Sendable, Equatable {
 }
 
 struct StateMarks: Sendable {
-    /// At least half as many are kept. They take 450 KB, and even at full speed last longer than a question travels.
+    /// At least half as many are kept. They take 600 KB, and even at full speed last longer than a question travels.
     static let countMax: Int = 8192
 
     /// An entry that only writes keys needs no mark of its own.
@@ -60,7 +64,7 @@ struct StateMarks: Sendable {
 extension StateMachine {
     /// Nil if the entry is not applied yet, or too long ago, or before the state was loaded.
     package func mark(at index: LogIndex) -> StateMark? {
-        marks.mark(at: index) ?? (index == appliedIndex && !isUnfinished ? currentMark(members: memberSum) : nil)
+        marks.mark(at: index) ?? (index == appliedIndex && !isUnfinished ? currentMark(members: memberSum, peerURLs: peerURLSum) : nil)
     }
 
     /// Like `mark(at:)`, but also for the state as it was loaded.
@@ -68,18 +72,27 @@ extension StateMachine {
 
     /// To be called after each entry.
     mutating func recordMark(hasChangedMembers: Bool) {
-        marks.append(currentMark(members: hasChangedMembers ? memberSum : marks.newest?.members ?? memberSum))
+        let known: StateMark? = hasChangedMembers ? nil : marks.newest
+        marks.append(currentMark(members: known?.members ?? memberSum, peerURLs: known?.peerURLs ?? peerURLSum))
     }
 
-    fileprivate func currentMark(members: UInt64) -> StateMark {
+    fileprivate func currentMark(members: UInt64, peerURLs: UInt64? = nil) -> StateMark {
         StateMark(
             index: appliedIndex, revision: store.currentRevision, compactRevision: store.compactRevision, users: auth.sum,
-            passwords: auth.passwordSum, leases: lessor.sum.value, members: members)
+            passwords: auth.passwordSum, leases: lessor.sum.value, members: members, peerURLs: peerURLs)
     }
 
     private var memberSum: UInt64 {
         var sum: SetSum = SetSum()
         for member in membership.members { sum.insert(member.id, member.isLearner ? 1 : 0) }
+        return sum.value
+    }
+
+    private var peerURLSum: UInt64 {
+        var sum: SetSum = SetSum()
+        for member in membership.members {
+            for url in member.peerURLs { sum.insert(member.id, Bytes(url).withUnsafeBytes { fnv1a64($0) }) }
+        }
         return sum.value
     }
 }

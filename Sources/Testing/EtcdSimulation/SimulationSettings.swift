@@ -177,6 +177,7 @@ package struct SimulationSettings: Sendable {
     var harmsFiles: Bool {
         let scripts: [JoiningPlan.Script] = [
             .outvotedSoundMember, .damagedBranch, .deletedLog, .damagedLeader, .damagedFollower, .databaseAhead, .damagedLearner,
+            .disputedCopy,
         ]
         return joining == .harm || scripts.contains { joining == .script($0) }
     }

@@ -136,6 +136,35 @@ def test_a_password_with_another_hash_ends_when_it_is_set_again(tmp_path):
         wait_for(lambda: findings(victim) == [], 60)
 
 
+def test_a_repair_waits_until_the_others_agree_on_a_password(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        *sources, victim = cluster.members
+        etcdctl(victim, "user", "add", "u:secret")
+        victim.put("k", RIGHT)
+        wait_served(*cluster.members)
+        for member in cluster.members:
+            member.stop()
+        for member, cost in zip(sources, (b"$05$", b"$06$"), strict=True):
+            forget_checksums(member, b"$04$", cost)
+        overwrite(database(victim.directory))
+        for member in cluster.members:
+            member.start(wait=False)
+        assert finish(paste(wait_remedy(victim, "user passwd"), sources[0])) == "u\n" and "repaired the database" not in victim.log()
+        etcdctl(sources[0], "user", "passwd", "u", "--interactive=false", stdin="secret\n")
+        wait_served(victim)
+
+
+def test_a_wrong_peer_url_is_found_and_ends_when_it_is_set_again(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        sound, _, victim = cluster.members
+        url = victim.peer_url.encode()
+        forget_checksums(victim, url, url.replace(b"127.0.0.1", b"127.0.0.3"))
+        victim.start()
+        wait_for(lambda: findings(victim) == ["members-differ"], 60)
+        finish(paste(f"etcdctl member update {cluster.id(victim):x} --peer-urls={victim.peer_url}", sound))
+        wait_for(lambda: findings(victim) == [], 60)
+
+
 def test_rows_are_confirmed_at_cluster_version_3_5_without_reading_a_value(tmp_path):
     with Cluster(tmp_path, extra=FLAGS + NO_REPAIR, ceiling=True) as cluster:
         doubtful, *others = cluster.members

@@ -13,7 +13,7 @@ import Testing
 @Suite("Comparison")
 struct ComparisonTests {
     private static func digest(_ change: (inout DataDigest) -> Void = { _ in }) -> DataDigest {
-        let mark = StateMark(index: 9, revision: 7, compactRevision: -1, users: 1, passwords: 1, leases: 1, members: 1)
+        let mark = StateMark(index: 9, revision: 7, compactRevision: -1, users: 1, passwords: 1, leases: 1, members: 1, peerURLs: 1)
         var digest = DataDigest(mark: mark, rows: 1, isSound: true, hasRoom: true)
         digest.earlierRevision = 3
         change(&digest)
@@ -76,7 +76,7 @@ struct ComparisonTests {
     func mismatches() {
         let parts: [(DigestAnswer, Finding.Code)] = [
             (other { $0.mark.leases = 2 }, .leasesDiffer), (other { $0.mark.members = 2 }, .membersDiffer),
-            (other { $0.mark.passwords = 2 }, .passwordsDiffer),
+            (other { $0.mark.passwords = 2 }, .passwordsDiffer), (other { $0.mark.peerURLs = 2 }, .membersDiffer),
         ]
         for (answer, code) in parts {
             #expect(round(answer, answer).mismatch == code && round(answer).mismatch == code && round(answer, same).mismatch == nil)
@@ -108,6 +108,33 @@ struct ComparisonTests {
         #expect(round(second, .refused(.unsupported)).arePasswordsJudged)
         #expect(!round(second, .refused(.noDatabase)).arePasswordsJudged)
         #expect(round(.refused(.noDatabase), .refused(.noDatabase)).arePasswordsJudged)
+    }
+
+    private func obstacle(after rounds: DigestRound...) -> CopyAnswer? { rounds.reduce(into: Disputes()) { $0.record($1) }.obstacle }
+
+    @Test("a member gives no copy of what another voter disputes, unless the last majority was on its side")
+    func disputes() {
+        let empty = DigestAnswer.refused(.noDatabase)
+        let parts: [(DigestAnswer, CopyAnswer)] = [
+            (other { $0.mark.passwords = 2 }, .otherPasswords), (other { $0.mark.peerURLs = 2 }, .otherMembers),
+            (other { $0.mark.members = 2 }, .otherMembers), (other { $0.mark.users = 2 }, .unconfirmed),
+        ]
+        for (rival, answer) in parts {
+            #expect(obstacle(after: round(rival, empty)) == answer && obstacle(after: round(rival, empty), round(nil, empty)) == answer)
+            #expect(obstacle(after: round(rival, rival), round(empty, nil)) == answer)
+            #expect(obstacle(after: round(rival, same), round(rival, empty)) == nil)
+            #expect(obstacle(after: round(rival, rival), round(same, empty)) == nil)
+            #expect(obstacle(after: round(rival, rival), round(empty, empty)) == nil, "the only copy")
+        }
+        let (leases, earlierRelease) = (other { $0.mark.leases = 2 }, other { $0.mark.peerURLs = nil })
+        #expect(obstacle(after: round(leases, leases)) == nil && obstacle(after: round(earlierRelease, earlierRelease)) == nil)
+    }
+
+    @Test("the first copy after a start waits for a comparison, and for a voter that lags only a few")
+    func firstCopy() {
+        let lagging = round(.refused(.later), .refused(.noDatabase))
+        #expect(obstacle() == .unconfirmed && obstacle(after: lagging) == .unconfirmed)
+        #expect(obstacle(after: lagging, lagging, lagging) == nil && obstacle(after: round(.refused(.later), same)) == nil)
     }
 
     @Test("an alarm needs the answer of every voter")

@@ -62,6 +62,9 @@ struct JoiningTests {
     @Test("a sound member that two wrong ones outvote keeps its data, with and without repairs", arguments: [1, 2] as [UInt64])
     func outvoted(seed: UInt64) { #expect(run(.script(.outvotedSoundMember), seed: seed).violation == nil) }
 
+    @Test("a repair spreads no disputed password or peer URL", arguments: [1, 2] as [UInt64])
+    func disputed(seed: UInt64) { #expect(run(.script(.disputedCopy), seed: seed).violation == nil) }
+
     @Test(
         "a cluster ends whole after a mistake",
         arguments: [

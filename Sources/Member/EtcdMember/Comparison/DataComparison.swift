@@ -50,6 +50,7 @@ final class DataComparison {
     private var hasSameHistory: Bool = false
     /// Whether a majority has judged this member's users, or never will.
     private var hasAskedAboutUsers: Bool = false
+    private var disputes: Disputes = Disputes()
     private var alarms: StaleAlarms
     /// The alarms that could end now, and those that were already on when the round began.
     private var staleAlarms: [AlarmMember] = []
@@ -83,6 +84,9 @@ final class DataComparison {
             && member.condition.allows(.vouch) && member.membership.voters.contains { $0.id != localID }
     }
 
+    /// Why this member must give no copy, although its condition allows it.
+    var copyObstacle: CopyAnswer? { member.settings.comparisonInterval == nil ? nil : disputes.obstacle }
+
     func hurry() { schedule?.hurry(now: now) }
     func entrySkipped(_ index: LogIndex) { skipped = (index, now) }
     func compacted() { if member.membership.members.count > 1 { schedule?.compacted(now: now) } }
@@ -90,7 +94,7 @@ final class DataComparison {
 
     func storeReplaced() {
         (round, skipped, haveHashesDiffered, agreedCompaction, differingMajority) = (nil, nil, false, nil, [])
-        (alarms, hasSameHistory, hasAskedAboutUsers) = (StaleAlarms(member.alarms), false, false)
+        (alarms, hasSameHistory, hasAskedAboutUsers, disputes) = (StaleAlarms(member.alarms), false, false, Disputes())
         hurry()
     }
 
@@ -111,7 +115,7 @@ final class DataComparison {
         guard round == nil else { return now >= begun + Self.roundTime ? end() : ask(connected) }
         // A damaged voter may be unable to campaign until it has a copy, which only a confirmed member gives.
         guard connected.count + (voters.contains(localID) ? 1 : 0) > voters.count / 2,
-            member.raftStatus.lead != 0 || hasLostLeader && !member.condition.isConfirmed,
+            member.raftStatus.lead != 0 || hasLostLeader && (!member.condition.isConfirmed || copyObstacle != nil),
             !member.replica.isInstalling, schedule?.begin(now: now) == true
         else { return }
         judgedAlarms = staleAlarms
@@ -192,6 +196,7 @@ final class DataComparison {
         switch round {
         case .digests(let digests) where digests.own != nil:
             if !digests.users.isUndecided || digests.needsHashes || digests.hasOnlyCopy { hasAskedAboutUsers = true }
+            disputes.record(digests)
             if digests.showsSameHistory { hasSameHistory = true }
             if digests.needsHashes { beginHashes(after: digests) } else { conclude(digests) }
         case .hashes(let hashes) where hashes.own != nil:

@@ -48,6 +48,8 @@ struct DigestRound: Sendable {
     var showsSameHistory: Bool { revisions == .agreed || verdict(\.earlierRevision) == .agreed }
     var users: Verdict { verdict(\.mark.users) }
     var passwords: Verdict { verdict(\.mark.passwords) }
+    var members: Verdict { verdict(\.mark.members) }
+    var peerURLs: Verdict { verdict { $0.mark.peerURLs } }
     /// Whether no further answer could outvote this member's passwords. Those of etcd 3.4 differ on every member. A voter without a
     /// database must not get one side of a difference, because that side would then be the majority.
     var arePasswordsJudged: Bool {
@@ -62,7 +64,7 @@ struct DigestRound: Sendable {
     /// The most severe difference beside equal keys and users.
     var mismatch: Finding.Code? {
         let parts: [(Finding.Code, Verdict)] = [
-            (.membersDiffer, verdict(\.mark.members)), (.passwordsDiffer, passwords), (.leasesDiffer, verdict(\.mark.leases)),
+            (.membersDiffer, members), (.membersDiffer, peerURLs), (.passwordsDiffer, passwords), (.leasesDiffer, verdict(\.mark.leases)),
         ]
         return parts.first { !$0.1.opponents.isEmpty }?.0
     }
@@ -72,6 +74,9 @@ struct DigestRound: Sendable {
     /// The other voters that have this member's keys and users.
     var equalVoters: Set<MemberID> { Set(others.filter { digests[$0].map(hasSameData) == true }) }
     var haveAllRoom: Bool { all(\.hasRoom) }
+
+    /// Whether the voter has told its data, or that it has none.
+    func hasAnswered(_ id: MemberID) -> Bool { digests[id] != nil || answers[id] == .refused(.noDatabase) }
 
     private func hasSameData(_ other: DataDigest) -> Bool {
         other.rows == own?.rows && other.mark.revision == own?.mark.revision && other.mark.users == own?.mark.users

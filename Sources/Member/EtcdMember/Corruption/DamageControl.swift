@@ -18,7 +18,7 @@ struct DamageControl {
         digests = DigestSource(shared)
         comparison = DataComparison(shared, hasher, digests)
         repair = DatabaseRepair(shared, comparison)
-        source = CopySource(shared.member)
+        source = CopySource(shared.member, comparison)
     }
 
     func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {

@@ -98,10 +98,16 @@ final class DatabaseRepair {
         return sources.contains { id in
             switch answers[id] {
             case _ where member.activeSince(id) == nil, .damaged, .unsupported, .stranger: false
-            case .unconfirmed: !hasWaitedLong
+            case .unconfirmed, .otherPasswords, .otherMembers: !hasWaitedLong
             case .ready, .sending, .later, .failed, nil: true
             }
         }
+    }
+
+    /// The difference between the sources that keeps them from giving a copy.
+    var dispute: Finding.Code? {
+        let last: [CopyAnswer] = sources.compactMap { member.activeSince($0) == nil ? nil : answers[$0] }
+        return last.contains(.otherPasswords) ? .passwordsDiffer : last.contains(.otherMembers) ? .membersDiffer : nil
     }
 
     private func name(_ id: MemberID) -> String {

@@ -69,6 +69,7 @@ extension Member {
             circumstances.process = .needsRepair
         }
         circumstances.repairsItself = repair.isExpected && !lacksSuccessor
+        circumstances.sourcesDispute = repair.dispute
         circumstances.paths = state.settings.paths
         let finding = state.condition.code.map { Finding($0, cause: state.condition.cause ?? "", circumstances) }
         report(finding, mismatch: state.condition.mismatch.map { Finding(mismatch: $0, circumstances) })

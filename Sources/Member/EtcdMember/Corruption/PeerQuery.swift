@@ -49,6 +49,8 @@ package enum CopyAnswer: String, Sendable {
     /// The source has not reached the index yet, or is busy with another transfer.
     case later
     case failed, damaged, unconfirmed, stranger
+    /// Another voter disputes these parts of the source's data.
+    case otherPasswords = "other-passwords", otherMembers = "other-members"
     /// The member is one of Go etcd, or of an older release.
     case unsupported
 
@@ -59,6 +61,8 @@ package enum CopyAnswer: String, Sendable {
         case .failed: "could not transfer its copy"
         case .damaged: "is damaged, too"
         case .unconfirmed: "has data that no majority has confirmed"
+        case .otherPasswords: "has other hashes of passwords than another voter"
+        case .otherMembers: "has other members or peer URLs than another voter"
         case .stranger: "does not know this member"
         case .unsupported: "cannot send copies, because it runs Go etcd or an older release"
         }

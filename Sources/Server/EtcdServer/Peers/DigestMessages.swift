@@ -31,6 +31,7 @@ extension DigestAnswer {
                     "users": .unsigned(digest.mark.users), "passwords": .unsigned(digest.mark.passwords),
                     "leases": .unsigned(digest.mark.leases), "members": .unsigned(digest.mark.members), "sound": .bool(digest.isSound),
                     "room": .bool(digest.hasRoom), "earlierRevision": digest.earlierRevision.map(JSONValue.signed) ?? .null,
+                    "peerURLs": digest.mark.peerURLs.map(JSONValue.unsigned) ?? .null,
                 ])
             }
         return Bytes(json.encoded)
@@ -50,8 +51,9 @@ extension DigestAnswer {
             let hasRoom = json["room"]?.bool
         else { return nil }
         let mark: StateMark = StateMark(
-            index: index, revision: newest, compactRevision: compacted, users: users, passwords: passwords, leases: leases, members: members
-        )
+            index: index, revision: newest, compactRevision: compacted, users: users, passwords: passwords, leases: leases,
+            members: members,
+            peerURLs: json["peerURLs"]?.unsigned)
         var digest: DataDigest = DataDigest(mark: mark, rows: rows, isSound: isSound, hasRoom: hasRoom)
         digest.earlierRevision = revision("earlierRevision")
         self = .digest(digest)

@@ -13,6 +13,7 @@ struct StateSummary: Equatable {
     /// What a member claims to be right when it counts as confirmed.
     let keysAndUsers: String
     let leasesAndMembers: String
+    let peerURLs: [[String]]
 }
 
 extension Judge {
@@ -24,7 +25,7 @@ extension Judge {
         let rows: UInt64 = view.rowChecksums.sum(through: view.latestRevision)
         let summary: StateSummary = StateSummary(
             keysAndUsers: "rows \(rows) revision \(view.latestRevision) compacted \(view.compactRevision) \(usersDigest(state))",
-            leasesAndMembers: leasesAndMembersDigest(state))
+            leasesAndMembers: leasesAndMembersDigest(state), peerURLs: state.membership.members.map(\.peerURLs))
         if member.harm.hasDamagedCopy, !state.condition.isConfirmed { member.harm.isUnproven = true }
         guard world.exempts(.unprovenMember, if: member.harm.isUnproven) else {
             return try checkers.summaries.check(summary, at: index, member.id)
@@ -71,8 +72,18 @@ extension Judge {
         case .finished(_, _, _, let oldFile):
             world.counts.repairs += 1
             if oldFile != nil { world.counts.keptDatabases += 1 }
-        case .failed, .impossible, .copyRequested: break
+        case .copyRequested: try checkPeerURLs(ofSource: member)
+        case .failed, .impossible: break
         }
+    }
+
+    /// `judgeClaims` holds the same for users and their passwords.
+    private func checkPeerURLs(ofSource source: SimulatedMember) throws(Violation) {
+        let right: Set<String> = Set(members.map(\.peerURL))
+        guard let wrong = source.state?.membership.members.flatMap(\.peerURLs).first(where: { !right.contains($0) }),
+            let sound = soundVoters(besides: source).first(where: { source.connections[$0.id] != nil })
+        else { return }
+        throw Violation(checker: "repair", text: "\(source.name) gives a copy with the peer URL \(wrong), although \(sound.name) is sound")
     }
 
     /// No member is left with damage, known or not, and each has had its data confirmed.

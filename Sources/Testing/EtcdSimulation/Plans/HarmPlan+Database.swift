@@ -81,8 +81,10 @@ extension HarmPlan {
     /// Where the values of clients begin in the file, in used and in free pages.
     private func valueOffsets(_ member: SimulatedMember) -> [Int] { offsets(of: "value-", member) }
 
-    func offsets(of text: String, _ member: SimulatedMember) -> [Int] {
-        let (file, mark) = ((try? member.disk.contents(of: Self.databasePath))?.array ?? [], Array(text.utf8))
+    func offsets(of text: String, _ member: SimulatedMember) -> [Int] { offsets(of: Array(text.utf8), member) }
+
+    func offsets(of mark: [UInt8], _ member: SimulatedMember) -> [Int] {
+        let file = (try? member.disk.contents(of: Self.databasePath))?.array ?? []
         return file.indices.filter { file[$0] == mark[0] && file[$0...].starts(with: mark) }
     }
 

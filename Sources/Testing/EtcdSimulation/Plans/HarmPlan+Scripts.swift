@@ -1,5 +1,6 @@
 // Kinds of harm that random blows rarely bring about.
 
+import EtcdAuth
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
@@ -27,6 +28,44 @@ extension HarmPlan {
         try run(until: now + .milliseconds(30_000))
         try require(
             "the sound member is disputed, and has its data", sound.state?.finding?.code == .dataDisputed && world.counts.repairs == 0)
+    }
+
+    func disputeCopy() throws(Violation) {
+        let (sound, isOfPassword): (SimulatedMember, Bool) = (members[2], settings.seed % 2 == 1)
+        func mark() -> [UInt8]? {
+            guard isOfPassword, let auth = sound.state?.replica.apply.state.auth else { return Array(members[0].peerURL.utf8) }
+            return auth.userNames.compactMap(auth.user).map(\.password.array).first { !$0.isEmpty }
+        }
+        try wait("the log is compacted") { mark() != nil && members.allSatisfy { $0.state?.replica.consensus.window.first ?? 0 > 1 } }
+        // No later write may mend the wrong bytes, and no member may need a snapshot.
+        world.areClientsPaused = true
+        try run(until: now + .milliseconds(3000))
+        guard let mark = mark() else { throw Self.missed("a user has a password") }
+        let wrong: [SimulatedMember] = Array(members.prefix(isOfPassword ? 2 : 1))
+        for member in wrong {
+            world.shutDown(member)
+            member.disk.lose(SimulatedMember.directory.keyIndex, keepsName: false)
+            noteDamage(of: member)
+            for offset in offsets(of: mark, member) {
+                _ = member.disk.flipBit(
+                    of: SimulatedMember.directory.database, at: UInt64(offset + mark.count - 1), bit: .init(member.slot))
+            }
+        }
+        try wait("all have started again") { members.allSatisfy { $0.state?.condition.isConfirmed == true } }
+        try run(until: now + .milliseconds(2000))
+        // Without a database, a member has no say. With a damaged one, it still tells its digest.
+        if settings.seed % 4 < 2 {
+            world.shutDown(sound)
+            erase(0..<2 * Self.pageBytes, sound)
+        }
+        flipValues(of: sound)
+        try run(until: now + .milliseconds(20_000))
+        if isOfPassword {
+            try require(
+                "the repair waits for new passwords", world.counts.repairs == 0 && sound.state?.finding?.remedy.action == .setPasswords)
+        } else {
+            try require("the member is repaired", world.counts.repairs == 1 && wrong[0].state?.mismatch?.code == .membersDiffer)
+        }
     }
 
     func damageLeader() throws(Violation) {

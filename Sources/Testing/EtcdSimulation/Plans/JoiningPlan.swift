@@ -59,6 +59,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case stalledLearner
         /// Two of three lose their checksums, and get the same wrong values. No advice may give up the third one's data.
         case outvotedSoundMember
+        /// Two of three get different wrong hashes of a password, or one gets a wrong peer URL. Then a sound one needs a repair.
+        case disputedCopy
         /// A bit flips in a key of a branch page, and the member cannot repair itself. Its commits must not make that worse.
         case damagedBranch
         /// The log of a running member is deleted.
@@ -120,6 +122,9 @@ package enum JoiningPlan: Sendable, Equatable {
             settings.setup = ClusterSetup(isAutomatic: !oneIn(4), hasReplica: oneIn(3), repairsDatabase: !oneIn(5), checksHashes: oneIn(3))
             if oneIn(2) { settings.tokenKind = oneIn(2) ? .simple : .signed }
         case .script(.outvotedSoundMember): settings.setup.repairsDatabase = seed % 2 == 1
+        case .script(.disputedCopy):
+            (settings.clients, settings.setup) = (3, ClusterSetup(isAutomatic: false, repairsDatabase: true))
+            if seed % 2 == 1 { settings.tokenKind = .simple }
         case .script(.damagedBranch): settings.clients = 5
         case .script(.damagedLeader): (settings.clients, settings.setup) = (5, ClusterSetup(repairsDatabase: true, checksHashes: true))
         case .script(.damagedFollower): settings.setup = ClusterSetup(repairsDatabase: true, checksHashes: true)

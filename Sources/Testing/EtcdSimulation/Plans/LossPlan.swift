@@ -46,7 +46,7 @@ final class LossPlan: WorldPart {
             try wait("all members are voters, and have served") { world.isWhole && world.lastAcknowledged > 0 }
             try play(script)
             // These end with damage that only an operator could mend.
-            if script == .outvotedSoundMember || script == .damagedBranch { return }
+            if [.outvotedSoundMember, .disputedCopy, .damagedBranch].contains(script) { return }
         }
         world.faults.heal()
         guard try awaitHealing() else {
@@ -167,6 +167,7 @@ final class LossPlan: WorldPart {
             if script == .survivorOfTwo { world.loseDisk(of: leader) } else { damageLog(of: leader) }
         case .laggingSurvivor: try recoverLaggingVoter()
         case .outvotedSoundMember: try world.harms.outvoteSoundMember()
+        case .disputedCopy: try world.harms.disputeCopy()
         case .damagedBranch: try world.harms.damageBranch()
         case .damagedLeader: try world.harms.damageLeader()
         case .damagedFollower: try world.harms.damageFollower()
