@@ -126,6 +126,7 @@ SICKNESSES = {
     "logs-blocked": Sickness("all log outputs are blocked", blocked_logs),
     "leader-stalled": Sickness("the leader's disk stalls", partial(slow_syncs, SECONDS)),
     "follower-stalled": Sickness("a follower's disk stalls", partial(slow_syncs, SECONDS), is_of_leader=False),
+    "leader-slow": Sickness("the leader syncs in 300 ms", partial(slow_syncs, 0.3)),
     "follower-slow": Sickness("a follower syncs in 300 ms", partial(slow_syncs, 0.3), is_of_leader=False),
     "leader-starved": Sickness("the leader runs for 5 ms in 100", starved),
     "link-cut": Sickness("a follower's link to the leader is cut", cut_link, is_of_leader=False),

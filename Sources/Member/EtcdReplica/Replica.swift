@@ -142,9 +142,13 @@ package struct Replica: ~Copyable {
     /// Call this after each heartbeat interval.
     /// - Parameters:
     ///   - takesWrites: false if the services hold writes back until the database has more.
+    ///   - databaseHangs: whether a write of the database has hung for so long that the member counts as stalled.
     ///   - receiptTakers: the other members that know receipts.
-    package mutating func tick(now: Instant, takesWrites: Bool = true, receiptTakers: @autoclosure () -> [MemberID] = []) {
+    package mutating func tick(
+        now: Instant, takesWrites: Bool = true, databaseHangs: Bool = false, receiptTakers: @autoclosure () -> [MemberID] = []
+    ) {
         consensus.tick(now: now)
+        stall.recordDatabaseWrites(hang: databaseHangs)
         let status = consensus.fullStatus
         if sending.isCatchingUp { releaseLog(status, now: now) }
         let awaitsDatabase = apply.state.isWaitingForJob && !isInstalling && !hasStoppedApplying

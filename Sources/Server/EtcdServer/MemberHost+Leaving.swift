@@ -26,7 +26,8 @@ extension MemberHost {
     /// How long the disk has been hanging; zero if it works.
     var stalledFor: Duration {
         guard isStalled else { return .zero }
-        return .milliseconds(Int64(configuration.raft.heartbeatMilliseconds) * Int64(state.replica.stall.stalledTicks))
+        let ticks: Int64 = Int64(state.replica.stall.stalledTicks)
+        return max(.milliseconds(Int64(configuration.raft.heartbeatMilliseconds) * ticks), state.databaseWait)
     }
 
     func recordStall() {
@@ -34,9 +35,11 @@ extension MemberHost {
             .string("local-member-id", hexadecimal(memberID)), .string("wal-dir", walDirectory),
         ]
         guard isStalled else { return logger.info("the disk answers again", fields) }
-        if state.isDatabaseStalled {
+        if state.isDatabaseStalled || !state.isLogStalled {
             return logger.warn(
-                "the disk does not answer; entries wait for a read of the database",
+                state.isDatabaseStalled
+                    ? "the disk does not answer; entries wait for a read of the database"
+                    : "the disk does not answer; changes wait for a write of the database",
                 [fields[0], .string("data-dir", configuration.dataDirectory), .duration("waiting", stalledFor)])
         }
         logger.warn("the disk does not answer; entries wait to become durable", fields + [.duration("waiting", stalledFor)])

@@ -25,6 +25,12 @@ extension Series {
                     for seed in UInt64(1)...8 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
                 }
             },
+            Series("leadership leaves a hanging database, stays with a slow disk, and moves for processor time only if commits gain") {
+                findings in
+                for scenario: Scenario in [.hungDatabase, .slowDatabases, .slowLeaderLog, .distantSuccessor] {
+                    for seed in UInt64(1)...12 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
+                }
+            },
             Series("clusters keep every promise while disks hang among the other faults") { findings in
                 for seed in UInt64(500)..<520 {
                     var settings = SimulationSettings.short(seed: seed, seconds: 10)

@@ -43,7 +43,7 @@ extension Series {
         (.grantPreVotesBesideLeader, "stable leadership", .rejectedMinority),
         (.commitBeforeSync, "stored state", .stalledLog),
         (.acknowledgeWithReceipts, "durability", .stalledLog),
-        (.timeOnlyLeaderSyncs, "stable leadership", .slowCluster),
+        (.ignoreDistances, "handover", .distantSuccessor),
         (.hideFindings, "diagnosis", .partialFailures),
     ]
 

@@ -103,8 +103,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case commitBeforeSync
     /// A receipt counts as an acknowledgement.
     case acknowledgeWithReceipts
-    /// Followers take their syncs for instant.
-    case timeOnlyLeaderSyncs
+    /// Vitals and their echoes cover any distance at once.
+    case ignoreDistances
     /// The diagnosis lacks what members say about themselves.
     case hideFindings
 

@@ -210,14 +210,20 @@ struct LeaderChoiceTests {
 }
 
 extension Voter {
-    /// The leader 1, with the median syncs of all members in milliseconds.
-    fileprivate init(syncs: [Int?], priorities: [Int64?] = [1, 1, 1]) {
+    /// The leader 1, with the median lateness of all members in milliseconds, and with what each adds to a round trip.
+    fileprivate init(lateness: [Int?], distances: [Int] = [0, 0, 0], priorities: [Int64?] = [1, 1, 1]) {
         self.init(1, priorities, leader: 1)
-        set(syncs: syncs)
+        set(lateness: lateness, distances: distances)
     }
 
-    fileprivate mutating func set(syncs: [Int?]) {
-        let all = syncs.map { Vitals(sync: $0.map { .milliseconds($0) }, steady: [1, 2, 3]) }
+    fileprivate mutating func set(lateness: [Int?], distances: [Int] = [0, 0, 0]) {
+        let all = lateness.indices.map { own in
+            var vitals = Vitals(lateness: lateness[own].map { .milliseconds($0) }, steady: [1, 2, 3])
+            for other in lateness.indices where other != own {
+                vitals.roundTrips[MemberID(other + 1)] = .milliseconds(distances[own] + distances[other])
+            }
+            return vitals
+        }
         situation.cluster = ClusterVitals(own: all[0], reached: [2: all[1], 3: all[2]])
     }
 }
@@ -225,26 +231,58 @@ extension Voter {
 @Suite("Reach and slowness of leaders")
 struct AbdicationTests {
     @Test(arguments: [[20, 1, 1], [400, 100, 100], [300, nil, nil], [nil, 1, 1], [1, 300, 300]] as [[Int?]])
-    func smallOrUnknownDifferencesMoveNothing(syncs: [Int?]) {
-        var leader = Voter(syncs: syncs)
+    func smallOrUnknownDifferencesMoveNothing(lateness: [Int?]) {
+        var leader = Voter(lateness: lateness)
         #expect(leader.run()?.step == nil)
     }
 
-    @Test func aSlowLeaderGivesWayToTheQuickest() {
-        var leader = Voter(syncs: [300, 1, 50])
+    @Test func aSlowDiskNeitherMovesLeadershipNorKeepsItFromAHigherPriority() {
+        var leader = Voter(lateness: [1, 1, 1], priorities: [1, 1, 5])
+        leader.situation.cluster.own.sync = .milliseconds(300)
+        leader.situation.cluster.reached[2]?.sync = .milliseconds(1)
+        #expect(leader.run()?.step == nil)
+        leader.situation.cluster.own.sync = .milliseconds(1)
+        leader.situation.cluster.reached[3]?.sync = .milliseconds(300)
+        #expect(leader.secondsUntilGranting(3) == 0)
+    }
+
+    @Test func aStarvedLeaderGivesWayToTheQuickest() {
+        var leader = Voter(lateness: [300, 1, 50])
         #expect(leader.run(2)?.step == .handOn(to: 2, for: .slowness))
     }
 
-    @Test func aSuccessorMustBeElectableAndWanted() {
-        var unwanted = Voter(syncs: [300, 1, 300], priorities: [1, 0, 1])
-        #expect(unwanted.run()?.step == nil)
-        var stalled = Voter(syncs: [300, 1, 300])
-        (stalled.situation.cluster.own.isStalled, stalled.situation.cluster.reached[3]) = (true, Vitals(isStalled: true))
+    @Test func aSuccessorMustCommitSoonerFromWhereItStands() {
+        var far = Voter(lateness: [50, 1, 50], distances: [0, 200, 0])
+        #expect(far.run()?.step == nil)
+        var allFar = Voter(lateness: [50, 1, 1], distances: [110, 100, 120])
+        #expect(allFar.run(2)?.step == .handOn(to: 2, for: .slowness))
+        var unmeasured = Voter(lateness: [300, 1, 1])
+        for id: MemberID in [2, 3] { unmeasured.situation.cluster.reached[id]?.roundTrips = [:] }
+        #expect(unmeasured.run()?.step == nil)
+        var needed = Voter(lateness: [300, 1, 1])
+        needed.situation.cluster.reached[3] = nil
+        #expect(needed.run()?.step == nil, "with a member down, each commit waits for the starved one")
+    }
+
+    @Test(arguments: [[1, 0, 1], [2, 1, 2]] as [[Int64?]]) func aSuccessorMustBeWanted(priorities: [Int64?]) {
+        var leader = Voter(lateness: [300, 1, 100], priorities: priorities)
+        #expect(leader.run()?.step == nil)
+    }
+
+    @Test func aSuccessorMustBeElectableAndNotAboutToStall() {
+        var slow = Voter(lateness: [300, 1, 100])
+        slow.situation.cluster.reached[2]?.sync = .milliseconds(1500)
+        slow.situation.cluster.own.lateness = .seconds(4)
+        slow.situation.cluster.reached[3]?.isFitToLead = false
+        #expect(slow.run()?.step == nil)
+        var stalled = Voter(lateness: [300, 1, 1])
+        stalled.situation.cluster.own.isStalled = true
+        stalled.situation.cluster.reached[3] = Vitals(isStalled: true)
         #expect(stalled.run()?.step == nil)
     }
 
     @Test func betterReachOverridesPriorityAndTheOperator() {
-        var leader = Voter(syncs: [1, 1, 1], priorities: [5, 1, 0])
+        var leader = Voter(lateness: [1, 1, 1], priorities: [5, 1, 0])
         leader.choice.operatorChose(1, now: leader.now)
         (leader.situation.cluster.reached[2], leader.situation.cluster.lost) = (nil, [2])
         var alike = leader
@@ -253,59 +291,42 @@ struct AbdicationTests {
         #expect(alike.run()?.step == nil, "a member that is down is lost for all")
     }
 
-    @Test func aSlowOrCutOffMemberAsksInVain() {
-        var leader = Voter(syncs: [1, 300, 1], priorities: [1, 5, 1])
-        #expect(leader.secondsUntilGranting(2) == nil)
-        leader.set(syncs: [1, 1, 1])
+    @Test func aCutOffMemberAsksInVain() {
+        var leader = Voter(lateness: [1, 1, 1], priorities: [1, 5, 1])
         leader.situation.cluster.reached[3]?.unheard = [2]
         #expect(leader.secondsUntilGranting(2) == nil)
-        leader.set(syncs: [1, 1, 1])
+        leader.set(lateness: [1, 1, 1])
         #expect(leader.secondsUntilGranting(2) == 0)
     }
 
-    @Test func aPauseOfTheWritesMakesNoDiskQuick() {
-        var leader = Voter(syncs: [1, 300, 1], priorities: [1, 5, 1])
-        leader.run(1)
-        leader.set(syncs: [nil, nil, nil])
-        #expect(leader.secondsUntilGranting(2) == nil)
-    }
-
-    @Test func priorityZeroGivesWayToASlowerMember() {
-        var leader = Voter(syncs: [1, 300, 300], priorities: [0, 1, 1])
-        #expect(leader.secondsUntilGranting(2) == 0)
-    }
-
-    @Test func aLearnersLinkGivesNoLeadershipToAnUnwantedOrSlowMember() {
-        var leader = Voter(syncs: [1, 1, 300], priorities: [1, 0, 1])
+    @Test func aLearnersLinkGivesNoLeadershipToAnUnwantedOrStarvedMember() {
+        var leader = Voter(lateness: [1, 1, 300], priorities: [1, 0, 1])
         leader.situation.cluster.lost = [4]
         for id: MemberID in [2, 3] { leader.situation.cluster.reached[id]?.steady.insert(4) }
         #expect(leader.run()?.step == nil)
-        leader.situation.cluster.reached[3]?.sync = .milliseconds(1)
+        leader.situation.cluster.reached[3]?.lateness = .milliseconds(1)
         #expect(leader.run(2)?.step == .handOn(to: 3, for: .reach))
     }
 
-    @Test func theOperatorsChoiceHoldsUnlessItTurnsSlowLater() {
-        var leader = Voter(syncs: [1, 1, 1])
+    @Test func theOperatorsChoiceHoldsForItsMinute() {
+        var leader = Voter(lateness: [1, 1, 1])
         leader.elect(3)
         leader.seeTransfer(to: 1, context: LeaderChoice.moveContext)
-        var later = leader
-        leader.set(syncs: [300, 1, 1])
-        #expect(leader.run()?.after == 60)
-        later.run(10)
-        later.set(syncs: [300, 1, 1])
-        #expect(later.run(2)?.step == .handOn(to: 2, for: .slowness), "3 has led before, and may be about to stop")
+        leader.run(10)
+        leader.set(lateness: [300, 1, 1])
+        #expect(leader.run()?.after == 50)
     }
 
     @Test func slownessThatFollowsLeadershipMakesAllWait() {
-        var member = Voter(syncs: [1, 300, 1])
+        var member = Voter(lateness: [1, 300, 1])
         member.elect(2)
         member.elect(1)
-        member.set(syncs: [300, 1, 1])
+        member.set(lateness: [300, 1, 1])
         #expect(member.run()?.after == 31)
         member.elect(3)
-        member.set(syncs: [1, 1, 300])
+        member.set(lateness: [1, 1, 300])
         member.elect(1)
-        member.set(syncs: [300, 1, 1])
+        member.set(lateness: [300, 1, 1])
         #expect(member.run(600)?.after == 481)
     }
 }

@@ -23,8 +23,39 @@ private struct Observer {
 struct VitalsTests {
     @Test func theyArriveAsTheyWereSent() throws {
         let vitals = Vitals(
-            sync: .zero, lateness: .seconds(1), isStalled: true, isFitToLead: false, applied: 7, unheard: [2], steady: [3, .max])
-        for sent in [vitals, Vitals()] { #expect(try Vitals(decoding: sent.encoded) == sent && !sent.encoded.isEmpty) }
+            sync: .zero, lateness: .seconds(1), isStalled: true, hasSlowDatabase: true, isFitToLead: false, applied: 7, unheard: [2],
+            steady: [3, .max], sentAt: 0, roundTrips: [2: .zero, 3: .milliseconds(5)])
+        for sent in [vitals, Vitals()] {
+            #expect(try Vitals(decoding: sent.encoded) == sent && !sent.encoded.isEmpty)
+            #expect(Vitals.Echo(decoding: sent.encoded) == nil)
+        }
+        #expect(Vitals.Echo(decoding: Vitals.Echo(sentAt: 0).encoded)?.sentAt == 0)
+    }
+
+    @Test func roundTripsAreMeasuredOnlyWhileAMemberIsStarved() throws {
+        var observer = Observer()
+        observer.run(ticks: 5, hearing: Vitals())
+        #expect(observer.monitor.cluster.own.sentAt == nil)
+        let starved = Vitals(lateness: .milliseconds(50))
+        observer.run(ticks: 1, hearing: starved)
+        let echo = Vitals.Echo(sentAt: try #require(observer.monitor.cluster.own.sentAt))
+        observer.monitor.heard(2, echo: echo, now: observer.now + .milliseconds(70))
+        observer.run(ticks: 1, hearing: starved)
+        #expect(observer.monitor.cluster.own.roundTrips == [2: .milliseconds(70)])
+        observer.run(ticks: 1, hearing: Vitals())
+        observer.run(ticks: 1, hearing: starved)
+        #expect(observer.monitor.cluster.own.roundTrips.isEmpty)
+    }
+
+    @Test func onlyAQuickSyncMakesALogQuickEnoughToLead() {
+        var observer = Observer()
+        observer.run(ticks: 1, sync: .milliseconds(1500))
+        #expect(!observer.monitor.isLogTooSlowToLead)
+        observer.run(ticks: 1, sync: .milliseconds(1500))
+        observer.run(ticks: 600)
+        #expect(observer.monitor.isLogTooSlowToLead)
+        observer.run(ticks: 1, sync: .milliseconds(300))
+        #expect(!observer.monitor.isLogTooSlowToLead)
     }
 
     @Test func aLinkStopsBeingSteadyWellBeforeItIsLost() {

@@ -16,7 +16,7 @@ struct LeaderChoice {
     struct Situation {
         var raft: RaftBasicStatus
         var applied: LogIndex
-        /// Whether this member serves clients, and is neither damaged nor stalled nor stopping.
+        /// Whether this member serves clients, and is neither damaged nor stalled nor stopping. A follower must not be about to stall.
         var isHealthy: Bool
         var voters: [MemberID]
         /// The other members that are connected, and since when.
@@ -41,8 +41,6 @@ struct LeaderChoice {
         let until: Instant
         /// Set if the choice is only a guess: the former leader, and since when it is connected.
         var former: (id: MemberID, since: Instant)?
-        /// Whether the leader has been quick for so long that the operator cannot have chosen a slow one.
-        var wasQuick: Bool = false
     }
 
     // The times are in election timeouts.
@@ -80,14 +78,13 @@ struct LeaderChoice {
     /// The member for which a transfer was last begun. That counts as a setback until it leads.
     private var attempted: MemberID = 0
     private var hold: Hold?
-    private var formerLeader: MemberID = 0
     private var abdication: Abdication
 
     init(id: MemberID, role: MemberRole, electionTimeout: Duration) {
         self.id = id
         self.role = role
         timeout = electionTimeout
-        abdication = Abdication(electionTimeout: electionTimeout)
+        abdication = Abdication(priority: role.leaderPriority, electionTimeout: electionTimeout)
     }
 
     // MARK: Steps
@@ -131,13 +128,8 @@ struct LeaderChoice {
     }
 
     private mutating func abdicate(_ situation: Situation, _ now: Instant) -> Step? {
-        let isHeld = isHeld(situation, now)
-        if isHeld, let until = hold?.until, timeout * Self.holding - (until - now) >= RecentMedian.window, !situation.isSlow {
-            hold?.wasQuick = true
-        }
         for (target, reason) in abdication.successors(situation, now: now) where isReady(target, situation, now) {
-            // The operator may be about to stop the former leader.
-            if reason == .slowness, isHeld, hold?.wasQuick != true || target == formerLeader { continue }
+            if reason == .slowness, isHeld(situation, now) { continue }
             guard situation.raft.leadTransferee == 0 else { return nil }
             attempt(target, now)
             return .handOn(to: target, for: reason)
@@ -156,7 +148,7 @@ struct LeaderChoice {
 
     private func canTakeOver(_ follower: MemberID, _ situation: Situation, _ now: Instant) -> Bool {
         situation.roles[follower]?.leaderPriority ?? 0 > role.leaderPriority && isReady(follower, situation, now)
-            && !situation.reachesFewer(follower) && (role.leaderPriority == 0 || !abdication.isSlower(follower, situation))
+            && !situation.reachesFewer(follower)
     }
 
     private func isReady(_ follower: MemberID, _ situation: Situation, _ now: Instant) -> Bool {
@@ -186,7 +178,6 @@ struct LeaderChoice {
         if leader == former { return }
         if leader == attempted { setbacks[leader]?.count -= 1 }
         attempted = 0
-        formerLeader = former
         abdication.leaderChanged(from: former, situation, now: now)
         if hold?.leader == former { hold = nil }
         if former != 0, !isRise(from: former, to: leader, situation) { recordSetback(former, now) }

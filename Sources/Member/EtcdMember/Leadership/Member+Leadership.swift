@@ -42,9 +42,7 @@ extension Member {
     /// Passes a message of another member to Raft.
     func receiveFromPeer(_ message: Message) {
         switch message.type {
-        case .readIndexResponse where message.isVitals:
-            if let vitals = try? Vitals(decoding: message.context) { state.vitals.heard(message.from, vitals, now: state.now) }
-            return
+        case .readIndexResponse where message.isVitals: return receiveVitals(message)
         case .vote, .timeoutNow: state.leadership.choice.electionBegins(message, situation(), now: state.now)
         case .voteResponse where message.reject: state.leadership.election.voteRefused(in: message.term)
         case .transferLeader where message.context == LeaderChoice.requestContext:
@@ -57,6 +55,15 @@ extension Member {
         }
         if needsSilence { state.leadership.silence.received(message, state.raftStatus) }
         state.replica.receive(message)
+    }
+
+    private func receiveVitals(_ message: Message) {
+        if let echo = Vitals.Echo(decoding: message.context) { return state.vitals.heard(message.from, echo: echo, now: state.now) }
+        guard let vitals = try? Vitals(decoding: message.context) else { return }
+        state.vitals.heard(message.from, vitals, now: state.now)
+        guard let sentAt = vitals.sentAt else { return }
+        let echo: Bytes = Vitals.Echo(sentAt: sentAt).encoded
+        state.replica.outbox.peers.append(Message(vitals: echo, to: message.from, from: state.settings.services.memberID))
     }
 
     /// Begins an early election if it is the leader that has refused.
@@ -88,7 +95,7 @@ extension Member {
         for id in others where state.roles[id]?.knowsPartialFailures == false && state.connections[id] != nil {
             state.vitals.heard(id, nil, now: state.now)
         }
-        let own = Vitals(isStalled: state.isStalled, isFitToLead: tasks.hasPublished && isFitToLead, applied: state.appliedIndex)
+        let own = Vitals(isStalled: state.isLogStalled, isFitToLead: tasks.hasPublished && isFitToLead, applied: state.appliedIndex)
         let commit = state.replica.stall.knownCommit
         guard let vitals = state.vitals.tick(own, times, others: others, commit: commit, now: state.now) else { return }
         // A member that waits for its first snapshot knows no others.
@@ -139,7 +146,7 @@ extension Member {
         let raft = state.fullRaftStatus
         var situation = LeaderChoice.Situation(
             raft: raft.basic, applied: state.appliedIndex,
-            isHealthy: tasks.hasPublished && isFitToLead,
+            isHealthy: tasks.hasPublished && isFitToLead && (state.isLeader || !state.vitals.isLogTooSlowToLead),
             voters: state.membership.voters.map(\.id), connections: state.connections, roles: state.roles,
             knownCommit: state.replica.stall.knownCommit, cluster: state.vitals.cluster)
         for position in raft.progress.indices {

@@ -146,8 +146,10 @@ package struct Member: ~Copyable {
             let known = state.roles
             state.databaseWait = times.databaseWait
             let takesWrites: Bool = !state.isQuotaTakenByBacklog
+            let databaseHangs: Bool = state.isStalledByDatabase(isBacklogFull: !takesWrites || state.replica.apply.isDatabaseBehind)
             state.replica.tick(
-                now: state.now, takesWrites: takesWrites, receiptTakers: known.filter(\.value.knowsPartialFailures).map(\.key))
+                now: state.now, takesWrites: takesWrites, databaseHangs: databaseHangs,
+                receiptTakers: known.filter(\.value.knowsPartialFailures).map(\.key))
             recordStall()
             controlDamage()
             exchangeVitals(times)

@@ -25,7 +25,8 @@ extension MemberState {
     /// Why this member is not ready although reads may succeed; nil if no disk hangs.
     var stallError: EtcdError? {
         if isDatabaseStalled { return .databaseStalled }
-        if isStalled { return .stalled(settings.walDirectory) }
+        if isLogStalled { return .stalled(settings.walDirectory) }
+        if isStalled { return .databaseWriteStalled }
         return replica.stall.isQuorumStalled ? .quorumStalled : nil
     }
 
@@ -61,6 +62,8 @@ extension EtcdError {
         code: .unavailable, message: "etcdserver: this member applies no entries, because its database is damaged")
     static let databaseStalled = EtcdError(
         code: .unavailable, message: "etcdserver: the disk does not answer: a read of the database does not end")
+    static let databaseWriteStalled: EtcdError = EtcdError(
+        code: .unavailable, message: "etcdserver: the disk does not answer: a write of the database does not end")
     static let quorumStalled: EtcdError = EtcdError(
         code: .unavailable, message: "etcdserver: no write is committed, because too few voters store entries; their disks may hang")
 

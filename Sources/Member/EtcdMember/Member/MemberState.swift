@@ -86,7 +86,7 @@ package final class MemberState {
     /// Since when `isStalled` has been true.
     var stalledSince: Instant?
     /// `HostTimes.databaseWait` at the last tick.
-    var databaseWait: Duration = .zero
+    package internal(set) var databaseWait: Duration = .zero
     /// Notices and responses that the host gets with the next effects.
     var effects = ServiceEffects()
     /// The time of the current step.
@@ -142,7 +142,9 @@ package final class MemberState {
     package var appliedIndex: UInt64 { replica.apply.appliedIndex }
     /// Whether the disk with the WAL or the database hangs.
     package var isStalled: Bool { replica.stall.isStalled }
-    /// Whether it is the disk with the database.
+    /// Whether it is the disk with the WAL.
+    package var isLogStalled: Bool { replica.stall.isLogStalled }
+    /// Whether it is a read of the database.
     package var isDatabaseStalled: Bool { replica.stall.isDatabaseStalled }
     /// The store's latest revision. Needs no view of the store.
     var latestRevision: Int64 { replica.apply.state.latestRevision }

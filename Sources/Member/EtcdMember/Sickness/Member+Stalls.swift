@@ -34,3 +34,22 @@ extension Member {
         state.isStalled && (state.replica.stall.isStuck || services.hasLostLeader) && state.membership.members.count > 1
     }
 }
+
+extension MemberState {
+    /// A sync of a large commit can take seconds on a sound disk.
+    var databaseWaitMax: Duration { max(.seconds(5), settings.services.electionTimeout) }
+
+    /// Whether a write of the database hangs, and the clients would be better off at the other members.
+    /// - Parameter isBacklogFull: whether clients already wait for that write.
+    func isStalledByDatabase(isBacklogFull: Bool) -> Bool {
+        guard databaseWait >= (isBacklogFull ? settings.services.electionTimeout : databaseWaitMax) else { return false }
+        let voters: [ClusterMember] = membership.voters
+        return voters.count { $0.id != settings.services.memberID && hasSoundDisks($0.id) } > voters.count / 2
+    }
+
+    /// A member of Go etcd does not tell.
+    private func hasSoundDisks(_ id: MemberID) -> Bool {
+        guard connections[id] != nil, !vitals.cluster.lost.contains(id) else { return false }
+        return vitals.cluster.reached[id].map { !$0.isStalled && !$0.hasSlowDatabase } ?? true
+    }
+}

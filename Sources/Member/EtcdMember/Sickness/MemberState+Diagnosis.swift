@@ -12,8 +12,6 @@ import EtcdStateMachine
 extension MemberState {
     /// A disk is slow from here on even if all are. It is the default interval of heartbeats.
     private static let syncMax: Duration = .milliseconds(100)
-    /// A sync of a large commit can take seconds on a sound disk.
-    private static let databaseWaitMax: Duration = .seconds(5)
 
     var sicknesses: [Finding] {
         let room = StoreRoom(sizeBytes: statistics.sizeBytes, quotaBytes: quota.policy.bytes)
@@ -30,10 +28,9 @@ extension MemberState {
     }
 
     var stalledDisk: Finding? {
-        guard isStalled else {
-            return databaseWait >= Self.databaseWaitMax ? Finding(.diskStalled, cause: "a write of its database does not end") : nil
-        }
-        return Finding(.diskStalled, cause: isDatabaseStalled ? "a read of its database does not end" : "a write of its log does not end")
+        if isDatabaseStalled { return Finding(.diskStalled, cause: "a read of its database does not end") }
+        if isLogStalled { return Finding(.diskStalled, cause: "a write of its log does not end") }
+        return isStalled || databaseWait >= databaseWaitMax ? Finding(.diskStalled, cause: "a write of its database does not end") : nil
     }
 
     private var slowDisk: Finding? {
@@ -47,7 +44,7 @@ extension MemberState {
     }
 
     private var starvation: Finding? {
-        guard let lateness = vitals.cluster.own.lateness, lateness > Vitals.slownessMin else { return nil }
+        guard vitals.cluster.own.isStarved, let lateness = vitals.cluster.own.lateness else { return nil }
         return Finding(.processStarved, cause: "its work waits for a processor", detail: Self.text(median: lateness))
     }
 

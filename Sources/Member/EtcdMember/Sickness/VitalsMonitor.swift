@@ -33,6 +33,7 @@ struct VitalsMonitor {
         /// When the last silence ended; nil while it lasts.
         var heardSince: Instant?
         var steadySince: Instant?
+        var roundTrip: Duration?
     }
 
     // The times are in election timeouts.
@@ -42,12 +43,17 @@ struct VitalsMonitor {
     private static let settling: Int = 3
     /// A member lags if it has not applied what was committed so long ago.
     private static let lag: Int = 5
+    /// Equally slow databases do not wait at the same moments, so a member remembers its last long wait.
+    private static let databaseMemory: Int = 10
 
     private let id: MemberID
     private let timeout: Duration
     private var links: [MemberID: Link] = [:]
     private var syncs: RecentMedian = RecentMedian()
     private var lateness: RecentMedian = RecentMedian()
+    private var databaseWaitedAt: Instant?
+    /// How many of the last syncs in a row have taken half an election timeout.
+    private var longSyncs: Int = 0
     private var tickedAt: Instant?
     private var reportedAt: Instant?
     /// The highest known commit index at each of the last reports.
@@ -63,24 +69,48 @@ struct VitalsMonitor {
         if links[member]?.heardSince == nil { links[member]?.heardSince = now }
     }
 
+    mutating func heard(_ member: MemberID, echo: Vitals.Echo, now: Instant) {
+        if echo.sentAt <= now.nanoseconds { links[member]?.roundTrip = now - Instant(nanoseconds: echo.sentAt) }
+    }
+
+    /// Whether this member would soon stall as a leader, and hand over again. A pause of the writes does not make its disk quick.
+    var isLogTooSlowToLead: Bool { longSyncs >= 2 }
+
     /// Call this once per tick.
     /// - Parameter state: this member's vitals, without its times and its links.
     /// - Returns: the vitals for the other members, if they are due.
     mutating func tick(_ state: Vitals, _ times: HostTimes, others: [MemberID], commit: LogIndex, now: Instant) -> Vitals? {
         syncs.record(times.sync, now: now)
         lateness.record(times.lateness, now: now)
+        if let sync = times.sync { longSyncs = sync >= timeout / 2 ? longSyncs + 1 : 0 }
+        if times.databaseWait >= timeout / 2 { databaseWaitedAt = now }
         // A process that was paused knows nothing about the time between.
         if let last = exchange(&tickedAt, with: now), now - last > timeout { (links, commits) = ([:], []) }
         let medians = (cluster.own.sync, cluster.own.lateness)
         cluster = ClusterVitals(own: state)
         (cluster.own.sync, cluster.own.lateness) = medians
+        cluster.own.hasSlowDatabase = databaseWaitedAt.map { now - $0 < timeout * Self.databaseMemory } ?? false
         for member in others { judgeLink(to: member, now) }
+        measureRoundTrips(now)
         if links.count > others.count { links = links.filter { others.contains($0.key) } }
         if let reportedAt, now - reportedAt < timeout / 2 { return nil }
         reportedAt = now
         (cluster.own.sync, cluster.own.lateness) = (syncs.median, lateness.median)
         commits = commits.suffix(2 * Self.lag) + [cluster.reached.values.reduce(commit) { max($0, $1.applied) }]
         return cluster.own
+    }
+
+    /// Only a handover for lack of processor time needs them, so a healthy cluster sends no echoes.
+    private mutating func measureRoundTrips(_ now: Instant) {
+        let isNeeded: Bool = cluster.own.isStarved || cluster.reached.values.contains(where: \.isStarved)
+        for (member, link) in links where link.roundTrip != nil {
+            if isNeeded, cluster.reached[member] != nil {
+                cluster.own.roundTrips[member] = link.roundTrip
+            } else {
+                links[member]?.roundTrip = nil
+            }
+        }
+        if isNeeded { cluster.own.sentAt = now.nanoseconds }
     }
 
     private mutating func judgeLink(to member: MemberID, _ now: Instant) {

@@ -39,6 +39,8 @@ package struct StallMonitor: Sendable {
     private var logProgressedAt: Int = 0
     private var databaseProgressedAt: Int = 0
     private var quorumProgressedAt: Int = 0
+    /// The same for the writes of the database; nil unless the member has judged that they hang.
+    private var writesProgressedAt: Int?
     private var followers: [MemberID: Follower] = [:]
     private var transferredAt: Int?
 
@@ -47,12 +49,14 @@ package struct StallMonitor: Sendable {
         self.electionTicks = electionTicks
     }
 
-    private var progressedAt: Int { min(logProgressedAt, databaseProgressedAt) }
+    private var progressedAt: Int { min(logProgressedAt, databaseProgressedAt, writesProgressedAt ?? .max) }
 
     /// For how many ticks a disk of this member has not answered.
     package var stalledTicks: Int { max(0, ticks - progressedAt) }
     package var isStalled: Bool { stalledTicks >= electionTicks }
-    /// Whether it is the disk with the database.
+    /// Whether it is the disk with the log, without which the member can neither vote nor acknowledge.
+    package var isLogStalled: Bool { ticks - logProgressedAt >= electionTicks }
+    /// Whether it is a read of the database.
     package var isDatabaseStalled: Bool { ticks - databaseProgressedAt >= electionTicks }
     /// Whether the leader has committed none of the waiting entries for two election timeouts. By then, a cluster of Go has no leader.
     package var isQuorumStalled: Bool { ticks - quorumProgressedAt >= 2 * electionTicks }
@@ -87,6 +91,9 @@ package struct StallMonitor: Sendable {
         stuckTicks = isStalled && (isBehind || !takesWrites) ? stuckTicks + 1 : 0
         applied = index
     }
+
+    /// Call this before each tick.
+    package mutating func recordDatabaseWrites(hang: Bool) { writesProgressedAt = hang ? writesProgressedAt ?? ticks - electionTicks : nil }
 
     /// Call this when an entry has done a slice of its work, and is not finished.
     package mutating func sliceEnded() { databaseProgressedAt = ticks + 1 }

@@ -236,7 +236,7 @@ final class RandomFaults: WorldPart {
         world.network.duplicateChance = 0
         for member in members where !member.isRemoved {
             (member.isDiskSlow, member.syncTime, member.sickness.isStarved) = (false, nil, false)
-            member.pausedUntil = 0
+            (member.pausedUntil, member.sickness.distance) = (0, 0)
             // A member may still run although its disk has lost power, if it ignored the error of the operation in which the power
             // failed.
             if member.isRunning, member.disk.powerIsOff { world.crash(member, "power") }

@@ -89,6 +89,43 @@ extension Scripts {
         keepLeader()
     }
 
+    func starve(_ leader: SimulatedMember, withDistances distances: [UInt64]) throws(Violation) {
+        world.network.hasStalls = false
+        let followers: [SimulatedMember] = members.filter { $0 !== leader }
+        for follower in followers { follower.sickness.distance = .milliseconds(distances.randomElement(using: &rng) ?? 0) }
+        // The members beside the leader cannot take over, so only the distance speaks against a handover.
+        if settings.seed % 2 == 0 {
+            for follower in followers.prefix(members.count / 2) { (follower.sickness.distance, follower.sickness.isStarved) = (0, true) }
+        }
+        leader.sickness.isStarved = true
+        let before: VirtualTime = try commitTime(at: leader)
+        try run(until: now + .milliseconds(9000))
+        guard let next = members.first(where: \.isLeader), next !== leader else { return }
+        let after: VirtualTime = try commitTime(at: next)
+        guard after > before else { return }
+        throw Violation(
+            checker: "handover", text: "a commit took \(before / 1000) µs at \(leader.name), and \(after / 1000) at \(next.name)")
+    }
+
+    /// The mean of some puts that begin at random moments.
+    private func commitTime(at leader: SimulatedMember) throws(Violation) -> VirtualTime {
+        var total: VirtualTime = 0
+        for _ in 0..<8 {
+            try run(until: now + .milliseconds(.random(in: 0..<100, using: &rng)))
+            let begun: VirtualTime = now
+            try requireSuccess(of: [beginPut(at: leader)], at: leader)
+            total += now - begun
+        }
+        return total / 8
+    }
+
+    func slowDownLog(of leader: SimulatedMember) throws(Violation) {
+        keepLeader()
+        leader.syncTime = .milliseconds(settings.seed % 2 == 0 ? 30 : 600)
+        while now + .milliseconds(1000) < world.faultsEnd { try serve(at: leader) }
+        try require("the disk is named", diagnosis.has(.diskSlow))
+    }
+
     func slowDownAll(with leader: SimulatedMember) throws(Violation) {
         keepLeader()
         for member in members { member.syncTime = .milliseconds(150) }
@@ -96,7 +133,7 @@ extension Scripts {
         try require("the disks are named", diagnosis.has(.diskSlow))
     }
 
-    private func keepLeader() { judge.checkers.stability.term = members.compactMap(\.leaderTerm).max() }
+    func keepLeader() { judge.checkers.stability.term = members.compactMap(\.leaderTerm).max() }
 
     private func serve(at member: SimulatedMember) throws(Violation) {
         let begun: VirtualTime = now

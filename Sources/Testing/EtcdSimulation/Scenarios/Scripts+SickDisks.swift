@@ -10,6 +10,11 @@ import EtcdReplica
 struct Sickness {
     /// Whether the database is on another disk, which works.
     var hangsOnlyLog: Bool = false
+    var databaseHangsUntil: VirtualTime = 0
+    /// The write of the database that waits for the disk.
+    var databaseHang: (since: VirtualTime, incarnation: Int)?
+    /// What a message takes longer if this member sends or receives it.
+    var distance: VirtualTime = 0
     /// Whether the member's thread runs for only 5 ms in 100.
     var isStarved: Bool = false
     var times: HostTimes = HostTimes()
@@ -76,6 +81,40 @@ extension Scripts {
         }
         try require("no entry is sent again, instead of \(leader.sickness.entries)", leader.sickness.entries == 0)
         try require("at most a probe a tick, instead of \(leader.sickness.appends)", leader.sickness.appends <= 22)
+    }
+
+    func hangDatabase(beside leader: SimulatedMember) throws(Violation) {
+        let sick: SimulatedMember = members[(leader.slot + Int(settings.seed % 2)) % members.count]
+        try commit(puts: 1, at: leader)
+        let end: VirtualTime = now + .milliseconds(13_000)
+        sick.sickness.databaseHangsUntil = end
+        let isBacklogFull: Bool = settings.seed % 4 >= 2
+        if isBacklogFull { sick.state?.replica.apply.uncommittedBytesMax = 200 }
+        try commit(puts: 20, at: members[(sick.slot + 1) % members.count])
+        try run(until: now + .milliseconds(isBacklogFull ? 4000 : 7000))
+        try require("it is not ready, and another member leads", try !passesProbe(sick) && !sick.isLeader)
+        try require("it rejects calls only with a full backlog", sick.state?.isAside == isBacklogFull)
+        guard let next = members.first(where: \.isLeader) else { throw Self.missed("a member leads") }
+        for other in members.filter({ $0 !== sick && $0 !== next }).prefix(members.count / 2) { other.pausedUntil = end }
+        try requireSuccess(of: [try beginPut(at: next)], at: next)
+        try run(until: now + .milliseconds(3000))
+        try require("it stays while the quorum needs it", now < end && sick.state?.isStalled == false && sick.state?.isAside == false)
+    }
+
+    /// As under a flood of writes on equally slow disks.
+    func slowDownDatabases(with leader: SimulatedMember) throws(Violation) {
+        keepLeader()
+        for member in members { member.state?.replica.apply.uncommittedBytesMax = 200 }
+        let (begun, period): (VirtualTime, VirtualTime) = (now, .milliseconds(2000))
+        while now < begun + 5 * period {
+            // Their writes end at different moments.
+            for member in members where member.sickness.databaseHangsUntil + .milliseconds(50) <= now {
+                member.sickness.databaseHangsUntil = now + period + .milliseconds(300) * UInt64(member.slot)
+            }
+            _ = try beginPut(at: leader)
+            try run(until: now + .milliseconds(50))
+            try require("all members stay ready", members.allSatisfy { $0.state?.isStalled == false })
+        }
     }
 
     /// - Returns: the seconds that the lease has now; nil after an error.

@@ -61,6 +61,14 @@ package enum Scenario: String, Sendable, CaseIterable {
     case absentMember
     /// The leader runs for 5 ms in 100. Another member takes over, and stays.
     case starvedLeader
+    /// The same, with members at different distances. If leadership moves, commits get no slower.
+    case distantSuccessor
+    /// Only the leader's log is slow. Its clients do not wait for it, and leadership stays.
+    case slowLeaderLog
+    /// The database of a leader or a follower hangs. The member is not ready and does not lead, but goes on acknowledging.
+    case hungDatabase
+    /// All databases are slow, and all backlogs are full. All members stay ready, and leadership stays.
+    case slowDatabases
     /// All disks are equally slow, and leadership stays.
     case slowCluster
     /// Long stalls, slowness and cut links among all other faults. The diagnosis explains failing writes, and leadership settles.
@@ -78,6 +86,9 @@ package enum Scenario: String, Sendable, CaseIterable {
         }
         if [.stalledLog, .steppingAside, .cutLink, .absentMember, .starvedLeader, .slowCluster, .partialFailures].contains(self) {
             (settings.seconds, settings.members) = (self == .stalledLog ? 20 : 16, seed % 3 == 2 ? 5 : 3)
+        }
+        if [.distantSuccessor, .slowLeaderLog, .hungDatabase, .slowDatabases].contains(self) {
+            (settings.seconds, settings.members) = (self == .distantSuccessor ? 22 : 18, seed % 3 == 2 ? 5 : 3)
         }
         if self == .partialFailures {
             (settings.hasFaults, settings.seconds, settings.servingSeconds, settings.clients) = (true, 24, 12, 2)
@@ -120,6 +131,10 @@ final class Scripts: WorldPart {
         case .cutLink: try cutLink(of: leader)
         case .absentMember: try leaveAndReturn(beside: leader)
         case .starvedLeader: try starve(leader)
+        case .distantSuccessor: try starve(leader, withDistances: [0, 10, 40, 100, 150])
+        case .slowLeaderLog: try slowDownLog(of: leader)
+        case .hungDatabase: try hangDatabase(beside: leader)
+        case .slowDatabases: try slowDownDatabases(with: leader)
         case .slowCluster: try slowDownAll(with: leader)
         case .partialFailures: break
         }

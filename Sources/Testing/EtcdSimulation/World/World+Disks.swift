@@ -54,8 +54,7 @@ extension World {
             }
             let syncTime: VirtualTime? = batch.contains(where: \.isUrgent) ? member.syncTime : nil
             let delay: VirtualTime = syncTime ?? diskDelay(member)
-            let measured: VirtualTime = settings.bug == .timeOnlyLeaderSyncs && !member.isLeader ? 0 : delay
-            if batch.contains(where: \.hasEntries) { member.sickness.times.sync = .nanoseconds(measured) }
+            if batch.contains(where: \.hasEntries) { member.sickness.times.sync = .nanoseconds(delay) }
             scheduler.schedule(.logWritten(slot: member.slot, incarnation: member.incarnation), after: delay)
         } catch {
             diskFailed(member, "\(error)")
@@ -108,7 +107,9 @@ extension World {
     }
 
     func writeFile(_ member: SimulatedMember) {
-        if !member.sickness.hangsOnlyLog, isHanging(member, .writeFile(slot: member.slot, incarnation: member.incarnation)) { return }
+        let hangsUntil: VirtualTime = max(member.sickness.hangsOnlyLog ? 0 : member.diskHangsUntil, member.sickness.databaseHangsUntil)
+        member.sickness.databaseHang = now < hangsUntil ? (now, member.incarnation) : nil
+        if now < hangsUntil { return scheduler.schedule(.writeFile(slot: member.slot, incarnation: member.incarnation), at: hangsUntil) }
         let batch = member.commitQueue
         member.commitQueue = []
         do throws(BBoltError) {

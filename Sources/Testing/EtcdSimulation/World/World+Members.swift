@@ -329,6 +329,9 @@ extension World {
         recordConnections(of: member)
         var times: HostTimes = exchange(&member.sickness.times, with: HostTimes())
         times.lateness = .milliseconds(member.sickness.isStarved ? Int.random(in: 0...95, using: &rng) : 0)
+        if let hang = member.sickness.databaseHang, hang.incarnation == member.incarnation {
+            times.databaseWait = .nanoseconds(now - hang.since)
+        }
         member.post(.tick(connections: member.connections, roles: scripts.roles(knownTo: member), times: times))
         // This stands for the daily check, which finds the damage that no client reads.
         if member.hasDamage, now >= member.nextDatabaseCheck { checkDatabase(member) }

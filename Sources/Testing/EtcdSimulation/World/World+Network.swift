@@ -44,8 +44,10 @@ extension World {
         let copies = message.type != .propose && network.roll(network.duplicateChance) ? 2 : 1
         for _ in 0..<copies {
             link.encode(message, asAppend: isForAppends)
+            let isInstant: Bool = settings.bug == .ignoreDistances && message.isVitals
+            let distance: VirtualTime = isInstant ? 0 : source.sickness.distance + target.sickness.distance
             let arrival = max(
-                now + network.delay(), link.lastArrival + 1, network.clogEnd(source.slot, target.slot))
+                now + network.delay() + distance, link.lastArrival + 1, network.clogEnd(source.slot, target.slot))
             link.lastArrival = arrival
             scheduler.schedule(.deliver(id, epoch: link.epoch), at: arrival)
         }
