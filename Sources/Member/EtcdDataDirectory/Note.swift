@@ -3,6 +3,7 @@
 package import EtcdBackup
 package import EtcdBase
 package import EtcdCondition
+import EtcdFileIO
 
 enum NoteFile: String {
     case standing, origin, gate, flags, joined, forced, corrupt, history
@@ -66,6 +67,14 @@ extension Note where Value == ClusterOrigin {
             let origin = ClusterOrigin(text: (try? JSONValue(parsing: bytes))?["origin"]?.string)
             return origin.map(encoded) == bytes ? origin : nil
         }
+    }
+}
+
+extension MemberDirectory {
+    /// The member for which `member/origin` was written. No checksum covers that ID, so it needs a second witness.
+    package var notedMember: MemberID? {
+        guard let bytes = try? disk.contents(of: path(of: .origin(cluster: 0, member: 0))) else { return nil }
+        return (try? JSONValue(parsing: bytes))?["member"]?.string.flatMap { MemberID($0, radix: 16) }
     }
 }
 

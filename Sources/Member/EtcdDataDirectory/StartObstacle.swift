@@ -35,7 +35,7 @@ package enum StartObstacle: Sendable, Equatable {
         let logs = "\(inside) has the log of a restore, but --wal-dir=\(layout.wal) has"
         return switch self {
         case .unfinishedRestore:
-            "a restore into \(layout.path) has not finished; " + Remedy.advice(.unfinishedRestore)
+            "a restore into \(layout.path) has not finished, as \(DataDirectory.stagingName) shows; " + Remedy.advice(.unfinishedRestore)
         case .unfinishedRecovery: "a recovery of \(layout.path) has not finished; repeat `etcdutl recover`, which finds the old data"
         case .unusedLog(false): "\(logs) none; move the files of \(inside) there, or start without --wal-dir"
         case .unusedLog(true):

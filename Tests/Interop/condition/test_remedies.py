@@ -107,6 +107,8 @@ def test_the_only_member_is_restored_with_a_new_log_directory(tmp_path):
         report = finish(paste(f"etcdutl check data-dir {member.directory} --wal-dir={tmp_path}/log", member), 1)
         finish(paste(report.split("This may lose")[1].replace("BACKUP", f"{tmp_path}/backup"), member))
         member.directory = tmp_path / "m0.restored"
+        member.start(wait=False)
+        assert member.process.wait(60) != 0 and "Set --wal-dir to the directory that was restored" in member.log()
         member.extra = [*member.extra, f"--wal-dir={tmp_path}/log.restored"]
         member.start()
         wait_served(member)

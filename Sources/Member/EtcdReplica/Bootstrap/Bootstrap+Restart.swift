@@ -28,6 +28,7 @@ extension Bootstrap {
         let committer = try openBackend(keyIndex)
         let meta = try storedMeta(committer.beginRead())
         let identity = try identity(scanned)
+        try refuseOtherLog(identity, committer.beginRead())
         let snapshot = try startingSnapshot(scanned, meta)
         if isMissing { record(.rebuildingDatabase(path: settings.databasePath)) }
         let isAhead = try isDatabaseAhead(scanned, snapshot, meta, identity, committer.beginRead(), forcing: forcing)
@@ -259,6 +260,17 @@ extension Bootstrap {
         throw BootstrapError(
             "\(settings.databasePath) is of another cluster: it has none of the members in the log. Put this member's own database back. "
                 + "To use that one, restore it as a snapshot", damage: .database)
+    }
+
+    /// After a restore, `--wal-dir` may still name the old member's log. Its entries would be applied to the restored keys again.
+    private func refuseOtherLog(_ identity: LogMetadata, _ reader: ReadTransaction) throws(BootstrapError) {
+        guard let owner = files.notedMember, owner != identity.memberID,
+            let stored = try? Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: MembershipRows(reader)),
+            stored.member(owner) != nil, stored.member(identity.memberID) == nil
+        else { return }
+        throw BootstrapError(
+            "the WAL in \(settings.walDirectory) is that of member \(hexadecimal(identity.memberID)), but \(settings.directory.path) belongs "
+                + "to member \(hexadecimal(owner)). Set --wal-dir to the directory that was restored or used with these data")
     }
 
     // MARK: Keys of the v2 API
