@@ -153,6 +153,24 @@ def test_a_new_member_prefers_a_list_of_members_that_is_not_stale(tmp_path):
 
 @needs_root
 @needs_fsfreeze
+def test_commands_do_their_job_although_the_first_endpoint_has_a_hanging_disk(tmp_path):
+    with own_disk(tmp_path) as (cluster, disk):
+        first, _, sick = cluster.members
+        both, new = SimpleNamespace(endpoint=f"{sick.endpoint},{first.endpoint}"), cluster.make("ours")
+        with frozen(disk.mount, 120):
+            finish(paste("etcdctl alarm list", both))
+            wait_for(lambda: "disk-stalled" in findings(sick))
+            assert f"FAIL  disk-stalled: {sick.name}" in finish(paste("etcdctl check upgrade --to=3.7", both), 1)
+            with paste(f"etcdctl member replace {sick.name} --peer-urls={new.peer_url}", both) as replacing:
+                assert any(line.startswith("ETCD_NAME=") for line in replacing.stdout)
+                # The command would go on to wait for the new member.
+                replacing.terminate()
+            wait_for(lambda: "calls-fail" in findings(sick))
+            assert new.peer_url in finish(paste("etcdctl member list", both))
+
+
+@needs_root
+@needs_fsfreeze
 def test_a_stalled_member_that_cannot_apply_sends_its_clients_elsewhere(tmp_path):
     with own_disk(tmp_path) as (cluster, disk), grpc.insecure_channel(cluster.members[2].endpoint) as channel:
         first, _, sick = cluster.members

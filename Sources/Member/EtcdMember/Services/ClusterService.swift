@@ -46,6 +46,7 @@ final class ClusterService {
     func memberList(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         let isLinearizable = try decode(request, Etcdserverpb_MemberListRequest.init(decoding:)).linearizable
         try member.authorize(.anyUser, metadata)
+        if isLinearizable, member.isAside { throw .declined }
         if isLinearizable { reads.wait(then: .memberList(writer), now: member.now) } else { respondWithMembers(writer) }
     }
 

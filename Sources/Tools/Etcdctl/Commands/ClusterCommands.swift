@@ -465,7 +465,7 @@ enum ClusterCommands {
                 guard call.arguments.isEmpty else { throw badArguments("alarm disarm command accepts no arguments") }
                 let context = try await connect(call)
                 let response = try await Context.exitOnError { () async throws(ClientError) in
-                    let raised = try await context.client.call(.alarm, .with { $0.action = .get })
+                    let raised = try await context.listAlarms()
                     // The combined response has no header, as in Go's etcdctl.
                     var disarmed = Etcdserverpb_AlarmResponse()
                     for alarm in raised.alarms {
@@ -487,7 +487,7 @@ enum ClusterCommands {
                 guard call.arguments.isEmpty else { throw badArguments("alarm list command accepts no arguments") }
                 let context = try await connect(call)
                 let response = try await Context.exitOnError { () async throws(ClientError) in
-                    try await context.client.call(.alarm, .with { $0.action = .get })
+                    try await context.listAlarms()
                 }
                 context.emit(try context.printer.alarms(response))
             },

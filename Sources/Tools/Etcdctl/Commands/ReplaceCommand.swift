@@ -149,6 +149,7 @@ enum ReplaceCommand {
             case .add(let old):
                 if isFirstStep, old == nil { try await checkRemoved(replacement, members, context) }
                 if isFirstStep { try await checkData(replacement, old: old, members, context) }
+                if let old { await prefer(othersTo: old, context) }
                 try await add(replacement, replacing: old, members, context)
             case .promote(let new):
                 let old = members.first { $0.name == replacement.name && $0.id != new.id }
@@ -309,13 +310,20 @@ enum ReplaceCommand {
     /// Sends further requests only to other members than `old`, because a removed member may not respond any more, not even to the
     /// request for its removal.
     private static func avoid(_ old: Etcdserverpb_Member, _ members: [Etcdserverpb_Member], _ context: Context) async {
+        // The user may have named only the old member.
+        if await !prefer(othersTo: old, context) { context.client.endpoints = members.filter { $0.id != old.id }.flatMap(\.clientUrls) }
+    }
+
+    /// Keeps only the endpoints of other voters, if there are any. A member whose disk hangs passes a change on, but never responds.
+    @discardableResult
+    private static func prefer(othersTo old: Etcdserverpb_Member, _ context: Context) async -> Bool {
         var others: [String] = []
         for endpoint in context.client.endpoints {
             let status = try? await context.client.call(.status, .init(), at: endpoint, timeout: MemberQueries.statusTimeout)
-            if let status, status.header.memberID != old.id { others.append(endpoint) }
+            if let status, status.header.memberID != old.id, !status.isLearner { others.append(endpoint) }
         }
-        // The user may have named only the old member.
-        context.client.endpoints = others.isEmpty ? members.filter { $0.id != old.id }.flatMap(\.clientUrls) : others
+        if !others.isEmpty { context.client.endpoints = others }
+        return !others.isEmpty
     }
 
     // MARK: Steps
@@ -372,6 +380,11 @@ enum ReplaceCommand {
                     ExitCode.error,
                     "member \(hex(old.id)) does not respond from here, but the cluster does not miss it. If it has failed, remove it, "
                         + "and repeat this command: etcdctl member remove \(hex(old.id))")
+            }
+            guard error.code != .deadlineExceeded else {
+                throw failed(error).wrapped {
+                    "\($0). The learner may have been added: repeat this command with the endpoints of sound members"
+                }
             }
             guard let old, wasAway, error.message == EtcdError.unhealthy.message else { throw failed(error) }
             try await checkOthers(than: old, members, context)

@@ -32,7 +32,7 @@ enum UpgradeCheckCommand {
             try await context.client.call(.memberList, .with { $0.linearizable = true }).members
         }
         let alarms = try await Context.exitOnError { () async throws(ClientError) in
-            try await context.client.call(.alarm, .with { $0.action = .get }).alarms
+            try await context.listAlarms().alarms
         }
         let reports = await MemberQueries.addHashes(await inParallel(members) { await ask($0, context) }, context)
         var findings = UpgradeChecks.findings(reports, alarms: alarms, target: target)

@@ -52,7 +52,9 @@ enum UpgradeChecks {
             report.findings.map { found in
                 let script = found.commands.isEmpty ? "" : ": " + found.commands.joined(separator: " && ")
                 let repair = found.remedy + (found.loss.map { ". This may lose \($0)" } ?? "") + script
-                return (found.isCritical ? CheckFinding.failed : CheckFinding.warned)(found.code, "\(report.name): \(found.cause)", repair)
+                // An upgrade stops a voter, and the quorum cannot spare a second one.
+                let forbidsUpgrade = found.isCritical || found.code == Finding.Code.diskStalled.rawValue && !report.member.isLearner
+                return (forbidsUpgrade ? CheckFinding.failed : CheckFinding.warned)(found.code, "\(report.name): \(found.cause)", repair)
             }
         }
     }
