@@ -158,6 +158,7 @@ def main() -> None:
         Part("silent-bucket", 1, some_tests("Tests/Interop/buckets/test_auto_restore.py -m long")),
         Part("leader-kills", 1, some_tests("Tests/Interop/test_leader_loss.py -m long")),
         Part("namespace", 1, some_tests("Tests/Interop/data/test_kubernetes.py")),
+        Part("sick-disks", 2, some_tests("Tests/Interop/condition/test_sick_disks.py")),
         Part("damage-sequences", 2, damage_sequences),
     ]
     searches = [
