@@ -254,8 +254,10 @@ struct AbdicationTests {
     @Test func aSuccessorMustCommitSoonerFromWhereItStands() {
         var far = Voter(lateness: [50, 1, 50], distances: [0, 200, 0])
         #expect(far.run()?.step == nil)
-        var allFar = Voter(lateness: [50, 1, 1], distances: [110, 100, 120])
-        #expect(allFar.run(2)?.step == .handOn(to: 2, for: .slowness))
+        var allFar = Voter(lateness: [50, 1, 1], distances: [100, 100, 100])
+        #expect(allFar.run()?.step == nil, "a fifth of a commit's time is not worth an election")
+        allFar.set(lateness: [300, 1, 1], distances: [100, 100, 100])
+        #expect(allFar.run(2)?.step == .handOn(to: 3, for: .slowness))
         var unmeasured = Voter(lateness: [300, 1, 1])
         for id: MemberID in [2, 3] { unmeasured.situation.cluster.reached[id]?.roundTrips = [:] }
         #expect(unmeasured.run()?.step == nil)

@@ -61,6 +61,8 @@ struct Abdication {
 }
 
 extension LeaderChoice.Situation {
+    private static let gainMin: Int = 2
+
     fileprivate func vitals(of id: MemberID) -> Vitals? { id == raft.id ? cluster.own : cluster.reached[id] }
 
     /// Whether the links speak against moving leadership from this member to the follower.
@@ -74,9 +76,8 @@ extension LeaderChoice.Situation {
         guard let theirs = cluster.reached[follower], cluster.own.isStarved(beside: theirs), let next = commitTime(under: follower) else {
             return false
         }
-        // If its own round trips are unknown, its lateness alone has to outweigh the follower's time.
-        let lateness: Duration = cluster.own.lateness ?? .zero
-        return next + lateness / 2 < commitTime(under: raft.id) ?? lateness
+        // A leader is also late because of its work, which the successor would inherit. So a small gain is none.
+        return next * Self.gainMin < commitTime(under: raft.id) ?? cluster.own.lateness ?? .zero
     }
 
     /// How long a commit would take; nil unless the round trips to a quorum are known.
