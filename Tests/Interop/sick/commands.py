@@ -11,6 +11,8 @@ import harness
 COMMAND_SECONDS = 45
 # For what has to wait for a disk that hangs. It is etcdctl's default.
 HOPELESS_SECONDS = 5
+# Ends a command that has no timeout, and hangs.
+ENDLESS_SECONDS = 180
 
 
 def program(name, kind):
@@ -22,14 +24,15 @@ def command_line(kind, members, words):
 
 
 def environment(seconds):
-    limits = {"ETCDCTL_DIAL_TIMEOUT": f"{seconds}s", "ETCDCTL_COMMAND_TIMEOUT": f"{seconds}s"}
+    limits = {"ETCDCTL_DIAL_TIMEOUT": f"{seconds}s", "ETCDCTL_COMMAND_TIMEOUT": f"{seconds}s"} if seconds else {}
     return {**harness.clean_environment(), **limits}
 
 
 def run(command, seconds=COMMAND_SECONDS):
-    """Returns the error, which is empty after a success."""
+    """Returns the error, which is empty after a success. With None, the command keeps its own timeouts."""
+    limit = seconds + 30 if seconds else ENDLESS_SECONDS
     try:
-        done = subprocess.run(command, env=environment(seconds), stdin=subprocess.DEVNULL, capture_output=True, timeout=seconds + 30)
+        done = subprocess.run(command, env=environment(seconds), stdin=subprocess.DEVNULL, capture_output=True, timeout=limit)
     except subprocess.TimeoutExpired:
         return f"{os.path.basename(command[0])} does not end"
     output = (done.stdout + done.stderr).decode(errors="replace")

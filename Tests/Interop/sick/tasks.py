@@ -1,12 +1,16 @@
 """The operator's tasks that leave the members and their processes as they are."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
-from sick.commands import COMMAND_SECONDS, etcdctl, program, run
+from sick.commands import COMMAND_SECONDS, HOPELESS_SECONDS, command_line, etcdctl, program, run
+from sick.disk import DATABASE
 from sick.scene import FAILS, FAILS_LIKE_GO, FREE, SUCCEEDS_LIKE_GO
 
 # The revision that a trial's first writes reach.
 FIRST_REVISIONS = 10
+# A change waits up to a second for its commit, and that hangs after an election timeout.
+NOTICING_SECONDS = 4
 
 
 def check_health(scene):
@@ -17,10 +21,16 @@ def check_health(scene):
 
     def ask(member, tool, kind):
         error = etcdctl(member, "endpoint", "health", kind=kind)
-        scene.note(f"endpoint health of {tool} at {scene.roles[member]}", error, FAILS if member.hangs else rule_of(member))
+        # An idle database has no write that could hang before this check has caused one. `ask_again` judges that member.
+        knows_of_hang = member.hangs and not (scene.draw.load == "idle" and scene.draw.disk == DATABASE)
+        scene.note(f"endpoint health of {tool} at {scene.roles[member]}", error, FAILS if knows_of_hang else rule_of(member))
+
+    def ask_again(member):
+        time.sleep(NOTICING_SECONDS)
+        scene.note(f"a second endpoint health at {scene.roles[member]}", etcdctl(member, "endpoint", "health"), FAILS)
 
     def probe(member, path):
-        # A member whose database hangs votes on. It is not ready once its memory is used up, if the others are a quorum.
+        # A member whose database hangs votes on. It is not ready after five seconds, if the others are a quorum.
         is_stalled = member.hangs and scene.draw.load == "bulk" and scene.draw.third != "down" and path == "/readyz"
         scene.note(f"{path} at {scene.roles[member]}", member.attempt(path), FAILS_LIKE_GO if is_stalled else rule_of(member))
 
@@ -31,11 +41,16 @@ def check_health(scene):
             check.result()
         for check in [threads.submit(probe, member, path) for member in scene.roles for path in ("/health", "/readyz", "/livez")]:
             check.result()
+    if scene.sick.hangs and scene.draw.disk == DATABASE:
+        ask_again(scene.sick)
 
 
 def saved_snapshot(scene, member):
     path = scene.ward.folder / "snapshot"
-    return etcdctl(member, "snapshot", "save", path) or run([program("etcdutl", member.kind), "snapshot", "status", path])
+    # As the manual writes it, this command has no timeout. Go's would never end at a member whose disk hangs.
+    seconds = HOPELESS_SECONDS if member.hangs else None
+    error = run(command_line(member.kind, [member], ["snapshot", "save", path]), seconds)
+    return error or run([program("etcdutl", member.kind), "snapshot", "status", path])
 
 
 def save_snapshot(scene):

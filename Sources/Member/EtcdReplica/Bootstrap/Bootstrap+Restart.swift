@@ -269,8 +269,8 @@ extension Bootstrap {
             stored.member(owner) != nil, stored.member(identity.memberID) == nil
         else { return }
         throw BootstrapError(
-            "the WAL in \(settings.walDirectory) is that of member \(hexadecimal(identity.memberID)), but \(settings.directory.path) belongs "
-                + "to member \(hexadecimal(owner)). Set --wal-dir to the directory that was restored or used with these data")
+            "the WAL in \(settings.walDirectory) is that of member \(hexadecimal(identity.memberID)), but \(settings.directory.path) "
+                + "belongs to member \(hexadecimal(owner)). Set --wal-dir to the directory that was restored or used with these data")
     }
 
     // MARK: Keys of the v2 API
