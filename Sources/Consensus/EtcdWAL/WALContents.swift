@@ -14,10 +14,10 @@ package struct WALContents: Sendable {
     package fileprivate(set) var metadata = Bytes()
     /// The last recorded hard state; empty if there is none.
     package fileprivate(set) var hardState = HardState()
-    /// The entries after the snapshot, without gaps. If the log has several records for an index, this has the last
+    /// The entries after the snapshot, without gaps behind `lastFreed`. If the log has several records for an index, this has the last
     /// one. The leader may still replace entries beyond `hardState.commit`.
     package fileprivate(set) var entries: [Entry] = []
-    /// Entries up to this index may lack their data, see `EntryRetention`; nil if all are whole.
+    /// Entries up to this index may be missing or lack their data, see `EntryRetention`; nil if all are whole.
     package fileprivate(set) var lastFreed: LogIndex?
     /// Every snapshot record from which the log can be read, in order.
     package fileprivate(set) var snapshots: [WALSnapshot] = []
@@ -51,7 +51,7 @@ package struct WALContents: Sendable {
         retention: EntryRetention? = nil
     ) throws(WALError) {
         var builder = WALContentsBuilder(start: start, wantsRecord: wantsRecord, checksummed: checksummed)
-        builder.window = retention.map(RetentionWindow.init)
+        builder.entries = CollectedEntries(retention)
         var reader = try WALReader(segments)
         reading: while true {
             let (checksum, lastIndex) = (reader.checksum.value, builder.contents.lastIndex)
@@ -74,9 +74,9 @@ package struct WALContents: Sendable {
         if wantsRecord, let start, !builder.foundStart { throw .snapshotNotFound(WALSnapshotPosition(start)) }
         // When a leader's snapshot replaces a follower's uncommitted entries, the entries stay in the log's file. They
         // are outdated if their term is lower than that of the snapshot.
-        if let start, let first = builder.contents.entries.first, first.term < start.term { builder.contents.entries = [] }
-        builder.freeEntries()
-        builder.contents.lastFreed = builder.contents.entries.prefix(builder.window?.lower ?? 0).last?.index
+        if let start, let term = builder.entries.firstTerm, term < start.term { builder.entries.removeAll(from: 0) }
+        builder.contents.entries = builder.entries.all
+        builder.contents.lastFreed = builder.entries.lastFreed
         builder.contents.checksum = reader.checksum.value
         self = builder.contents
     }
@@ -98,11 +98,11 @@ package struct WALContents: Sendable {
         if termStarts.last?.term != entry.term { termStarts.append((entry.index, entry.term)) }
     }
 
-    /// Removes the entries that a leader's snapshot has replaced. They stay in the file, and their terms can be later than that of the
+    /// Whether a leader's snapshot has replaced the entries. They stay in the file, and their terms can be later than that of the
     /// snapshot. A member's own snapshot replaces nothing: the log has the same term at its index.
-    fileprivate mutating func removeEntries(replacedBy snapshot: WALSnapshot) {
-        guard snapshot.index > hardState.commit, let entry = termStarts.last(where: { $0.index <= snapshot.index }) else { return }
-        if entry.term != snapshot.term { entries = [] }
+    fileprivate func isReplaced(by snapshot: WALSnapshot) -> Bool {
+        guard snapshot.index > hardState.commit, let entry = termStarts.last(where: { $0.index <= snapshot.index }) else { return false }
+        return entry.term != snapshot.term
     }
 
     /// The snapshot records up to the commit index. After a crash there may be a later record, but its snapshot was
@@ -153,7 +153,7 @@ private struct WALContentsBuilder {
     let checksummed: LogIndex?
     var contents = WALContents()
     var foundStart = false
-    var window: RetentionWindow?
+    var entries: CollectedEntries = CollectedEntries(nil)
     private var hasMetadata = false
 
     init(start: WALSnapshot?, wantsRecord: Bool, checksummed: LogIndex?) {
@@ -198,26 +198,23 @@ private struct WALContentsBuilder {
         // If the log has several records for an index, the last one counts.
         if entry.index == checksummed { contents.entryChecksum = CRC32C.checksum(entry.data) }
         guard let start, entry.index > start.index else { return }
-        let slot = entry.index - start.index - 1
-        guard slot <= UInt64(contents.entries.count) else {
+        let last = entries.lastIndex ?? start.index
+        guard entry.index - 1 <= last else {
             throw .damage(
                 .entryGap(
                     snapshot: WALSnapshotPosition(start),
                     index: entry.index,
                     term: entry.term,
-                    read: contents.entries.count
+                    read: Int(last - start.index)
                 )
             )
         }
-        contents.entries.removeLast(contents.entries.count - Int(slot))
-        freeEntries()
-        if let previous = contents.entries.last, previous.term > entry.term {
-            throw .damage(.implausible("entry \(entry.index) of term \(entry.term) after one of term \(previous.term)"))
+        entries.removeAll(from: entry.index)
+        if let previous = entries.lastTerm, previous > entry.term {
+            throw .damage(.implausible("entry \(entry.index) of term \(entry.term) after one of term \(previous)"))
         }
-        contents.entries.append(entry)
+        entries.append(entry)
     }
-
-    mutating func freeEntries() { window?.advance(&contents.entries, commit: contents.hardState.commit) }
 
     private mutating func addHardState(_ state: HardState, _ data: Bytes) throws(Fault) {
         guard state.term > 0, state.term >= contents.hardState.term, hasOnlyVarints(data) else {
@@ -248,7 +245,7 @@ private struct WALContentsBuilder {
         guard snapshot.term == start.term else {
             throw .mismatch(.snapshotMismatch(WALSnapshotPosition(start), recordedTerm: snapshot.term))
         }
-        contents.removeEntries(replacedBy: snapshot)
+        if contents.isReplaced(by: snapshot) { entries.removeAll(from: 0) }
         foundStart = true
     }
 }

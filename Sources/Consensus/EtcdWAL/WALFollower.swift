@@ -58,6 +58,45 @@ package struct WALFollower: Sendable {
         }
     }
 
+    /// Returns the next entries of a log whose terms the caller knows, also uncommitted ones. Index and term identify an entry, so this
+    /// need not look for later records that replace it. Use either this method or `next(upTo:)` on one value.
+    /// - Parameters:
+    ///   - last: the entries up to this index are saved.
+    ///   - bytesMax: no further entry is read once they need this much memory.
+    package mutating func next(through last: LogIndex, bytesMax: Int, term: (LogIndex) -> Term?) throws(WALError) -> [Entry] {
+        let segments = try openSegments()
+        defer {
+            for segment in segments { segment.file.close() }
+        }
+        var reader = try makeReader(segments)
+        var entries: [Entry] = []
+        var bytes = 0
+        while nextIndex <= last, entries.isEmpty || bytes < bytesMax {
+            guard case .record(let record, at: _) = try reader.next() else { throw missing }
+            guard record.type == WALRecordType.entry.rawValue, let entry = try? Entry(decoding: record.data) else { continue }
+            guard entry.index == nextIndex, entry.term == term(nextIndex) else { continue }
+            keepPosition(of: reader)
+            entries.append(entry)
+            bytes += entry.memoryBytes
+            nextIndex += 1
+        }
+        return entries
+    }
+
+    /// A follower of the same log.
+    package func moved(to index: LogIndex) -> WALFollower { index == nextIndex ? self : WALFollower(fileSystem, directory, from: index) }
+
+    private func makeReader(_ segments: [OpenSegment]) throws(WALError) -> WALReader {
+        guard let position else { return try WALReader(segments) }
+        return try WALReader(segments, at: position.offset, checksum: position.checksum)
+    }
+
+    private mutating func keepPosition(of reader: borrowing WALReader) {
+        position = Position(
+            sequence: reader.segments[reader.position.segment].name.sequence, offset: reader.position.offset,
+            checksum: reader.checksum.value)
+    }
+
     private var missing: WALError { .noFile(snapshotIndex: nextIndex - 1) }
 
     private func openSegments() throws(WALError) -> [OpenSegment] {
@@ -69,19 +108,12 @@ package struct WALFollower: Sendable {
     }
 
     private mutating func read(_ segments: [OpenSegment], _ applied: LogIndex) throws(WALError) -> [EncodedEntry] {
-        var reader =
-            if let position {
-                try WALReader(segments, at: position.offset, checksum: position.checksum)
-            } else {
-                try WALReader(segments)
-            }
+        var reader = try makeReader(segments)
         var bytes = 0
         while true {
             switch try reader.next() {
             case .record(let record, at: _):
-                position = Position(
-                    sequence: segments[reader.position.segment].name.sequence, offset: reader.position.offset,
-                    checksum: reader.checksum.value)
+                keepPosition(of: reader)
                 try add(record)
                 bytes += record.data.count
                 guard bytes >= Self.batchBytes else { continue }

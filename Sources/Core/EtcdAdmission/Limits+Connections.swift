@@ -8,9 +8,9 @@ extension Limits {
     package static let incompleteRequestBytes = 512 << 20
     /// What is left of that quarter has this many shares, and a connection gets one.
     package static let connectionShares = 32
-    /// If a cgroup allows less memory than this, the defaults of all pools shrink in proportion. Together they get half of it.
+    /// If a cgroup allows less memory than this, the defaults of all pools shrink in proportion. Together they get about half of it.
     package static let fullSizeMemoryBytes = 4 << 30
-    /// Entries that are kept for slow followers, unless `--snapshot-catchup-entries` is set or one catches up after a snapshot.
+    /// The newest entries of the WAL stay in memory. Older ones are read from the WAL again, to apply them or for a slow follower.
     package static let followerEntryBytes = 128 << 20
 
     // MARK: Event loops

@@ -67,10 +67,22 @@ package enum Limits {
     package static let contentionSeconds = 30
     /// Writes are refused while more committed entries than this are not applied, as in etcd.
     package static let unappliedEntries = 5000
-    /// Writes wait while more than this waits for the database. With 5 MB of writes a second, a defragmentation has almost two minutes.
+    /// Writes and applying wait while more than this waits for the database. With 5 MB of writes a second, a defragmentation has almost two minutes.
     package static let uncommittedBytes = 512 << 20
     /// A member whose log hangs serves on until this much waits for the log, or for the database behind it. Then it steps aside.
     package static let unsavedBytes: Int = 64 << 20
+    /// Entries and messages that wait for the WAL. Then a follower takes no more entries, and a leader no more writes.
+    package static let logQueueBytes: Int = 128 << 20
+    /// Entries that a leader has sent to a follower without an acknowledgement.
+    package static let followerWindowBytes: Int = 64 << 20
+    /// A leader takes no more writes while this much of its log is not committed.
+    package static let proposedBytes: Int = 256 << 20
+    /// Writes of other members that wait at the leader. Further ones time out.
+    package static let forwardedWriteBytes: Int = 64 << 20
+    /// One read of entries that have left memory, for applying them or for a follower.
+    package static let logReadBytes: Int = 1 << 20
+    /// A leader keeps this much of its WAL for the receiver of a snapshot, and twice the size of the database. More would never be caught up.
+    package static let receiverLogBytes: Int = 256 << 20
 
     // MARK: The work of one iteration
 

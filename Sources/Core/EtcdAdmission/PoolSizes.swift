@@ -8,6 +8,15 @@ package struct PoolSizes: Sendable, Equatable {
     package var incompleteRequests = Limits.incompleteRequestBytes
     package var uncommitted = Limits.uncommittedBytes
     package var followerEntries = Limits.followerEntryBytes
+    package var unsaved: Int = Limits.unsavedBytes
+    package var logQueue: Int = Limits.logQueueBytes
+    package var followerWindow: Int = Limits.followerWindowBytes
+    package var proposed: Int = Limits.proposedBytes
+    package var forwardedWrites: Int = Limits.forwardedWriteBytes
+    package var logRead: Int = Limits.logReadBytes
+
+    /// The rows of one transaction of the database, which needs several times as much memory.
+    package var commit: Int { uncommitted / 8 }
 
     package init() {}
 
@@ -21,5 +30,10 @@ package struct PoolSizes: Sendable, Equatable {
         incompleteRequests = fit(incompleteRequests, messages: 17)
         uncommitted = fit(uncommitted)
         followerEntries = fit(followerEntries)
+        unsaved = fit(unsaved, messages: 2)
+        logQueue = fit(logQueue)
+        followerWindow = fit(followerWindow, messages: 2)
+        // Two followers may each have the log's slots full.
+        forwardedWrites = max(fit(forwardedWrites), 2 * Limits.logBytesMax)
     }
 }

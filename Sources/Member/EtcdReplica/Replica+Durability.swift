@@ -26,5 +26,5 @@ extension Replica {
         return exchange(&outbox.commit, with: [])
     }
 
-    var wantsReceipts: Bool { stall.isLogOverdue && stall.unsavedBytes < unsavedBytesMax && !hasStoppedApplying }
+    var wantsReceipts: Bool { stall.isLogOverdue && backlog.unsavedBytes < unsavedBytesMax && !hasStoppedApplying }
 }

@@ -1,6 +1,7 @@
 // Snapshots between members: a leader pins its database at the applied index, and a follower replaces its database with the
 // received one.
 
+import EtcdAdmission
 import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
@@ -16,7 +17,8 @@ extension Replica {
     /// Begins to send a snapshot to a follower. The snapshot has the index that is applied now, not the older index in Raft's
     /// message.
     mutating func beginSending(_ message: Message) {
-        if !beginTransfer(message) { consensus.reportSnapshot(message.to, success: false) }
+        // A member whose log hangs could not install it.
+        if sending.stalledMembers.contains(message.to) || !beginTransfer(message) { consensus.reportSnapshot(message.to, success: false) }
     }
 
     /// Pins the database for a snapshot or a copy.
@@ -29,9 +31,9 @@ extension Replica {
                     Snapshot(
                         data: apply.state.membership.v2Snapshot,
                         metadata: SnapshotMetadata(confState: confState, index: backend.index, term: backend.term))),
-                apply.storeCheck)
+                apply.storeCheck, keepsLogUntil: backlog.appendedBytes + keptBytesMax)
         else { return false }
-        consensus.keepsLog = true
+        updateKeptLog()
         apply.seal()
         collectApplied()
         outbox.commit.append(.pin(token))
@@ -47,21 +49,31 @@ extension Replica {
     /// Records how sending a snapshot ended.
     package mutating func reportSnapshot(_ target: MemberID, success: Bool, now: Instant) {
         sending.ended(target, success: success, now: now)
-        consensus.keepsLog = sending.needsLog
+        updateKeptLog()
         consensus.reportSnapshot(target, success: success)
     }
 
     /// Lets Raft remove old entries again when the receivers of snapshots have caught up. While clients write, thousands of entries
     /// follow a snapshot before it has arrived. If they were removed then, its receiver would need another snapshot, again and again.
     mutating func releaseLog(_ status: RaftStatus, now: Instant) {
-        let lastRemovable = consensus.retained.lastRemovable
-        sending.forgetReceivers(now: now) { id in
-            // A member without progress was removed, or this member does not lead any more.
-            guard let match = status.progress[id]?.match else { return true }
-            return match >= lastRemovable
+        // A member without progress was removed, or this member does not lead any more.
+        sending.forgetReceivers(now: now, caughtUpAt: consensus.lastRemovable, appendedBytes: backlog.appendedBytes) {
+            status.progress[$0]?.match
         }
-        consensus.keepsLog = sending.needsLog
+        updateKeptLog()
     }
+
+    private var keptBytesMax: Int { Limits.receiverLogBytes + 2 * Int(clamping: apply.state.databaseSizeBytes) }
+
+    /// The entries for the receivers of snapshots may be only in the WAL.
+    mutating func updateKeptLog() {
+        guard consensus.keepsLog != sending.needsLog else { return }
+        consensus.keepsLog = sending.needsLog
+        outbox.log.append(.keepSegments(from: consensus.keepsLog ? consensus.window.first : .max))
+    }
+
+    /// - Parameter members: the other members whose logs hang.
+    package mutating func setStalled(_ members: [MemberID]) { sending.stalledMembers = members }
 
     // MARK: Receiving
 
@@ -74,7 +86,7 @@ extension Replica {
         held.discardBatches(also: &outbox.commit)
         snapshotProgress = .idle
         for target in sending.abandonWaiting() { consensus.reportSnapshot(target, success: false) }
-        consensus.keepsLog = sending.needsLog
+        updateKeptLog()
         let overtaken = waiting
         waiting = []
         for committed in overtaken { installResponses += committed.responses }

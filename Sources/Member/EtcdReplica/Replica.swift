@@ -46,6 +46,10 @@ package struct ReplicaOutbox: ~Copyable, Sendable {
     package var snapshotInstalled: LogIndex?
     /// The member must stop, because its log is inconsistent with the cluster's.
     package var failure: RaftError?
+    /// The member must stop, because its WAL has lost entries that it needs.
+    package var unreadableLog: String?
+    /// Each result goes to `Replica.logRead`.
+    package var logReads: [LogRead] = []
 
     package init() {}
 
@@ -59,6 +63,7 @@ package struct ReplicaOutbox: ~Copyable, Sendable {
     package var hasReports: Bool {
         !applied.isEmpty || !events.isEmpty || !reportedApplies.isEmpty || !raftLines.isEmpty || !snapshots.isEmpty || hasOtherWriters
             || status != nil || stallSuccessor != nil || snapshotTriggered != nil || snapshotSaved != nil || failure != nil
+            || unreadableLog != nil || !logReads.isEmpty
     }
 }
 
@@ -100,10 +105,9 @@ package struct Replica: ~Copyable {
     /// What the cluster began from; nil if this member does not know it.
     package var origin: ClusterOrigin?
 
-    /// While applying has stopped, the log takes entries up to this index however many wait.
-    package var neededIndex: LogIndex = 0
-    private var waitingLog = WaitingLog()
-    private var revocations: CommittedRevocations = CommittedRevocations()
+    var backlog: LogBacklog = LogBacklog()
+    var reads: LogReads
+    var revocations: CommittedRevocations = CommittedRevocations()
     /// The last `ReplicaOutbox.appliedTerm`.
     private var reportedTerm: Term = 0
 
@@ -117,10 +121,11 @@ package struct Replica: ~Copyable {
     /// Read indexes that Raft has confirmed and that are not applied yet.
     private var waitingReadIndexes: [(ReadIndexID, ReadIndex)] = []
 
-    package init(
+    init(
         consensus: consuming Consensus, apply: consuming Applier, confState: ConfState, snapshotIndex: LogIndex,
-        configuration: ReplicaConfiguration
+        configuration: ReplicaConfiguration, reads: LogReads
     ) {
+        self.reads = reads
         self.consensus = consensus
         self.apply = apply
         self.confState = confState
@@ -128,6 +133,8 @@ package struct Replica: ~Copyable {
         committedIndex = self.apply.appliedIndex
         self.configuration = configuration
         stall = StallMonitor(electionTicks: configuration.electionTicks)
+        unsavedBytesMax = self.consensus.pools.unsaved
+        self.apply.uncommittedBytesMax = self.consensus.pools.uncommitted
     }
 
     /// Whether a leader's snapshot is about to replace the state.
@@ -136,7 +143,7 @@ package struct Replica: ~Copyable {
     /// Whether entries are left to be applied. The host should then handle what has arrived, and call `process` again.
     package var hasMore: Bool {
         guard !waiting.isEmpty, installing.isEmpty, !apply.state.isWaitingForJob, !hasStoppedApplying else { return false }
-        return waiting[0].entries.first.map { !awaitsLog($0) } ?? true
+        return waiting[0].entries.first.map { !awaitsLog($0) && !awaitsDatabase } ?? true
     }
 
     /// Call this after each heartbeat interval.
@@ -150,9 +157,10 @@ package struct Replica: ~Copyable {
         consensus.tick(now: now)
         stall.recordDatabaseWrites(hang: databaseHangs)
         let status = consensus.fullStatus
-        if sending.isCatchingUp { releaseLog(status, now: now) }
-        let awaitsDatabase = apply.state.isWaitingForJob && !isInstalling && !hasStoppedApplying
-        let target = stall.tick(status, lastIndex: consensus.window.last, lastTerm: consensus.logEnd.term, awaitsDatabase: awaitsDatabase)
+        if consensus.keepsLog { releaseLog(status, now: now) }
+        reads.tick()
+        let awaitsJob = apply.state.isWaitingForJob && !isInstalling && !hasStoppedApplying
+        let target = stall.tick(status, lastIndex: consensus.window.last, lastTerm: consensus.logEnd.term, awaitsDatabase: awaitsJob)
         stall.recordApplied(apply.appliedIndex, takesWrites: takesWrites && !apply.isDatabaseBehind)
         consensus.sendReceipts(to: wantsReceipts ? receiptTakers() : [])
         guard let target else { return }
@@ -184,6 +192,7 @@ package struct Replica: ~Copyable {
 
     private mutating func appended(_ responses: [Message]) {
         stall.appendEnded()
+        backlog.appendEnded()
         if installing.isEmpty { return consensus.appended(responses) }
         // Raft must get the responses of its storage in the order of its requests. The responses that follow a snapshot wait until
         // the snapshot is installed.
@@ -194,9 +203,17 @@ package struct Replica: ~Copyable {
 
     /// Receives a message of another member. A message with a snapshot comes only when the snapshot's database is durable.
     package mutating func receive(_ message: Message) {
-        let stoppedAt = hasStoppedApplying ? apply.appliedIndex + 1 : nil
-        guard mayExchange(with: message.from), waitingLog.takes(message, stoppedAt: stoppedAt, needed: neededIndex) else { return }
-        if message.type == .append { stall.leaderCommitted(message.commit) }
+        guard mayExchange(with: message.from) else { return }
+        if message.type == .append {
+            stall.leaderCommitted(message.commit)
+            guard backlog.takes(message, consensus.pools, matches: consensus.matches(index: message.index, term: message.logTerm)) else {
+                return
+            }
+            backlog.received(message.entries)
+        } else if message.type == .propose {
+            updatePressure()
+            if consensus.pressure == .none { backlog.received(message.entries) }
+        }
         consensus.receive(message)
     }
 
@@ -219,9 +236,13 @@ package struct Replica: ~Copyable {
                 consensus.process(now: now)
                 takeConsensus()
                 try applyWaiting(&changes, now: now)
+                let status = consensus.status
+                backlog.advance(commit: status.role == .leader ? status.commit : nil)
+                updatePressure()
             } while changes > 0 && consensus.hasWork
         }
         takeConsensus()
+        exchangeEntriesWithWAL()
         releaseReadIndexes()
         collectApplied()
         if hasStoppedApplying { return }
@@ -235,8 +256,9 @@ package struct Replica: ~Copyable {
         swap(&from, &consensus.outbox)
         for append in from.appends {
             if let snapshot = append.snapshot { beginInstall(snapshot) }
-            if !append.responses.isEmpty { stall.appendBegan(append.entries) }
-            if stall.unsavedBytes >= unsavedBytesMax { consensus.sendReceipts(to: []) }
+            if !append.responses.isEmpty { stall.appendBegan() }
+            backlog.began(append, isLeader: consensus.status.role == .leader)
+            if backlog.unsavedBytes >= unsavedBytesMax { consensus.sendReceipts(to: []) }
             outbox.log.append(.append(append))
         }
         waiting.take(&from.committed)
@@ -284,7 +306,7 @@ package struct Replica: ~Copyable {
         // A reply is large, and a growing array would move each several times.
         if entries.count > 1, apply.outbox.replies.isEmpty { apply.outbox.replies.reserveCapacity(min(entries.count, budget)) }
         for (position, entry) in entries.enumerated() {
-            if budget <= 0 || awaitsLog(entry) { return position }
+            if budget <= 0 || awaitsLog(entry) || awaitsDatabase { return position }
             if entry.index <= repair.copiedIndex { continue }
             guard case .applied(let change, let keys) = try apply.applyUnlessDamaged(entry, &condition, now: now) else {
                 stall.sliceEnded()

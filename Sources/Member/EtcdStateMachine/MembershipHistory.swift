@@ -183,6 +183,6 @@ package struct MembershipHistory {
 /// The membership change in an entry that contains a request to the v2 store, as members before 3.6 wrote it; nil for other
 /// entries.
 func legacyMembershipChange(_ entry: Entry) -> V2MembershipChange? {
-    guard let request = try? LegacyRequest(decoding: entry.data), !request.method.isEmpty else { return nil }
+    guard let request = LegacyRequest(entry: entry.data), !request.method.isEmpty else { return nil }
     return request.method == "PUT" ? V2MembershipChange(path: request.path, value: request.value) : .unrelated
 }

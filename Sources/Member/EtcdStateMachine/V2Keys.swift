@@ -74,7 +74,7 @@ package struct V2Keys: Sendable {
 
     /// Applies a request to the v2 store; ignores every other entry.
     package mutating func apply(_ entry: Entry) {
-        guard entry.type == .normal, !entry.data.isEmpty, let request = try? LegacyRequest(decoding: entry.data) else { return }
+        guard entry.type == .normal, !entry.data.isEmpty, let request = LegacyRequest(entry: entry.data) else { return }
         let path = request.path.split(separator: "/").map { "/\($0)" }.joined()
         guard path == Self.root || path.hasPrefix(Self.root + "/") else { return }
         switch request.method {

@@ -55,6 +55,17 @@ package struct Entry: WireMessage {
     }
 }
 
+extension Entry {
+    /// About what the entry needs in memory.
+    package var memoryBytes: Int { data.count + 96 }
+}
+
+package func memoryBytes(_ entries: ArraySlice<Entry>) -> Int {
+    var bytes = 0
+    for position in entries.indices { bytes += entries[position].memoryBytes }
+    return bytes
+}
+
 /// An entry as it stands in a log, for copying it to another log. Only its position is decoded.
 package struct EncodedEntry: Sendable, Equatable {
     package private(set) var term: Term = 0

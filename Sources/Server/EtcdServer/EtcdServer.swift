@@ -333,8 +333,7 @@ package final class EtcdServer {
             seed: .random(in: 0...UInt64.max), unsafeNoSync: configuration.storage.unsafeNoFsync)
         settings.existingCluster = existing
         settings.lostVoters = configuration.cluster.lostVoters ?? []
-        // An operator who asks for a number of entries gets it, also with the flag's older name.
-        settings.catchUpBytes = configuration.requests.pools.followerEntries
+        settings.pools = configuration.requests.pools
         let gates = configuration.featureGates
         if gates.isEnabled(.leaseCheckpoint) {
             settings.leaseCheckpointInterval = configuration.storage.effectiveLeaseCheckpointInterval

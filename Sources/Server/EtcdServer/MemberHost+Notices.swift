@@ -115,6 +115,7 @@ extension MemberHost {
         case .failed(.log(let error)):
             peerComponents?.keeper?.startOver(as: .damaged(reason: "\(error)"))
             fail("\(error)")
+        case .failed(.unreadableLog(let problem)): fail("failed to read entries from the WAL again: \(problem)")
         case .failed(.snapshot(let error)): fail("failed to recover from a received snapshot: \(error)")
         }
     }

@@ -77,7 +77,10 @@ final class MemberHost {
         schedule = WorkSchedule(eventLoop)
         compactor = AutoCompactor(configuration.storage.autoCompaction, now: Self.now())
         let reference = NIOLoopBoundBox(WeakReference(), eventLoop: eventLoop)
-        threads = MemberThreads(log: Guarded(log), commit: Guarded(commit), authenticator: authenticator, diskMeter: diskMeter) {
+        threads = MemberThreads(
+            log: Guarded(log), commit: Guarded(commit), authenticator: authenticator, diskMeter: diskMeter,
+            commitBytesMax: configuration.requests.pools.commit
+        ) {
             eventLoop.execute { reference.value.host?.messagesArrived() }
         }
         reference.value.host = self
@@ -90,7 +93,6 @@ final class MemberHost {
     func start() {
         let storage = configuration.storage
         state.replica.apply.batchOperationsMax = Int(clamping: max(1, storage.batchLimit))
-        state.replica.apply.uncommittedBytesMax = configuration.requests.pools.uncommitted
         if storage.compactionBatchLimitSetting > 0 {
             state.replica.apply.compactionRowsMax = Int(clamping: storage.compactionBatchLimitSetting)
         }

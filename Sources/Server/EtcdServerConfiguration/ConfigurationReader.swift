@@ -150,7 +150,6 @@ struct ConfigurationReader {
         // The keys of a file match in any case. The defaults of an image change a value without being explicit.
         let explicit = configuration.explicitlySet.map { $0.lowercased() }
         if explicit.contains("read-memory-budget") || budget != Limits.readMemoryBytes { pools.reads = budget }
-        if explicit.contains(where: { $0.hasSuffix("snapshot-catchup-entries") }) { pools.followerEntries = .max }
         configuration.requests.pools = pools
         guard memoryBytes < Limits.fullSizeMemoryBytes else { return }
         log(

@@ -19,7 +19,7 @@ package struct Backend: ~Copyable {
     private var keyBucket: KeyBucket
     private var nextNumber: BatchNumber = 1
     /// The approximate memory of `rows`, in bytes.
-    private var rowBytes = 0
+    package private(set) var rowBytes = 0
     /// The approximate memory of all rows of bucket `key` that are not in the file yet, in bytes.
     package private(set) var uncommittedBytes = 0
     /// The approximate memory of a row in addition to its value, in bytes.

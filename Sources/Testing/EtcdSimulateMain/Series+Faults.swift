@@ -38,6 +38,7 @@ extension Series {
                     findings.run(settings)
                 }
             },
+            Series("members with little memory keep their queues within the bounds, and commit again after faults", littleMemory),
             Series("calls outlast the loss of a leader, and firewalls neither depose it for a minority nor end a lease early") { findings in
                 for scenario: Scenario in [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority, .overlappingReads] {
                     for seed in UInt64(1)...30 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
@@ -91,6 +92,14 @@ extension Series {
         }
         findings.expect("waits for the log", \.waitsForLog, in: runs, atLeast: 10)
         findings.expect("repeated calls", \.repeatedCalls, in: runs, atLeast: 10)
+    }
+
+    private static func littleMemory(_ findings: inout Findings) {
+        let runs = (UInt64(1)...24).map { findings.run(.confined(seed: $0)) }
+        findings.expect("reads of the WAL", \.logReads, in: runs, atLeast: 100)
+        findings.expect("full queues of the log", \.fullLogQueues, in: runs, atLeast: 100)
+        findings.expect("full queues of the database", \.fullDatabaseQueues, in: runs, atLeast: 100)
+        findings.expect("installed snapshots", \.snapshotsInstalled, in: runs, atLeast: 10)
     }
 
     private static func quota(_ findings: inout Findings) {

@@ -47,7 +47,23 @@ extension Series {
         (.hideFindings, "diagnosis", .partialFailures),
     ]
 
-    static var plantedBugs: [Series] { randomSearches + scriptedSearches }
+    static var plantedBugs: [Series] { randomSearches + scriptedSearches + memorySearches }
+
+    private static var memorySearches: [Series] {
+        let bugs: [(PlantedBug, String)] = [
+            (.keepEntriesLoaded, "memory"), (.ignoreLogQueue, "memory"), (.ignoreDatabaseBacklog, "memory"), (.loseLogReads, "liveness"),
+        ]
+        return bugs.map { bug, checker in
+            Series("the planted bug \(bug) is found by the checker of \(checker)") { findings in
+                let isFound: Bool = (1...seedsMax).contains { seed in
+                    var settings: SimulationSettings = .confined(seed: seed)
+                    settings.bug = bug
+                    return Simulation(settings).run().violation?.checker == checker
+                }
+                findings.expect(isFound, "not found in \(seedsMax) seeds")
+            }
+        }
+    }
 
     private static var scriptedSearches: [Series] {
         scenarioSearches.map { bug, checker, scenario in

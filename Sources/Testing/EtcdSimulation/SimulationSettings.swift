@@ -107,6 +107,14 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case ignoreDistances
     /// The diagnosis lacks what members say about themselves.
     case hideFindings
+    /// Saved entries stay in memory.
+    case keepEntriesLoaded
+    /// A member takes entries however many wait for its log.
+    case ignoreLogQueue
+    /// A member applies entries however many changes wait for its database.
+    case ignoreDatabaseBacklog
+    /// Entries that have left memory never come back.
+    case loseLogReads
 
     /// The kind of token that runs with this bug need.
     package var tokenKind: TokenKind {
@@ -134,6 +142,8 @@ package struct SimulationSettings: Sendable {
     package var hangsLeaderDisk = false
     /// Whether a third of the faults let a disk hang for up to five seconds.
     package var hangsDisks: Bool = false
+    /// Whether the queues from a proposal to the database hold only a few entries, and databases hang.
+    package var hasLittleMemory: Bool = false
     /// Whether the leader is suspended after eight seconds, for long enough to be replaced. Needs a first phase of at least
     /// 13 seconds without other faults.
     package var replacesLeader = false
@@ -203,9 +213,19 @@ package struct SimulationSettings: Sendable {
         return settings
     }
 
+    /// The settings of a run in which every queue reaches its bound.
+    package static func confined(seed: UInt64) -> SimulationSettings {
+        var settings = short(seed: seed, seconds: 8, members: seed % 5 == 0 ? 5 : 3)
+        (settings.hasLittleMemory, settings.hangsDisks, settings.hasFlood) = (true, seed % 2 == 0, seed % 8 == 3)
+        (settings.clients, settings.servingSeconds, settings.catchUpSeconds) = (6, 8, 6)
+        return settings
+    }
+
     /// The settings for searches over many seeds: the seed determines the cluster's size, the length of the run, and the
     /// frequency and kind of faults.
     package static func varied(seed: UInt64) -> SimulationSettings {
+        // The seeds that series name are lower, or have other remainders.
+        if seed > 1_000_000, seed % 8 == 2 { return confined(seed: seed / 8) }
         var rng = SeededRandom(seed: seed ^ 0x5eed)
         var settings = SimulationSettings(seed: seed)
         settings.members = [3, 3, 3, 3, 3, 5, 5, 7][Int.random(in: 0..<8, using: &rng)]
@@ -289,6 +309,11 @@ package struct SimulationCounts: Sendable, Hashable {
     package var diskReads = 0
     /// Jobs that entries have waited for.
     package var entryJobs = 0
+    /// Reads of entries that had left memory.
+    package var logReads: Int = 0
+    /// Iterations after which a member's log or database had a full queue.
+    package var fullLogQueues: Int = 0
+    package var fullDatabaseQueues: Int = 0
     package var keepAlives = 0
     package var followerKeepAlives = 0
     package var timesToLive = 0

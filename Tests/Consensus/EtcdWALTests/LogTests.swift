@@ -44,7 +44,7 @@ import Testing
         #expect(LogModel(try WriteAheadLog.read(disk, "member/wal", at: origin)) == LogModel(saved))
     }
 
-    @Test(arguments: UInt64(1)...40) func onlyOldAppliedEntriesLoseTheirData(seed: UInt64) throws {
+    @Test(arguments: UInt64(1)...40) func oldEntriesLeaveOnlyTheirTermsAndWhatIsNeeded(seed: UInt64) throws {
         var log = try WriteAheadLog.create(disk, "wal", metadata: "meta", options: small)
         var random = SeededRandom(seed: seed)
         var (last, commit, term): (LogIndex, LogIndex, Term) = (0, 0, 1)
@@ -57,18 +57,20 @@ import Testing
         }
         try log.close()
         let (applied, countMax) = (LogIndex.random(in: last / 2...last, using: &random), UInt64.random(in: 0...12, using: &random))
-        let retention = EntryRetention(applied: applied, countMax: countMax, bytesMax: 100) { $0.index % 7 == 0 }
+        let retention = EntryRetention(applied: applied, countMax: countMax, bytesMax: 1000) { $0.index % 7 == 0 }
         let whole = try WriteAheadLog.read(disk, "wal", at: origin).entries
         let found = try WriteAheadLog.read(disk, "wal", at: origin, retention: retention)
 
-        var kept = whole.prefix(Int(min(applied, commit)))
-        while kept.dropFirst().contains(where: { !$0.data.isEmpty }), kept.count > countMax || kept.reduce(0, { $0 + $1.data.count }) > 100
-        {
-            kept.removeFirst()
+        let freed = try #require(found.lastFreed)
+        let newest = found.entries.drop { $0.index <= freed }
+        #expect(Array(newest) == Array(whole.dropFirst(Int(freed))))
+        #expect(newest.count <= 1 || memoryBytes(newest) <= 1000 && newest.count { $0.index <= applied } <= countMax)
+        for wanted in whole.prefix(Int(freed)) {
+            let known = found.entries.last { $0.index <= wanted.index }
+            #expect(known?.term == wanted.term)
+            if wanted.index % 7 == 0 || wanted.index == applied { #expect(known == wanted) }
         }
-        let freed = LogIndex(kept.startIndex)
-        #expect(freed > 0 && found.lastFreed == freed)
-        #expect(found.entries == whole.map { $0.index > freed || $0.index % 7 == 0 ? $0 : entry($0.index, term: $0.term, Bytes()) })
+        #expect(found.entries.count { $0.index <= freed && $0.index % 7 != 0 && $0.index != applied && !$0.data.isEmpty } <= 2)
     }
 
     @Test func laterEntriesReplaceEarlierOnes() throws {

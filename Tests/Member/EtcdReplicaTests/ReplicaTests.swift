@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
@@ -31,15 +32,18 @@ final class SimulatedMember {
     var flushed: [ReadTransaction] = []
     /// The snapshots for followers.
     var snapshots: [OutgoingSnapshot] = []
+    private(set) var logReads = 0
+    private(set) var loadedAtStart = 0
+    private(set) var unreadableLog: String?
 
-    init(_ disk: SimulatedDisk, forcing: Bool = false, ceiling: UInt64 = 20, catchUpBytes: Int = .max) throws {
+    init(_ disk: SimulatedDisk, forcing: Bool = false, ceiling: UInt64 = 20, pools: PoolSizes = PoolSizes()) throws {
         self.disk = disk
         var settings = BootstrapSettings(
             name: "a", directory: DataDirectory("d"),
             initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: forcing,
             electionTicks: 10, preVote: true, snapshotCount: ceiling, catchUpEntries: 5, quotaBytes: 0, learnersMax: 1,
             minimumLeaseTTL: 2, seed: 1, unsafeNoSync: false)
-        settings.catchUpBytes = catchUpBytes
+        settings.pools = pools
         // A start reads the whole file, also its preallocated part.
         settings.logSegmentSizeBytes = 64 << 10
         settings.databaseGrowStepBytes = 64 << 10
@@ -56,6 +60,7 @@ final class SimulatedMember {
             self.log = consume log
             self.commit = consume commit
         }
+        loadedAtStart = replica?.consensus.storage.loadedBytes ?? 0
         try iterate()
         replica?.consensus.campaign()
         try settle()
@@ -75,6 +80,9 @@ final class SimulatedMember {
         events += out.events
         flushed += out.flushed.map(\.1)
         snapshots += out.snapshots
+        unreadableLog = unreadableLog ?? out.unreadableLog
+        logReads += out.logReads.count
+        for read in out.logReads { replica?.logRead(read.run()) }
         if !out.log.isEmpty, let responses = try log?.receive(out.log) { replica?.logReplied(responses) }
         // The backend writer may lag, but it handles all requests in order.
         waitingCommits += out.commit
@@ -292,12 +300,14 @@ struct ReplicaTests {
 
     @Test("large entries stay in memory up to a size, and small ones up to a number")
     func retainedEntries() throws {
-        let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max, catchUpBytes: 2500)
+        var pools = PoolSizes()
+        pools.followerEntries = 2500
+        let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max, pools: pools)
         func retained(afterPuts count: Int, bytes: Int) throws -> UInt64 {
             for _ in 0..<count { _ = member.put("k", Bytes([UInt8](repeating: 0, count: bytes))) }
             try member.settle()
             let window = member.replica?.consensus.window ?? (first: 1, last: 0)
-            return window.last + 1 - window.first
+            return window.last + 1 - (member.replica?.consensus.storage.firstLoadedIndex ?? 0)
         }
         #expect(try retained(afterPuts: 20, bytes: 1000) == 2)
         #expect(try retained(afterPuts: 200, bytes: 1) == 5)
@@ -307,7 +317,9 @@ struct ReplicaTests {
     /// A busy leader used to remove these entries before the follower had acknowledged the snapshot. It then sent the next snapshot.
     @Test("after a snapshot was sent, its receiver still gets the entries that follow", arguments: [true, false], [50, Int.max])
     func logAfterSnapshot(catchesUp: Bool, catchUpBytes: Int) throws {
-        let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max, catchUpBytes: catchUpBytes)
+        var pools = PoolSizes()
+        pools.followerEntries = catchUpBytes
+        let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max, pools: pools)
         let learner = ConfChange(
             id: 1, type: .addLearnerNode, nodeID: 7, context: #"{"id":7,"peerURLs":["http://127.0.0.1:2381"],"isLearner":true}"#)
         member.replica?.consensus.proposeConfigurationChange(learner)
@@ -335,6 +347,7 @@ struct ReplicaTests {
         try write()
         let kept = try #require(window())
         #expect(kept.first <= sent + 1)
+        #expect(member.replica?.consensus.storage.loadedBytes ?? 0 <= catchUpBytes)
         if catchesUp { respond(kept.last, isRejection: false) } else { member.clock = member.clock + .seconds(31) }
         member.replica?.tick(now: member.clock)
         try write()

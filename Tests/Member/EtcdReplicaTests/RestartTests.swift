@@ -149,7 +149,7 @@ private final class StartedMember {
             self.log = consume log
             self.commit = consume commit
         }
-        firstLoaded = replica?.consensus.window.first
+        firstLoaded = replica?.consensus.storage.firstLoadedIndex
         // Raft holds no election while committed configuration changes are not applied.
         try settle()
         guard campaigns else { return }
@@ -164,6 +164,7 @@ private final class StartedMember {
             replica?.collectApplied()
             guard let out = replica?.takeOutbox() else { return }
             sent += out.peers
+            for read in out.logReads { replica?.logRead(read.run()) }
             for case .v2KeyIgnored(let key) in out.events { ignoredV2Keys.append(key) }
             if let responses = try log?.receive(out.log) { replica?.logReplied(responses) }
             guard !out.commit.isEmpty, let responses = try commit?.receive(out.commit) else { continue }

@@ -10,6 +10,8 @@ struct EntryRun: Sendable {
     /// The index of the first entry, or of the next one if there is none.
     private(set) var start: LogIndex
     private var array: [Entry] = []
+    /// The sum of the entries' `memoryBytes`.
+    private(set) var bytes: Int = 0
     /// The number of unused elements at the front of `array`.
     private var unusedCount = 0
     /// An unused part with fewer elements than this is kept, because moving the entries would cost more than it saves.
@@ -49,6 +51,7 @@ struct EntryRun: Sendable {
     mutating func append(_ entries: ArraySlice<Entry>) {
         precondition(entries.isEmpty || entries[entries.startIndex].index == end, "a gap in the log")
         array.append(contentsOf: entries)
+        bytes += memoryBytes(entries)
     }
 
     /// Removes the entries before `index`.
@@ -56,6 +59,7 @@ struct EntryRun: Sendable {
         precondition(index >= start && index <= end, "no such entries")
         let drop = Int(index - start)
         if drop == 0 { return }
+        bytes -= memoryBytes(slice(start..<index))
         start = index
         if drop == array.count - unusedCount {
             array.removeAll(keepingCapacity: array.count <= Self.keptCountMax)
@@ -74,6 +78,7 @@ struct EntryRun: Sendable {
     /// Removes the entries from `index` on.
     mutating func removeAll(from index: LogIndex) {
         precondition(index >= start && index <= end, "no such entries")
+        bytes -= memoryBytes(slice(index..<end))
         array.removeSubrange(position(index)...)
     }
 
@@ -81,6 +86,7 @@ struct EntryRun: Sendable {
     mutating func reset(start: LogIndex) {
         array.removeAll(keepingCapacity: false)
         unusedCount = 0
+        bytes = 0
         self.start = start
     }
 }

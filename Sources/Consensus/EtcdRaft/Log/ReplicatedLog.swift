@@ -66,14 +66,21 @@ struct ReplicatedLog: Sendable {
     // MARK: Entries
 
     /// The entries in `lower..<upper`, as many as fit into `sizeMax` bytes, but at least one. Nil if the first is
-    /// compacted.
-    func entries(from lower: LogIndex, to upper: LogIndex, sizeMax: UInt64) -> [Entry]? {
+    /// compacted, and none if it is unloaded.
+    /// - Parameter reader: the member that needs them; 0 for applying.
+    func entries(from lower: LogIndex, to upper: LogIndex, sizeMax: UInt64, for reader: MemberID = 0) -> [Entry]? {
         if lower >= upper { return [] }
         if lower < firstIndex { return nil }
         precondition(upper <= lastIndex + 1, "entries beyond the log's end")
         let boundary = min(max(unstable.start, lower), upper)
-        let stored = lower < boundary ? storage.slice(lower..<boundary) : []
-        let unsaved = boundary < upper ? unstable.slice(boundary..<upper) : []
+        var stored: ArraySlice<Entry> = []
+        var unsaved: ArraySlice<Entry> = []
+        if lower < min(boundary, storage.firstLoadedIndex) {
+            stored = storage.reloadedSlice(lower..<boundary, for: reader)
+        } else {
+            if lower < boundary { stored = storage.slice(lower..<boundary) }
+            if boundary < upper { unsaved = unstable.slice(boundary..<upper) }
+        }
         guard sizeMax < .max else { return unsaved.isEmpty ? Array(stored) : Array(stored) + unsaved }
 
         var size: UInt64 = 0
@@ -95,6 +102,11 @@ struct ReplicatedLog: Sendable {
         return result
     }
 
+    /// Whether the entry has to be read again before this member can get it.
+    func lacks(_ index: LogIndex, for reader: MemberID) -> Bool {
+        storage.lacks(index, for: reader) && index < unstable.start && !unstable.hasSnapshot
+    }
+
     /// Whether a committed entry that is not applied yet changes the configuration.
     var hasUnappliedConfChange: Bool { unappliedConfChanges(through: committed) > 0 }
 
@@ -103,9 +115,8 @@ struct ReplicatedLog: Sendable {
         if applied >= index { return 0 }
         let range = (applied + 1)..<(index + 1)
         let boundary = min(max(unstable.start, range.lowerBound), range.upperBound)
-        let stored = range.lowerBound < boundary ? storage.slice(range.lowerBound..<boundary) : []
         let unsaved = boundary < range.upperBound ? unstable.slice(boundary..<range.upperBound) : []
-        return stored.count { $0.type != .normal } + unsaved.count { $0.type != .normal }
+        return storage.changes(in: range.lowerBound..<boundary).count + unsaved.count { $0.type != .normal }
     }
 
     /// Finds the last index, up to `index`, whose term in this log is at most `term`. A log that has `term` at `index` cannot match
@@ -213,6 +224,7 @@ struct ReplicatedLog: Sendable {
     /// Whether there are entries to apply. False while there is an unsaved snapshot, because it must be applied first.
     func hasNextCommitted(allowUnstable: Bool) -> Bool {
         !isApplyingPaused && !unstable.hasSnapshot && applying < lastAppliable(allowUnstable: allowUnstable)
+            && !lacks(applying + 1, for: 0)
     }
 
     /// The entries to apply next, as many as the size limit allows.

@@ -25,6 +25,12 @@ extension RaftNode {
         if tracker.progress[position: position].isPaused { return false }
         guard let previousTerm = log.term(at: next - 1) else { return sendSnapshot(to: position) }
 
+        if log.lacks(next, for: tracker.progress.id(at: position)), tracker.progress[position: position].state == .probe {
+            // Nothing is read for a follower until the logs are known to match.
+            sendEmptyProbe(to: position, previousTerm: previousTerm)
+            return true
+        }
+
         var entries: [Entry] = []
         // While the window of unacknowledged appends is full, only empty appends are sent. If all appends in the window
         // were lost, the response to an empty one reveals that.
@@ -35,7 +41,8 @@ extension RaftNode {
                 let available = log.entries(
                     from: next,
                     to: log.lastIndex + 1,
-                    sizeMax: configuration.maxSizePerMessage
+                    sizeMax: configuration.maxSizePerMessage,
+                    for: tracker.progress.id(at: position)
                 )
             else { return evenIfEmpty ? sendSnapshot(to: position) : false }
             entries = available
@@ -157,7 +164,8 @@ extension RaftNode {
             tracker.progress[position: position].state == .probe
             && tracker.progress[position: position].match == message.index
         guard isUpdated || endsProbing else { return }
-        if !isUpdated, exchange(&tracker.progress[position: position].isProbeRepeated, with: false) {
+        let lacksNext = log.lacks(tracker.progress[position: position].next, for: message.from)
+        if !isUpdated, exchange(&tracker.progress[position: position].isProbeRepeated, with: false), !lacksNext {
             // Only the repetition has arrived. A follower that drops entries would otherwise get a whole window of them again and again.
             tracker.progress[position: position].isFlowPaused = false
             if sendAppend(to: position, evenIfEmpty: false) { return }
@@ -217,11 +225,16 @@ extension RaftNode {
         tracker.progress[position: position].isProbedInTick = configuration.pacesProbes
         let previous = tracker.progress[position: position].next - 1
         guard configuration.pacesProbes, isProbing, wasPaused, let term = log.term(at: previous) else { return sendAppend(to: position) }
+        sendEmptyProbe(to: position, previousTerm: term)
+        tracker.progress[position: position].isProbeRepeated = true
+    }
+
+    private mutating func sendEmptyProbe(to position: Int, previousTerm term: Term) {
+        let previous = tracker.progress[position: position].next - 1
         // With a newer commit index, the append might get no response; see `acknowledgesCommits`.
         let commit = min(tracker.progress[position: position].match, log.committed)
         send(Message(type: .append, to: tracker.progress.id(at: position), logTerm: term, index: previous, commit: commit))
         tracker.progress[position: position].isFlowPaused = true
-        tracker.progress[position: position].isProbeRepeated = true
     }
 
     mutating func handleSnapshotStatus(_ message: Message, from position: Int) {

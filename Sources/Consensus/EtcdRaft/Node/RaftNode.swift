@@ -12,6 +12,7 @@
 //     RaftNode+Leader          what the leader does with messages; proposals; leadership transfer
 //     RaftNode+Replication     sending entries and snapshots; committing
 //     RaftNode+Receipts        keeping entries coming to a follower whose disk is late
+//     RaftNode+Unloading       entries that have left memory
 //     RaftNode+Follower        what followers and candidates do
 //     RaftNode+ReadIndex       linearizable reads
 //     RaftNode+Configuration   changes of the members

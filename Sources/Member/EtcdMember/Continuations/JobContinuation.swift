@@ -11,6 +11,7 @@ import EtcdStateMachine
 indirect enum JobContinuation {
     case requestCheck(CallMetadata, any ResponseWriter)
     case entry
+    case logRead
     case response(ProposalTracker.Pending, revision: Int64?)
     /// - Parameter expectedBytes: what the read counts in its client's memory while it runs.
     case range(RangeRead, ReadSize, expectedBytes: Int)
@@ -61,6 +62,7 @@ extension MemberServices {
         case .requestCheck(let metadata, let writer):
             if case .checkedRequest(let request) = result { return checked(request, metadata, writer) }
         case .entry: if case .entry(let prepared) = result { return member.replica.apply.state.jobFinished(prepared) }
+        case .logRead: if case .logRead(let read) = result { return member.replica.logRead(read) }
         case .response(let call, let revision):
             if case .response(let outcome) = result { return shared.proposer.completed(call, revision: revision, outcome) }
         case .range(let read, let size, let bytes):

@@ -214,7 +214,6 @@ final class DatabaseRepair {
     private func endAttempt() {
         if case .waitingForLog(let copy) = phase { discard(copy) }
         member.observe(.copy(isAwaited: false))
-        member.replica.neededIndex = 0
         phase = .idle
     }
 
@@ -262,7 +261,6 @@ final class DatabaseRepair {
         switch phase {
         case .fetching(let source, _) where copy.source == source && copy.number == number:
             (phase, deadline) = (.waitingForLog(copy), now + Self.logTime)
-            member.replica.neededIndex = copy.index
             install(copy)
         // A repeated transfer has written the same file.
         case .waitingForLog(let own) where own.number == copy.number, .installing(let own) where own.number == copy.number: break

@@ -54,6 +54,7 @@ package enum Job: Sendable {
     /// Decodes and checks a request that is too large for the event loop of its client.
     case checkRequest(CheckedRequest, operationsMax: Int)
     case entry(EntryJob)
+    case readLog(LogRead)
 
     package var kind: JobKind {
         switch self {
@@ -64,6 +65,7 @@ package enum Job: Sendable {
         case .verifyToken: .token
         case .checkRequest: .request
         case .entry: .entry
+        case .readLog: .log
         // Later entries may have to wait, so that decoded responses cannot pile up.
         case .response(let unfinished, _, _) where !unfinished.hasReads: .entry
         case .range(_, _, _, .small), .history(_, _, .small): .smallRead
@@ -101,6 +103,8 @@ package enum JobKind: CaseIterable, Sendable {
     case request
     /// Prepares a committed entry, for which all later ones wait, or encodes a long response.
     case entry
+    /// Reads entries from the WAL again.
+    case log
 }
 
 package enum JobResult: Sendable {
@@ -135,6 +139,7 @@ package enum JobResult: Sendable {
     case verifiedToken(AuthSubject?, expiry: Double?)
     case checkedRequest(CheckedRequest)
     case entry(EntryJob.Result)
+    case logRead(LogRead.Result)
 }
 
 /// Operations on passwords and tokens, which need the member's keys and settings. Only jobs use them, and the member itself does not.
@@ -213,6 +218,7 @@ extension Job {
             request.check(operationsMax: operationsMax)
             return .checkedRequest(request)
         case .entry(let job): return .entry(job.run())
+        case .readLog(let read): return .logRead(read.run())
         }
     }
 }

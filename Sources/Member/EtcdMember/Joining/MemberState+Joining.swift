@@ -5,6 +5,7 @@ package import EtcdBase
 import EtcdLease
 import EtcdMembership
 import EtcdMessages
+import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
 import EtcdStateMachine
@@ -20,8 +21,8 @@ extension MemberState {
     package var holdsClientWrite: Bool {
         if latestRevision > 1 || hasUsersOrLeases || replica.hasStoppedApplying { return true }
         let window = replica.consensus.window
-        // A snapshot is not installed yet.
-        if window.first > appliedIndex + 1 { return true }
+        // A snapshot is not installed yet, or many entries wait.
+        if replica.consensus.storage.firstLoadedIndex > appliedIndex + 1 { return true }
         return replica.consensus.entries(from: appliedIndex + 1, through: window.last).contains { entry in
             guard entry.type == .normal, !entry.data.isEmpty else { return false }
             switch (try? InternalRaftRequest(decoding: entry.data))?.body {

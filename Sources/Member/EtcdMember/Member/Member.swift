@@ -153,6 +153,7 @@ package struct Member: ~Copyable {
             recordStall()
             controlDamage()
             exchangeVitals(times)
+            state.replica.setStalled(state.vitals.cluster.reached.filter(\.value.isStalled).map(\.key))
             tickLeadership()
             services.expire(now: state.now)
         case .seal: state.sealBatch()
@@ -244,7 +245,7 @@ package struct Member: ~Copyable {
             return fail(.state(error))
         }
         if let job = state.replica.apply.state.takeJob() { services.shared.jobs.run(.entry(job), then: .entry) }
-        services.setDatabaseBehind(state.replica.apply.isDatabaseBehind || state.condition.unappliableIndex != nil)
+        services.setDatabaseBehind(state.replica.holdsWrites || state.condition.unappliableIndex != nil)
         passResults()
         if state.replica.hasStoppedApplying { applyingStopped() } else { recordFirstCommit() }
         tasks.hasStoppedApplying = state.replica.hasStoppedApplying
@@ -300,6 +301,8 @@ package struct Member: ~Copyable {
         effects.measurements.applied = out.applied
         effects.measurements.changes = out.changes
         if out.hasOtherWriters { services.shared.proposals.othersWrote(now: state.now) }
+        for read in out.logReads { services.shared.jobs.run(.readLog(read), then: .logRead) }
+        if let problem = out.unreadableLog { fail(.unreadableLog(problem)) }
         if let failure = out.failure { fail(.log(failure)) }
         hasResults = out.hasResults || services.hasResumableCalls
         if hasResults { results = consume out }

@@ -207,6 +207,8 @@ package enum MemberFailure: Error, Sendable {
     case state(StateMachineFailure)
     /// This member's log is inconsistent with the cluster's.
     case log(RaftError)
+    /// The WAL has lost entries that are not applied yet.
+    case unreadableLog(String)
     case snapshot(StateLoadError)
 }
 

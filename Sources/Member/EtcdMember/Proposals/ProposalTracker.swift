@@ -113,7 +113,7 @@ final class ProposalTracker {
     private let limiter: ClientLimiter
     /// Whether this member leads. The proposals of other members may get lost on their way to the leader.
     private var isLeader = false
-    /// Whether so many changes wait for the database that further proposals have to wait, on every member.
+    /// Whether so much waits for the database, or for a leader's log, that further proposals have to wait.
     var isDatabaseBehind = false
     /// When the current leader was elected.
     private var leaderElectedAt: Instant?

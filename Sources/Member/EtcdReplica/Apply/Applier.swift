@@ -181,7 +181,8 @@ package struct Applier: ~Copyable {
                 outbox.replies.append(reply)
             }
         }
-        if state.backend.pendingOperations >= batchOperationsMax { seal() }
+        // The database gets its work long before applying has to wait for it.
+        if state.backend.pendingOperations >= batchOperationsMax || state.backend.rowBytes > uncommittedBytesMax / 8 { seal() }
         return .applied(applied.configurationChange, keys: applied.keys)
     }
 
@@ -197,7 +198,7 @@ package struct Applier: ~Copyable {
         }
     }
 
-    /// Whether further writes have to wait, because the database writes much more slowly than the log.
+    /// Whether further writes and entries have to wait, because the database writes much more slowly than the log.
     package var isDatabaseBehind: Bool { state.backend.uncommittedBytes > uncommittedBytesMax }
 
     /// Closes the open batch and passes it to the backend writer.

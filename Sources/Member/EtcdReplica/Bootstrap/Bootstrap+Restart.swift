@@ -1,5 +1,6 @@
 // The restart of an existing member. Raft's configuration comes from the log, and the keys come from the database.
 
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
@@ -57,7 +58,8 @@ extension Bootstrap {
         try complete(&state, snapshot, contents, meta)
         let position = SnapshotMetadata(confState: state.membership.confState, index: snapshot.index, term: snapshot.term)
         var plan = RestartPlan(
-            hardState: contents.hardState, entries: contents.entries, start: position, applied: meta.consistentIndex)
+            hardState: contents.hardState, entries: contents.entries, lastFreed: contents.lastFreed, start: position,
+            applied: meta.consistentIndex)
         if isAhead { plan.beginAtDatabase(term: meta.term) }
         if let voteFloor { plan.abstain(through: voteFloor.term, identity.memberID) }
         if forcing {
@@ -78,7 +80,7 @@ extension Bootstrap {
                 : .restartingLocalMember(identity.memberID, identity.clusterID, commit: plan.hardState.commit))
         record(.storeRestored(revision: state.store.currentRevision))
 
-        let raft = try startRaft(try storage(plan, without: contents.lastFreed), localID: identity.memberID, applied: plan.applied)
+        let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
         if forcing, let origin = settings.forcedOrigin {
             // It precedes the new cluster's entries, which could otherwise pass for the old one's after a crash.
             let note = Note.origin(cluster: identity.clusterID, member: identity.memberID)
@@ -231,7 +233,7 @@ extension Bootstrap {
         _ snapshot: WALSnapshot, _ meta: StoredMeta, _ identity: LogMetadata, _ reader: ReadTransaction
     ) throws(BootstrapError) -> Bool {
         let contents = try mapLogError("failed to read WAL") { () throws(WALError) in
-            try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot, retention: .membersOnly)
+            try WriteAheadLog.read(fileSystem, settings.walDirectory, at: snapshot, retention: retention(applied: meta.consistentIndex))
         }
         return try members(snapshot, contents, meta, identity, reader).voters.map(\.id) == [identity.memberID]
     }
@@ -302,20 +304,17 @@ extension Bootstrap {
     /// Keeps the entries that a running member has in memory.
     func retention(applied: LogIndex) -> EntryRetention {
         EntryRetention(
-            applied: applied, countMax: settings.catchUpEntries, bytesMax: settings.catchUpBytes, isNeeded: { MembershipHistory.reads($0) })
+            applied: applied, countMax: settings.catchUpEntries, bytesMax: settings.pools.followerEntries,
+            isNeeded: { MembershipHistory.reads($0) })
     }
 
-    /// - Parameter lastFreed: see `WALContents.lastFreed`. Followers that need such an entry get a snapshot.
-    func storage(_ plan: RestartPlan, without lastFreed: LogIndex? = nil) throws(BootstrapError) -> MemoryStorage {
+    func storage(_ plan: RestartPlan) throws(BootstrapError) -> MemoryStorage {
         var storage = MemoryStorage(hardState: plan.hardState, snapshot: Snapshot(metadata: plan.start))
+        let lastFreed: LogIndex = plan.lastFreed ?? 0
+        let outlined: ArraySlice<Entry> = plan.entries.prefix { $0.index <= lastFreed }
+        if lastFreed > plan.start.index { storage.begin(with: outlined, unloadedThrough: lastFreed) }
         do throws(StorageError) {
-            try storage.append(plan.entries)
-            if let lastFreed, lastFreed > plan.start.index {
-                let term: Term = try storage.term(lastFreed)
-                storage.snapshotOffer = .given(
-                    Snapshot(metadata: SnapshotMetadata(confState: plan.start.confState, index: lastFreed, term: term)))
-                try storage.compact(to: lastFreed)
-            }
+            try storage.append(Array(plan.entries.dropFirst(outlined.count)))
         } catch {
             throw BootstrapError("the WAL's entries do not follow the snapshot at index \(plan.start.index)", damage: .log)
         }
@@ -360,7 +359,7 @@ extension EntryRetention {
 
 extension WALError {
     /// Whether the log's contents cause the error, and not the system or another process.
-    fileprivate var isDamage: Bool {
+    var isDamage: Bool {
         switch self {
         case .noFiles, .noFile, .sequenceGap, .snapshotNotFound, .snapshotMismatch, .damaged: true
         case .file(let error): error.isUnreadable

@@ -2,6 +2,7 @@
 // `Bootstrap+Restart.swift` contains the restart of an existing member. All functions block, and they return before the member
 // runs.
 
+import EtcdAdmission
 package import EtcdBBolt
 import EtcdBackend
 package import EtcdBase
@@ -314,6 +315,8 @@ package struct Bootstrap {
         configuration.acknowledgesCommits = false
         configuration.pacesProbes = true
         configuration.appliesUnsaved = true
+        configuration.maxInflightBytes = UInt64(settings.pools.followerWindow)
+        configuration.maxSizePerMessage = min(configuration.maxSizePerMessage, configuration.maxInflightBytes)
         if let voteFloor { configuration.logFloor = voteFloor.logEnd }
         do throws(RaftError) {
             return try RaftNode(configuration, storage: storage)
@@ -332,11 +335,12 @@ package struct Bootstrap {
         if state.membership.voters.map(\.id) == [localID] { repairFiles.note(nil) }
         var replica = Replica(
             consensus: Consensus(
-                raft: raft, applied: applied, catchUpEntries: settings.catchUpEntries, catchUpBytes: settings.catchUpBytes,
+                raft: raft, applied: applied, catchUpEntries: settings.catchUpEntries, pools: settings.pools,
                 readIndexSeed: settings.seed),
             apply: Applier(state: state, localPrefix: localID & 0xffff),
             confState: snapshot.confState, snapshotIndex: snapshot.index,
-            configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks))
+            configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks),
+            reads: LogReads(WALFollower(fileSystem, settings.walDirectory, from: 1), bytesMax: settings.pools.logRead))
         replica.origin = files[.origin(cluster: clusterID, member: localID)]
         if let corruption = files[.corrupt] { replica.condition.record(.outvoted(corruption)) }
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())

@@ -1,6 +1,6 @@
 // What `Bootstrap` needs to start a member, and how it fails.
 
-import EtcdAdmission
+package import EtcdAdmission
 package import EtcdBBolt
 package import EtcdBase
 package import EtcdCondition
@@ -21,8 +21,8 @@ package struct BootstrapSettings: Sendable {
     package var preVote: Bool
     package var snapshotCount: UInt64
     package var catchUpEntries: UInt64
-    /// The most memory for these entries. etcd's 5,000 fit into it if they have the size of a pod of Kubernetes.
-    package var catchUpBytes = Limits.followerEntryBytes
+    /// The bounds of the queues from a proposal to the database.
+    package var pools: PoolSizes = PoolSizes()
     package var quotaBytes: UInt64
     package var learnersMax: Int
     /// The shortest time to live that a lease can get, in seconds.

@@ -8,6 +8,8 @@ import EtcdRaftMessages
 struct RestartPlan {
     private(set) var hardState: HardState
     private(set) var entries: [Entry]
+    /// See `WALContents.lastFreed`.
+    private(set) var lastFreed: LogIndex?
     /// The position at which Raft's storage begins, with the configuration at the index that the database has applied.
     private(set) var start: SnapshotMetadata
     /// The index that the database has applied.
@@ -18,7 +20,8 @@ struct RestartPlan {
     private(set) var forced: [Entry] = []
     private var changesHardState: Bool
 
-    init(hardState: HardState, entries: [Entry], start: SnapshotMetadata, applied: LogIndex) {
+    init(hardState: HardState, entries: [Entry], lastFreed: LogIndex? = nil, start: SnapshotMetadata, applied: LogIndex) {
+        self.lastFreed = lastFreed
         self.hardState = hardState
         self.entries = entries
         self.start = start
@@ -38,7 +41,9 @@ struct RestartPlan {
     mutating func beginAtDatabase(term: Term) {
         start = SnapshotMetadata(confState: start.confState, index: applied, term: max(term, 1))
         newSnapshot = start
-        entries.removeAll { $0.index <= applied || $0.term < start.term }
+        // The entry behind the database's decides, also if it was freed. Terms never decrease.
+        if entries.last(where: { $0.index <= applied + 1 })?.term ?? 0 < start.term { (entries, lastFreed) = ([], nil) }
+        entries.removeAll { $0.index <= applied }
         // A vote is valid only for its own term.
         if hardState.term < start.term { hardState = HardState(term: start.term, commit: hardState.commit) }
     }
@@ -53,17 +58,18 @@ struct RestartPlan {
     /// be acknowledged writes.
     /// - Returns: how many entries behind the commit index were kept and dropped.
     mutating func forceNewCluster(_ localID: MemberID) -> (kept: Int, dropped: Int) {
-        let uncommitted: ArraySlice<Entry> = entries.drop { $0.index <= hardState.commit }
+        let commit: LogIndex = hardState.commit
+        let end: LogIndex = max(commit, entries.last?.index ?? 0)
         // A log that lacks the database's last entry is of another history, unless no other member could have written one.
         let isOwnHistory: Bool = newSnapshot == nil || members().all == [localID]
-        let kept: ArraySlice<Entry> = isOwnHistory ? uncommitted.prefix { !$0.removes(localID) } : []
-        if let last = kept.last {
-            // A crash may have kept entries without the state that came with them.
-            if last.term > hardState.term { hardState = HardState(term: last.term) }
-            hardState.commit = last.index
-            changesHardState = true
-        }
-        entries.removeAll { $0.index > hardState.commit }
+        let removal: LogIndex = entries.first { $0.index > commit && $0.removes(localID) }?.index ?? end + 1
+        let kept: LogIndex = isOwnHistory ? removal - 1 : commit
+        // A crash may have kept entries without the state that came with them. No later election may use their term again.
+        if let term = entries.last?.term, term > hardState.term { hardState = HardState(term: term) }
+        hardState.commit = kept
+        if end > commit { changesHardState = true }
+        entries.removeAll { $0.index > kept }
+        lastFreed = lastFreed.map { min($0, kept) }
         let members = members()
         // This member becomes a voter before the others are removed, because Raft allows no configuration without voters.
         if !members.all.contains(localID) {
@@ -76,7 +82,7 @@ struct RestartPlan {
         for id in members.all.sorted() where id != localID { force(ConfChange(type: .removeNode, nodeID: id)) }
         // Raft must not wait for a quorum of the members that are about to be removed.
         start.confState = ConfState(voters: [localID])
-        return (kept.count, uncommitted.count - kept.count)
+        return (Int(kept - commit), Int(end - kept))
     }
 
     /// Removes the other one of two voters, and commits the whole log. Each committed entry is in the logs of both, but this member may

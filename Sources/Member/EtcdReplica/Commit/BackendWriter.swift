@@ -41,7 +41,7 @@ extension CommitRequest {
     /// After a defragmentation, hundreds of megabytes may wait for the database. A single transaction would need several times as much
     /// memory for them, and its sync would delay those of the log.
     /// - Parameter bytesMax: a part ends when its rows have this many bytes.
-    package static func parts(of requests: [CommitRequest], bytesMax: Int = 64 << 20) -> [[CommitRequest]] {
+    package static func parts(of requests: [CommitRequest], bytesMax: Int) -> [[CommitRequest]] {
         var parts: [[CommitRequest]] = []
         var (start, bytes) = (0, 0)
         for (position, request) in requests.enumerated() {

@@ -4,6 +4,7 @@
 // `Consensus` orders requests and does not interpret them. Votes and acknowledgements, including this member's own, must wait for
 // the disk. They are part of the `LogAppend`, and come back when the append is synced.
 
+package import EtcdAdmission
 package import EtcdBase
 package import EtcdRaft
 package import EtcdRaftMessages
@@ -110,8 +111,12 @@ package struct ConsensusOutbox: ~Copyable, Sendable {
 
 /// Raft as the replica uses it. Proposals and read indexes wait here while Raft cannot take them.
 package struct Consensus: ~Copyable {
-    private(set) var retained: RetainedEntries
-    /// Small applied entries are removed from memory in steps of at least this many.
+    /// How many applied entries stay in the log for followers that lag: etcd's `snapshot-catchup-entries`.
+    private let catchUpEntries: UInt64
+    package var pools: PoolSizes
+    /// Set by the replica, which knows its disks.
+    var pressure: WritePressure = .none
+    /// Applied entries are removed from the log in steps of at least this many.
     private static let compactionStep: UInt64 = 100
 
     private var raft: RaftNode
@@ -121,10 +126,10 @@ package struct Consensus: ~Copyable {
     /// Proposals from followers that wait here for the next leader or for the end of a leadership transfer. `parkedTicks` counts
     /// for how long.
     private var parked: [Entry] = []
-    private var parkedBytes = 0
+    package private(set) var parkedBytes = 0
     private var parkedTicks = 0
-    private static let parkedMax = 4096
-    private static let parkedBytesMax = 64 << 20
+    /// The same while only this leader's database is behind. That slows the other members' clients down, but fails none of their writes.
+    private static let heldTicksMax: Int = 3
     /// Parked proposals are dropped after this many ticks. Raft gives up a leadership transfer after one election timeout, and
     /// clients don't wait for much longer.
     private static let parkedTicksMax = 50
@@ -141,7 +146,7 @@ package struct Consensus: ~Copyable {
     private var lastStatus: RaftBasicStatus
     private var confState: ConfState
     package private(set) var applied: LogIndex
-    /// Whether old entries stay in memory. Set while a snapshot is being sent to a follower, because the follower will need the
+    /// Whether old entries stay in the log. Set while a snapshot is being sent to a follower, because the follower will need the
     /// entries after the snapshot.
     package var keepsLog = false
     package var outbox = ConsensusOutbox()
@@ -149,8 +154,9 @@ package struct Consensus: ~Copyable {
     /// - Parameter readIndexSeed: must be new for every start. It determines the contexts of requests for read indexes. If another
     ///   member or an earlier run of this member had used the same context, the response to its request could confirm a wrong index
     ///   here.
-    package init(raft: consuming RaftNode, applied: LogIndex, catchUpEntries: UInt64, catchUpBytes: Int = .max, readIndexSeed: UInt64) {
-        retained = RetainedEntries(countMax: catchUpEntries, bytesMax: catchUpBytes)
+    package init(raft: consuming RaftNode, applied: LogIndex, catchUpEntries: UInt64, pools: PoolSizes = PoolSizes(), readIndexSeed: UInt64) {
+        self.catchUpEntries = catchUpEntries
+        self.pools = pools
         self.applied = applied
         var random = SeededRandom(seed: readIndexSeed ^ raft.basicStatus.id)
         readIndexes = ReadIndexRequests(firstContext: random.next())
@@ -162,7 +168,11 @@ package struct Consensus: ~Copyable {
     package var status: RaftBasicStatus { raft.basicStatus }
     /// Raft's status. On the leader, it includes the followers' progress.
     package var fullStatus: RaftStatus { raft.status }
-    /// The indexes of the first and the last entry in memory.
+    /// The log that Raft knows. Its older entries may be only in the WAL.
+    package var storage: MemoryStorage {
+        _read { yield raft.storage }
+    }
+    /// The indexes of its first and its last entry.
     package var window: (first: LogIndex, last: LogIndex) { (raft.storage.firstIndex, raft.storage.lastIndex) }
     var logEnd: EntryPosition { raft.logEnd }
     /// Whether entries may still be missing that this member has acknowledged before its start.
@@ -214,6 +224,9 @@ package struct Consensus: ~Copyable {
             yieldIfRemoved(by: message.entries)
             if canPropose { park(takeUntimelyChanges(from: &message.entries)) }
             if message.entries.isEmpty { return }
+            if pressure != .none { return hold(message.entries) }
+            // Those that have waited come first.
+            unpark()
         }
         do throws(RaftError) {
             try raft.step(message)
@@ -262,14 +275,21 @@ package struct Consensus: ~Copyable {
     /// and are not notified if Raft refuses them there. So if the proposals were dropped here, these writes would time out whenever
     /// leadership moves.
     private mutating func park(_ entries: [Entry]) {
-        let bytes = entries.reduce(0) { $0 + $1.data.count }
-        guard parked.count + entries.count <= Self.parkedMax, parkedBytes + bytes <= Self.parkedBytesMax else { return }
+        let bytes = memoryBytes(entries[...])
+        guard parked.isEmpty || parkedBytes + bytes <= pools.forwardedWrites else { return }
         parked += entries
         parkedBytes += bytes
     }
 
+    private mutating func hold(_ entries: [Entry]) {
+        park(entries)
+        if pressure == .database, parkedBytes >= pools.forwardedWrites / 2 { parkedTicks = max(parkedTicks, Self.heldTicksMax) }
+    }
+
+    private var takesParked: Bool { pressure == .none || pressure == .database && parkedTicks >= Self.heldTicksMax }
+
     private var canUnpark: Bool {
-        !parked.isEmpty && canPropose && (acceptsConfigurationChange || !parked.allSatisfy(\.isConfigurationChange))
+        !parked.isEmpty && canPropose && takesParked && (acceptsConfigurationChange || !parked.allSatisfy(\.isConfigurationChange))
     }
 
     private mutating func unpark() {
@@ -279,9 +299,18 @@ package struct Consensus: ~Copyable {
             parked = kept
         }
         if canUnpark {
-            var accepted = parked
-            parked = takeUntimelyChanges(from: &accepted)
-            try? raft.propose(accepted)
+            // One message's worth, because the log may be full after it.
+            var room = pools.logRead
+            var accepted = Array(
+                parked.prefix { entry in
+                    defer { room -= entry.memoryBytes }
+                    return room > 0
+                })
+            let later = parked.dropFirst(accepted.count)
+            let untimely = takeUntimelyChanges(from: &accepted)
+            parked = later + untimely
+            parkedBytes = memoryBytes(parked[...])
+            if !accepted.isEmpty { try? raft.propose(accepted) }
         } else if parkedTicks >= Self.parkedTicksMax {
             parked = []
         }
@@ -356,18 +385,42 @@ package struct Consensus: ~Copyable {
         shortenWindow(atLeast: 1)
     }
 
-    /// Removes old entries from memory.
-    /// - Parameter entries: the least number of small entries to remove. If there are fewer, this does nothing.
+    /// The last entry that no follower gets any more, unless `keepsLog` is set.
+    var lastRemovable: LogIndex {
+        let last = min(applied, durableIndex)
+        return last - min(last, catchUpEntries)
+    }
+
+    /// Removes old entries from the log.
+    /// - Parameter entries: the least number of entries to remove. If there are fewer, this does nothing.
     private mutating func shortenWindow(atLeast entries: UInt64) {
-        retained.advance(to: min(applied, durableIndex), in: raft.storage)
-        let least = retained.areLarge ? 1 : entries
-        guard !keepsLog, retained.lastRemovable >= raft.storage.firstIndex + least, let term = term(at: applied) else { return }
+        if !keepsLog, lastRemovable >= raft.storage.firstIndex + entries { removeEntries(through: lastRemovable) }
+    }
+
+    /// Followers that need one of these applied entries get a snapshot.
+    mutating func removeEntries(through index: LogIndex) {
+        guard let term = term(at: applied) else { return }
         // Raft offers a snapshot of the applied state to followers that need a removed entry. The replica creates the snapshot only
         // when Raft sends it.
         raft.storage.snapshotOffer = .given(
             Snapshot(metadata: SnapshotMetadata(confState: confState, index: applied, term: term)))
-        try? raft.storage.compact(to: retained.lastRemovable)
+        try? raft.storage.compact(to: index)
     }
+
+    mutating func unloadEntries() { raft.unloadEntries(keeping: pools.followerEntries) }
+
+    var missingEntries: [MissingEntries] { raft.missingEntries }
+
+    mutating func reload(_ entries: [Entry], for reader: MemberID) { raft.reload(entries, for: reader) }
+
+    /// The changes of the configuration in this part of the log.
+    func changes(from lower: LogIndex, through upper: LogIndex) -> [Entry] {
+        let upper = min(upper, raft.storage.lastIndex)
+        return lower <= upper ? raft.storage.changes(in: lower..<upper + 1) : []
+    }
+
+    /// Whether the log has this entry, or had it before a snapshot.
+    func matches(index: LogIndex, term: Term) -> Bool { index < raft.basicStatus.commit || self.term(at: index) == term }
 
     package func term(at index: LogIndex) -> Term? {
         try? raft.storage.term(index)
@@ -375,7 +428,7 @@ package struct Consensus: ~Copyable {
 
     /// The entries from `lower` through `upper` that are still in memory, as many as fit into `sizeMax` bytes, but at least one.
     package func entries(from lower: LogIndex, through upper: LogIndex, sizeMax: UInt64 = .max) -> [Entry] {
-        let lower = max(lower, raft.storage.firstIndex)
+        let lower = max(lower, raft.storage.firstLoadedIndex)
         let upper = min(upper, raft.storage.lastIndex)
         guard lower <= upper else { return [] }
         return (try? raft.storage.entries(from: lower, to: upper + 1, sizeMax: sizeMax)) ?? []

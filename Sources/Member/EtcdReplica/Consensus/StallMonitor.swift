@@ -2,21 +2,17 @@
 //
 // A disk that hangs neither writes nor fails, and its member still answers heartbeats. So every member times its own writes, and sees the
 // disks of a majority in entries that are not committed. A leader whose disk hangs can neither change the members nor send a snapshot, and
-// runs out of memory for its entries. A transfer of leadership needs no disk.
+// soon takes no more writes. A transfer of leadership needs no disk.
 //
 // Time is counted in Raft's ticks. A process that was paused gets few of them, and so detects no stall when it continues.
 
 package import EtcdBase
 package import EtcdRaft
-package import EtcdRaftMessages
 
 package struct StallMonitor: Sendable {
     /// The least time between two transfers, in election timeouts. Without this limit, leadership would move around all the time if
     /// the disks of several members hang together.
     private static let timeoutsBetweenTransfers = 10
-
-    /// The approximate memory of an entry that waits for the log, without its data.
-    private static let entryOverhead: Int = 256
 
     private struct Follower {
         var match: LogIndex
@@ -27,8 +23,7 @@ package struct StallMonitor: Sendable {
     private let electionTicks: Int
     private var ticks = 0
     /// The appends for which the log's reply is due, by the tick after which they began.
-    private var openAppends: [(tick: Int, count: Int, bytes: Int)] = []
-    package private(set) var unsavedBytes: Int = 0
+    private var openAppends: [(tick: Int, count: Int)] = []
     private var commit: LogIndex = 0
     /// The highest commit index that this member has heard of. Raft's own ends with this member's log.
     package private(set) var knownCommit: LogIndex = 0
@@ -66,20 +61,17 @@ package struct StallMonitor: Sendable {
     package var isStuck: Bool { stuckTicks >= electionTicks }
 
     /// Call this for each append that the log will reply to.
-    package mutating func appendBegan(_ entries: [Entry] = []) {
-        let bytes = entries.reduce(0) { $0 + $1.data.count + Self.entryOverhead }
+    package mutating func appendBegan() {
         // After a stall, the exact tick no longer matters.
-        if openAppends.last?.tick != ticks, openAppends.count <= electionTicks { openAppends.append((ticks, 0, 0)) }
+        if openAppends.last?.tick != ticks, openAppends.count <= electionTicks { openAppends.append((ticks, 0)) }
         openAppends[openAppends.count - 1].count += 1
-        openAppends[openAppends.count - 1].bytes += bytes
-        unsavedBytes += bytes
     }
 
     package mutating func appendEnded() {
         logProgressedAt = ticks + 1
         if openAppends.isEmpty { return }
         openAppends[0].count -= 1
-        if openAppends[0].count == 0 { unsavedBytes -= openAppends.removeFirst().bytes }
+        if openAppends[0].count == 0 { openAppends.removeFirst() }
     }
 
     package mutating func leaderCommitted(_ index: LogIndex) { knownCommit = max(knownCommit, index) }

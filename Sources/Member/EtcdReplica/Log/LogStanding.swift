@@ -34,6 +34,6 @@ extension Replica {
     package var logStanding: LogStanding {
         LogStanding(
             VoteFloor(term: consensus.status.term, logEnd: consensus.logEnd), isInDoubt: consensus.isLogInDoubt, apply.state.membership,
-            unapplied: consensus.entries(from: apply.appliedIndex + 1, through: .max))
+            unapplied: consensus.changes(from: apply.appliedIndex + 1, through: .max))
     }
 }

@@ -3,7 +3,7 @@
 // All appends of a batch are written and synced together. A failed write or sync is final: the writer keeps the error,
 // acknowledges nothing more, and its host stops the member.
 
-import EtcdBase
+package import EtcdBase
 import EtcdFileIO
 package import EtcdRaftMessages
 package import EtcdWAL
@@ -12,6 +12,8 @@ package enum LogRequest: Sendable {
     case append(LogAppend)
     /// Write `<term>-<index>.snap` and the WAL's snapshot record, and release older segments.
     case saveSnapshot(Snapshot)
+    /// Keep the segments with the entries from this index on, although a snapshot covers them.
+    case keepSegments(from: LogIndex)
     /// Fail if a restart would not find the log.
     case checkFiles
 
@@ -38,6 +40,8 @@ package enum LogReply: Sendable {
 package struct WALWriter: ~Copyable {
     private var log: WriteAheadLog
     private let snapshots: SnapshotFiles
+    private var snapshotIndex: LogIndex = 0
+    private var keptIndex: LogIndex = .max
     /// Bytes written to the WAL since the start.
     package private(set) var bytesWritten: UInt64 = 0
 
@@ -68,11 +72,14 @@ package struct WALWriter: ~Copyable {
                 log.append(append.entries, append.hardState ?? HardState())
                 if let snapshot = append.snapshot {
                     try commit()
-                    log.releaseSegments(before: snapshot.metadata.index)
+                    releaseSegments(snapshot: snapshot.metadata.index)
                     replies.append(.snapshotRecorded(snapshot, append.responses))
                 } else if !append.responses.isEmpty {
                     replies.append(.appended(append.responses))
                 }
+            case .keepSegments(let index):
+                keptIndex = index
+                releaseSegments(snapshot: snapshotIndex)
             case .checkFiles: try log.checkFiles()
             case .saveSnapshot(let snapshot):
                 try commit()
@@ -92,7 +99,12 @@ package struct WALWriter: ~Copyable {
         // The snapshot file is written first, because the WAL's snapshot record promises that the file exists.
         try write(snapshot)
         try log.saveSnapshot(snapshot.metadata.record)
-        log.releaseSegments(before: snapshot.metadata.index)
+        releaseSegments(snapshot: snapshot.metadata.index)
+    }
+
+    private mutating func releaseSegments(snapshot index: LogIndex) {
+        snapshotIndex = index
+        log.releaseSegments(before: min(snapshotIndex, keptIndex))
     }
 
     private func write(_ snapshot: Snapshot) throws(WALError) {

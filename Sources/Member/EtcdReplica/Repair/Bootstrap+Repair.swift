@@ -34,7 +34,7 @@ extension Bootstrap {
                 "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
             throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
         }
-        var log = try openLog(scanned, at: snapshot, retention(applied: .max), ahead: nil) { [members] contents in
+        var log = try openLog(scanned, at: snapshot, retention(applied: scanned.hardState.commit), ahead: nil) { [members] contents in
             var committed = members
             _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, limits)
             return (committed, contents.hardState.commit)
@@ -56,10 +56,11 @@ extension Bootstrap {
         state.membership = members
         state.backend.setConsistentIndex(last.index, term: last.term)
         let position = SnapshotMetadata(confState: members.confState, index: snapshot.index, term: snapshot.term)
-        var plan = RestartPlan(hardState: contents.hardState, entries: contents.entries, start: position, applied: last.index)
+        var plan = RestartPlan(
+            hardState: contents.hardState, entries: contents.entries, lastFreed: contents.lastFreed, start: position, applied: last.index)
         if let voteFloor { plan.abstain(through: voteFloor.term, identity.memberID) }
         record(.restartingLocalMember(identity.memberID, identity.clusterID, commit: plan.hardState.commit))
-        let raft = try startRaft(try storage(plan, without: contents.lastFreed), localID: identity.memberID, applied: plan.applied)
+        let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
         try write(plan, to: &log, members)
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)

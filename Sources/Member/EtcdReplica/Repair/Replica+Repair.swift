@@ -42,9 +42,8 @@ extension Replica {
         let (applied, commit) = (apply.appliedIndex, consensus.status.commit)
         var (index, members) = repair.committed.flatMap { $0.index > applied ? $0 : nil } ?? (applied, apply.state.membership)
         guard index < commit, index + 1 >= consensus.window.first else { return members }
-        let entries = consensus.entries(from: index + 1, through: commit)
-        _ = members.apply(entries, apply.state.limits)
-        index = entries.last?.index ?? index
+        _ = members.apply(consensus.changes(from: index + 1, through: commit), apply.state.limits)
+        index = max(index, min(commit, consensus.window.last))
         repair.committed = (index, members)
         return members
     }
@@ -78,7 +77,7 @@ extension Replica {
     package mutating func databaseBecameUnwritable(_ problem: String, isUnlinked: Bool) {
         condition.record(isUnlinked ? .unlinked(problem) : .unwritable(problem))
         for target in sending.abandonWaiting() { consensus.reportSnapshot(target, success: false) }
-        consensus.keepsLog = sending.needsLog
+        updateKeptLog()
     }
 
     /// Has the backend writer replace the database with the copy, if the log is ready for that. Applying must be paused.
@@ -93,7 +92,7 @@ extension Replica {
         }
         var members = apply.state.membership
         let first = max(nextEntryIndex, repair.copiedIndex + 1)
-        let changes = members.apply(consensus.entries(from: first, through: copy.index), apply.state.limits)
+        let changes = members.apply(consensus.changes(from: first, through: copy.index), apply.state.limits)
         guard members.has(metadata.confState) else { return .refused("its members are not those in this member's log") }
         collectApplied()
         apply.beginReplacement()
@@ -131,7 +130,6 @@ extension Replica {
         condition.record(.replaced)
         repair.committed = nil
         collectEvidence()
-        neededIndex = 0
         outbox.snapshotInstalled = index
     }
 }

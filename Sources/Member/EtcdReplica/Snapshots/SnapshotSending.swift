@@ -24,27 +24,29 @@ package struct OutgoingSnapshot: Sendable {
 struct SnapshotSending: Sendable {
     /// How many snapshots are sent at the same time, as in etcd. Further ones are refused, and Raft requests them again later.
     static let inFlightMax = 16
-    /// How long the log is kept at most for a follower that has received its snapshot, as in etcd. A follower that needs longer is
-    /// too slow to catch up at all.
+    /// How long the log is kept for a follower that has received its snapshot, and acknowledges nothing new.
     private static let catchUpTime = Duration.seconds(30)
 
     /// Snapshots whose database is not pinned yet: Raft's messages, and the tokens of the requests to pin.
     private var waiting: [(token: UInt64, message: Message, check: StoreCheck)] = []
     private var handedOut: [MemberID] = []
     /// Followers that have received their snapshot, but not all entries after it. The log is kept for each until the given time.
-    private var catchingUp: [MemberID: Instant] = [:]
+    private var catchingUp: [MemberID: (until: Instant, match: LogIndex)] = [:]
+    /// The log is kept for nobody once so many bytes were appended since the start; nil after that.
+    private var appendedBytesMax: Int?
+    var stalledMembers: [MemberID] = []
     private var nextToken: UInt64 = 1
 
     /// Whether a follower needs the entries after its snapshot.
-    var needsLog: Bool { !waiting.isEmpty || !handedOut.isEmpty || isCatchingUp }
-    var isCatchingUp: Bool { !catchingUp.isEmpty }
+    var needsLog: Bool { appendedBytesMax != nil && (!waiting.isEmpty || !handedOut.isEmpty || !catchingUp.isEmpty) }
 
     func isSending(to target: MemberID) -> Bool { handedOut.contains(target) || waiting.contains { $0.message.to == target } }
 
     /// - Parameter check: for the store at the message's index.
     /// - Returns: the token for the backend writer; nil if there are too many snapshots already.
-    mutating func begin(_ message: Message, _ check: StoreCheck) -> UInt64? {
+    mutating func begin(_ message: Message, _ check: StoreCheck, keepsLogUntil appendedBytes: Int) -> UInt64? {
         guard waiting.count + handedOut.count < Self.inFlightMax else { return nil }
+        if !needsLog { (appendedBytesMax, catchingUp) = (appendedBytes, [:]) }
         let token = nextToken
         nextToken += 1
         waiting.append((token, message, check))
@@ -62,12 +64,17 @@ struct SnapshotSending: Sendable {
 
     mutating func ended(_ target: MemberID, success: Bool, now: Instant) {
         if let position = handedOut.firstIndex(of: target) { handedOut.remove(at: position) }
-        if success { catchingUp[target] = now + Self.catchUpTime }
+        if success { catchingUp[target] = (now + Self.catchUpTime, 0) }
     }
 
     /// Forgets the followers that have caught up or have taken too long.
-    mutating func forgetReceivers(now: Instant, _ hasCaughtUp: (MemberID) -> Bool) {
-        catchingUp = catchingUp.filter { $0.value > now && !hasCaughtUp($0.key) }
+    mutating func forgetReceivers(now: Instant, caughtUpAt index: LogIndex, appendedBytes: Int, match: (MemberID) -> LogIndex?) {
+        if appendedBytes > appendedBytesMax ?? .max { appendedBytesMax = nil }
+        for (id, known) in catchingUp {
+            let current = match(id) ?? .max
+            let until = current > known.match ? now + Self.catchUpTime : known.until
+            catchingUp[id] = current < index && until > now ? (until, current) : nil
+        }
     }
 
     /// Drops the snapshots whose database is not pinned yet.

@@ -63,6 +63,20 @@ package struct LegacyRequest: Sendable, Equatable {
         self.value = value
     }
 
+    /// Nil for all other entries. A put of the v3 API has its bytes in the field of `value`, and reading binary data as text is slow.
+    package init?(entry bytes: Bytes) {
+        var reader = WireReader(bytes, isLenient: true)
+        while let field = try? reader.next() {
+            if field.number == 2 {
+                guard let request = try? LegacyRequest(decoding: bytes) else { return nil }
+                self = request
+                return
+            }
+            guard (try? reader.skip(field)) != nil else { break }
+        }
+        return nil
+    }
+
     package init(decoding bytes: Bytes) throws(WireError) {
         self.init()
         var reader = WireReader(bytes, isLenient: true)

@@ -11,12 +11,14 @@ import EtcdServerLog
 import EtcdThreads
 import NIOCore
 
-/// Confined to the member's event loop, except for the thread that it starts.
+/// Confined to the member's event loop, except for its thread.
 final class Housekeeper {
     private let files: MemberDirectory
     private let kept: (snapshots: Int, segments: Int)
     private let logger: ServerLogger
     private let isAtWork = Flag()
+    /// It stays, because a full limit of tasks would allow no new one.
+    private let thread: WorkerThreads<@Sendable () -> Void> = WorkerThreads(name: "etcd-keeper", count: 1, isUrgent: true) { $0() }
     private var steps: (count: Int, requests: UInt64) = (0, 0)
 
     init(_ configuration: ServerConfiguration, _ logger: ServerLogger) {
@@ -24,6 +26,8 @@ final class Housekeeper {
         kept = (Int(clamping: configuration.raft.maxSnapshots), Int(clamping: configuration.raft.maxWALs))
         self.logger = logger
     }
+
+    deinit { thread.stop() }
 
     /// The time between two cleaning steps.
     static let interval = TimeAmount.seconds(5)
@@ -45,7 +49,7 @@ final class Housekeeper {
         let purgesFiles = steps.count % Self.stepsBetweenPurges == 0
         let countsFiles = steps.count % Self.stepsBetweenCounts == 1
         guard isAtWork.take() else { return }
-        startThread(named: "etcd-keeper") { [files, kept, logger, isAtWork] in
+        thread.post { [files, kept, logger, isAtWork] in
             if purgesFiles { Self.purge(files, kept: kept, applied: applied, logger) }
             if countsFiles, let used = OpenFiles.count, let limit = DescriptorBudget.processLimit {
                 OpenFiles.warnIfNearLimit(used: used, limit: limit, logger)

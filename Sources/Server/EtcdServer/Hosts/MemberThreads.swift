@@ -49,7 +49,7 @@ final class MemberThreads: Sendable {
     /// - Parameter wake: called when `inbox` has messages that must be taken.
     init(
         log walWriter: Guarded<WALWriter>, commit backendWriter: Guarded<BackendWriter>, authenticator: Authenticator,
-        diskMeter: DiskMeter, wake: @escaping @Sendable () -> Void
+        diskMeter: DiskMeter, commitBytesMax: Int = PoolSizes().commit, wake: @escaping @Sendable () -> Void
     ) {
         let inbox = Mailbox<LoopMessage>(wake: wake)
         self.inbox = inbox
@@ -72,7 +72,7 @@ final class MemberThreads: Sendable {
         }
         commitThread = WriterThread(name: "etcd-commit") { [commitBegun] batch in
             do {
-                var parts = CommitRequest.parts(of: batch)
+                var parts = CommitRequest.parts(of: batch, bytesMax: commitBytesMax)
                 batch = []
                 while !parts.isEmpty {
                     // Frees each part when it is written, because the member then accepts new writes in its place.
@@ -95,7 +95,7 @@ final class MemberThreads: Sendable {
         }
         let kinds = JobKind.allCases.map { [isStopping] kind in
             let threads = WorkerThreads<(UInt64, Job)>(
-                name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry, stackBytes: kind.stackBytes
+                name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry || kind == .log, stackBytes: kind.stackBytes
             ) { token, job in
                 let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
                 let pace: BackgroundPace? =
@@ -205,6 +205,7 @@ extension JobKind {
         case .token: "etcd-tokens"
         case .request: "etcd-requests"
         case .entry: "etcd-entries"
+        case .log: "etcd-log-reads"
         }
     }
 

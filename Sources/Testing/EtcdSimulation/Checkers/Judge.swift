@@ -29,8 +29,14 @@ final class Judge: WorldPart {
 
     /// The entries in the member's memory that the checkers have not seen it apply.
     func unobservedEntries(_ member: SimulatedMember) -> [Entry] {
-        guard let last = member.state?.replica.consensus.window.last else { return [] }
-        return member.state?.replica.consensus.entries(from: (observed[member.id] ?? 0) + 1, through: last) ?? []
+        guard let state = member.state else { return [] }
+        let (first, window) = ((observed[member.id] ?? 0) + 1, state.replica.consensus.window)
+        let loaded = state.replica.consensus.entries(from: first, through: window.last)
+        let end = state.replica.consensus.storage.firstLoadedIndex
+        guard max(first, window.first) < end else { return loaded }
+        // Only the next ones can be applied in one step.
+        let unloaded = (max(first, window.first)..<end).prefix(500).compactMap { member.unloaded[$0] }
+        return unloaded.filter { state.replica.consensus.term(at: $0.index) == $0.term } + loaded
     }
 
     /// - Parameters:
@@ -54,12 +60,9 @@ final class Judge: WorldPart {
         if status.role == .leader {
             try checkers.elections.leads(member.id, term: status.term)
             if isElected {
-                let entries = member.state?.replica.consensus.entries(from: window.first, through: window.last) ?? []
                 try checkers.completeness.elected(
                     member.id, in: status.term, window: window, committed: checkers.committed,
-                    term: { index in
-                        index < window.first ? nil : entries[Int(index - window.first)].term
-                    })
+                    term: { member.state?.replica.consensus.term(at: $0) })
             }
         }
         try observeApplied(member, applied, in: status.term, unapplied: unapplied)

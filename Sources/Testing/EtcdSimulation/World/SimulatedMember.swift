@@ -9,6 +9,7 @@ import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
+import EtcdRaftMessages
 import EtcdReplica
 import EtcdSimulatedDisk
 
@@ -40,6 +41,8 @@ final class SimulatedMember {
     /// When the connection to each other member began; unreachable members are missing.
     var connections: [MemberID: Instant] = [:]
     var logQueue: [LogRequest] = []
+    /// With little memory: the entries that the member has appended or read last, because its log may not show them to the checkers.
+    var unloaded: [LogIndex: Entry] = [:]
     var logReplies: [LogReply] = []
     var isLogBusy = false
     var commitQueue: [CommitRequest] = []
@@ -135,6 +138,7 @@ final class SimulatedMember {
         jobs = [:]
         connections = [:]
         logQueue = []
+        unloaded = [:]
         logReplies = []
         commitQueue = []
         commitReplies = []

@@ -31,6 +31,7 @@ extension World {
 
     func write(_ requests: [LogRequest], of member: SimulatedMember) {
         member.logQueue += requests
+        if settings.hasLittleMemory { member.noteAppended(requests) }
         startLog(member)
     }
 
@@ -149,7 +150,7 @@ extension World {
         member.jobs[number] = (token, job)
         if job.kind == .smallRead { counts.diskReads += 1 }
         if job.kind == .entry { counts.entryJobs += 1 }
-        let delay = UInt64.random(in: 50_000...(job.kind == .entry ? 10_000_000 : 50_000_000), using: &rng)
+        let delay = UInt64.random(in: 50_000...(job.kind == .entry || job.kind == .log ? 10_000_000 : 50_000_000), using: &rng)
         scheduler.schedule(.job(slot: member.slot, incarnation: member.incarnation, number: number), after: delay)
     }
 
@@ -161,6 +162,11 @@ extension World {
             if case .failure(let error) = outcome, !member.hasDamage {
                 throw Violation(checker: "watch", text: "\(member.name) cannot read its past: \(error)")
             }
+        }
+        if case .logRead(let read) = result {
+            if settings.bug == .loseLogReads { return }
+            counts.logReads += 1
+            for entry in read.entries { member.unloaded[entry.index] = entry }
         }
         member.post(.finished(token, result))
         scheduleIteration(member)

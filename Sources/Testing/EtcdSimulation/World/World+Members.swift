@@ -1,5 +1,6 @@
 // The simulated host of the members: starts, iterations and crashes. Scheduled events take the place of the server's timers.
 
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBackend
 import EtcdBase
@@ -52,6 +53,7 @@ extension World {
         result.repairsDatabase = repairsDatabase(member)
         result.logSegmentSizeBytes = 64 << 10
         result.databaseGrowStepBytes = 64 << 10
+        if settings.hasLittleMemory { result.pools = plantedPools }
         // Half of all starts leave the search for free pages to the running member.
         result.deferredSearchBytes = Bool.random(using: &rng) ? 0..<UInt64.max : 0..<0
         // The simulated databases are small, so they shrink for a few pages.
@@ -327,6 +329,7 @@ extension World {
     func tick(_ member: SimulatedMember) throws(Violation) {
         scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
         recordConnections(of: member)
+        if settings.hasLittleMemory { hangDatabaseByChance(of: member) }
         var times: HostTimes = exchange(&member.sickness.times, with: HostTimes())
         times.lateness = .milliseconds(member.sickness.isStarved ? Int.random(in: 0...95, using: &rng) : 0)
         if let hang = member.sickness.databaseHang, hang.incarnation == member.incarnation {
@@ -428,6 +431,7 @@ extension World {
             try judge.observe(member, unapplied: unapplied, isElected: isElected)
             try carryOut(effects, of: member)
         } while member.running?.hasWork == true
+        if settings.hasLittleMemory, member.isRunning { try judge.checkQueues(of: member) }
         if member.state?.replica.apply.state.isWriting == true { counts.pausedWrites += 1 }
         if member.running?.hasMore == true { scheduleIteration(member) }
         if member.running?.hasWaitingWrites == true { counts.waitsForLog += 1 }
@@ -527,6 +531,8 @@ extension World {
             member.marks.refusal = .damage(.log)
             crash(member, "\(error)")
         case .failed(.log(let error)): throw Violation(checker: "log matching", text: "\(member.name): \(error)")
+        case .failed(.unreadableLog(let problem)):
+            throw Violation(checker: "durability", text: "\(member.name) cannot read its log: \(problem)")
         case .failed(.snapshot(let error)) where member.harm.hasDamagedCopy: exit(member, "\(error)")
         case .failed(.snapshot(let error)):
             throw Violation(checker: "durability", text: "\(member.name) cannot load a received snapshot: \(error)")

@@ -1,0 +1,47 @@
+// Keeps the way from a proposal to the database within its bounds. A member that cannot keep up falls behind, and catches up from its WAL.
+
+import EtcdAdmission
+import EtcdBase
+import EtcdRaft
+import EtcdRaftMessages
+import EtcdStateMachine
+import EtcdWAL
+
+extension Replica {
+    /// Whether this member's own writes have to wait.
+    package var holdsWrites: Bool { apply.isDatabaseBehind || consensus.pressure == .log }
+
+    package var unsavedBytes: Int { backlog.unsavedBytes }
+
+    /// An entry that has begun is finished first, because no batch can be sealed until then.
+    var awaitsDatabase: Bool { apply.isDatabaseBehind && !apply.state.isUnfinished }
+
+    mutating func updatePressure() {
+        let pressure: WritePressure = backlog.isFull(consensus.pools) ? .log : awaitsDatabase ? .database : .none
+        consensus.pressure = pressure != .none && consensus.status.role == .leader ? pressure : .none
+    }
+
+    mutating func exchangeEntriesWithWAL() {
+        // A leader renews leases without applying only if it knows the revocations among these entries.
+        if consensus.pressure == .database { revocations.read(consensus, applied: apply.appliedIndex) }
+        consensus.unloadEntries()
+        for missing in consensus.missingEntries {
+            if let read = reads.begin(missing, consensus.storage) { outbox.logReads.append(read) }
+        }
+    }
+
+    package mutating func logRead(_ result: LogRead.Result) {
+        reads.ended(result)
+        let missing = result.read.missing
+        guard let error = result.error else { return consensus.reload(result.entries, for: missing.reader) }
+        let (first, last) = (missing.indexes.lowerBound, missing.indexes.upperBound)
+        // The entries may have been removed or replaced meanwhile, and an error of the system may pass.
+        guard error.isDamage, first >= consensus.window.first, consensus.term(at: last) == result.read.term(at: last) else { return }
+        if first <= consensus.applied {
+            // Old segments are purged, so this need not be damage.
+            consensus.removeEntries(through: min(last, consensus.applied))
+        } else if installing.isEmpty {
+            outbox.unreadableLog = "\(error)"
+        }
+    }
+}

@@ -1,0 +1,63 @@
+import EtcdAdmission
+import EtcdBase
+import EtcdFileIO
+import EtcdRaft
+import EtcdRaftMessages
+import EtcdReplica
+import EtcdSimulatedDisk
+import EtcdStateMachine
+import Testing
+
+@Suite("Entries that have left memory")
+struct UnloadedEntriesTests {
+    private var pools: PoolSizes {
+        var pools = PoolSizes()
+        (pools.followerEntries, pools.uncommitted, pools.logRead) = (5000, 5000, 3000)
+        return pools
+    }
+
+    private func value(_ number: Int) -> Bytes { Bytes([UInt8](repeating: UInt8(number), count: 1000)) }
+
+    /// A member with 60 committed puts, of which its database has got none.
+    private func memberBehindItsLog(_ disk: SimulatedDisk) throws -> SimulatedMember {
+        let member = try SimulatedMember(disk, ceiling: .max, pools: pools)
+        for number in 1...60 {
+            _ = member.put(Bytes("k\(number)"), value(number))
+            try member.settle(committing: false)
+        }
+        return member
+    }
+
+    private func catchUp(_ member: SimulatedMember) throws {
+        for _ in 0..<30 { try member.settle() }
+    }
+
+    @Test("while the database hangs, applying pauses, and later goes on from the WAL")
+    func hungDatabase() throws {
+        let member = try memberBehindItsLog(SimulatedDisk(seed: 1))
+        #expect(member.revision < 10)
+        #expect(member.replica?.consensus.storage.loadedBytes ?? .max <= 5000)
+        try catchUp(member)
+        #expect(member.logReads > 0 && member.revision == 61)
+        for number in 1...60 { #expect(try member.value(Bytes("k\(number)")) == value(number)) }
+    }
+
+    @Test("a start loads only the newest entries, and applies all")
+    func start() throws {
+        let disk = SimulatedDisk(seed: 1)
+        _ = try memberBehindItsLog(disk)
+        let member = try SimulatedMember(disk.crash(), ceiling: .max, pools: pools)
+        #expect(member.loadedAtStart <= 5000)
+        try catchUp(member)
+        for number in 1...60 { #expect(try member.value(Bytes("k\(number)")) == value(number)) }
+    }
+
+    @Test("a member stops if its WAL has lost entries that it has not applied")
+    func lostEntries() throws {
+        let disk = SimulatedDisk(seed: 1)
+        let member = try memberBehindItsLog(disk)
+        for name in try disk.list("d/member/wal") where name.hasSuffix(".wal") { try disk.remove("d/member/wal/" + name) }
+        try catchUp(member)
+        #expect(member.unreadableLog != nil && member.revision < 61)
+    }
+}
