@@ -27,6 +27,7 @@ def test_the_folders_of_swift_build_are_read(tmp_path):
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text)
         (root / name).chmod(0o755)
+    shutil.copy(ROOT / "dev/symbol_graphs.py", root / "dev")
     script = shutil.copy(ROOT / "dev/library-interfaces.py", root / "dev")
     assert "There is no debug build" in run(script, "check", cwd=root).stdout
     (root / ".build/debug").symlink_to("out/Products/Debug-linux-x86_64")
