@@ -1,16 +1,12 @@
 """Tests the page `/status` in a real browser, against a cluster of three: layout, accessibility, and the script that keeps the page up
 to date. `PAGE_SCREENSHOTS` names a folder for screenshots."""
 
-import os
-import shutil
-from pathlib import Path
-
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from cluster import Cluster
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import expect
+from support.browser import browser, save
 
-SCREENSHOTS = os.environ.get("PAGE_SCREENSHOTS", "")
 WIDTHS = {"wide": 1200, "phone": 360}
 SCHEMES = ("light", "dark")
 
@@ -21,17 +17,6 @@ def cluster(tmp_path_factory):
         for number in range(50):
             cluster.members[0].put(f"key-{number}", "v" * 1000)
         yield cluster
-
-
-@pytest.fixture(scope="module")
-def browser():
-    path = shutil.which("chromium")
-    assert path, "dev/install-tools.sh page installs it"
-    with sync_playwright() as playwright:
-        # Chromium's own sandbox does not work in most containers. The browser only visits the test's own members.
-        browser = playwright.chromium.launch(executable_path=path, args=["--no-sandbox"])
-        yield browser
-        browser.close()
 
 
 @pytest.fixture
@@ -56,12 +41,6 @@ def show(browser):
     for context in contexts:
         context.close()
     assert not problems
-
-
-def save(tab, name):
-    if SCREENSHOTS:
-        Path(SCREENSHOTS).mkdir(parents=True, exist_ok=True)
-        tab.screenshot(path=str(Path(SCREENSHOTS) / f"{name}.png"), full_page=True)
 
 
 @pytest.mark.parametrize("scheme", SCHEMES)
