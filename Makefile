@@ -22,13 +22,16 @@ PROGRAMS = $(CURDIR)/.build-image/programs
 # The recordings of Go etcd. Not exported, because a member warns of each ETCD_ variable that it does not know.
 ETCD_GOLDEN ?= $(CURDIR)/Tests/Golden
 FORMATTED = Package.swift Sources Tests Examples Benchmarks Fuzz
+# The libraries' DocC pages need a debug build. DOCC=no leaves them out of the site.
+DOCC ?= yes
+SITE_PORT ?= 8000
 IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
 .PHONY: record-release help tools build run install test test-release test-long test-quick test-tooling test-page debug-build unit report extra-builds \
 	interfaces interop interop-tools interop-debug interop-release \
 	auto-members crash power faults simulate simulation-suite planted-bugs model bench microbench load function-order \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb \
-	image-update-debian-lock
+	image-update-debian-lock docs docs-serve test-docs test-docc
 
 ##@ Everyday
 
@@ -74,10 +77,21 @@ format: ## Format the sources
 clean: ## Remove everything that was built in this checkout, and the Python environment
 	rm -rf .build .build-image .venv
 
+##@ The manual as a website
+
+docs: $(if $(filter yes,$(DOCC)),debug-build) ## Build the site in .build/site: DOCC=no needs no Swift; SITE_URL=where it is published
+	@dev/install-tools.sh docs
+	dev/test-environment.sh docs
+	SWIFT="$(SWIFT)" PYTHONPATH=dev .venv/bin/python -m website --docc="$(DOCC)" --url="$(SITE_URL)"
+
+docs-serve: override SITE_URL =
+docs-serve: docs ## Build the site, and show it at http://127.0.0.1:8000: SITE_PORT=another port
+	.venv/bin/python -m http.server --bind 127.0.0.1 --directory .build/site "$(SITE_PORT)"
+
 ##@ Steps of the tests
 
-test-release: ## Test the optimised programs, simulator, images, package, chart and status page, compile the fuzz targets and benchmarks, and report the audit
-	@MAKE="$(MAKE)" dev/steps.sh programs interop-release image-test+simulation-suite+extra-builds test-chart test-page
+test-release: ## Test the optimised programs, simulator, images, package, chart, status page and site, compile the fuzz targets and benchmarks, and report the audit
+	@MAKE="$(MAKE)" dev/steps.sh programs interop-release image-test+simulation-suite+extra-builds test-chart test-page test-docs
 	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
 
 report: ## Print the times of `make test test-release`, and fail if they have skipped a test that Tests/skips.txt does not list
@@ -140,6 +154,12 @@ test-page: programs ## Test the status page in Chromium, and save screenshots in
 	dev/test-environment.sh page
 	ETCD_UNDER_TEST="$(PROGRAMS)/etcd" PAGE_SCREENSHOTS=.build/status-page $(PYTEST) -q Tests/Page
 
+test-docs: ## Build the site without DocC, test it in Chromium, and save screenshots in .build/site-screenshots
+	$(MAKE) docs DOCC=no SITE_URL=
+	@dev/install-tools.sh page
+	dev/test-environment.sh page
+	PAGE_SCREENSHOTS=.build/site-screenshots $(PYTEST) -q --ignore Tests/Site/test_docc.py Tests/Site
+
 image-test: programs image-tools ## Build and test the images and the Debian package
 	@dev/install-tools.sh test
 	dev/test-environment.sh image
@@ -155,6 +175,12 @@ image-test: programs image-tools ## Build and test the images and the Debian pac
 test-long: ## Run a share of each long test: MINUTES=for all together (default 240), SEED=that of an earlier run (default: a new one)
 	@SWIFT="$(SWIFT)" dev/in-cache.sh dev/long_tests.py $(if $(MINUTES),--minutes="$(MINUTES)") $(if $(SEED),--seed="$(SEED)") \
 		$(if $(SEEDS),--simulations="$(SEEDS)")
+
+test-docc: ## Build the site with the libraries' DocC pages, and open those in Chromium
+	$(MAKE) docs DOCC=yes SITE_URL=http://127.0.0.1/site/
+	@dev/install-tools.sh page
+	dev/test-environment.sh page
+	PAGE_SCREENSHOTS=.build/site-screenshots .venv/bin/python -m pytest -q Tests/Site/test_docc.py
 
 simulate: ## Simulate clusters under faults: SEEDS=number of runs (default 100)
 	$(SWIFT) build $(OPTIMISED) --product simulate

@@ -28,7 +28,7 @@ SEEDS_PER_SIMULATOR = 10
 # A command that overruns its share by this much hangs. The longest case, of the chart, may take half an hour.
 OVERRUN_SECONDS_MAX = 2400
 
-# The last five are tests, too, but they build what they test, so they cannot run beside the others.
+# The last six are tests, too, but they build what they test, so they cannot run beside the others.
 BUILDS = {
     "programs": "make programs interop-tools chart-images && dev/install-tools.sh model",
     "build-planted-bugs": "dev/planted-bugs.py --build",
@@ -36,6 +36,7 @@ BUILDS = {
     "test-install": "make test-install",
     "examples": f"{UNDER_TEST} make examples",
     "test-dependent": "make test-dependent",
+    "test-docc": "make test-docc",
     "test-docker": "make test-docker",
     "test-systemd": "make test-systemd",
 }

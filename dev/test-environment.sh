@@ -4,7 +4,8 @@
 #   image           the same, and public validators for SBOMs, Kubernetes manifests and compose files
 #   page            the same, and what controls a browser and checks the accessibility of a page
 #   chart           the same, and a reader of YAML
-#   lint            ruff and mypy
+#   docs            the generator of the website, and a reader of GitHub's Markdown
+#   lint            ruff, mypy, and the types that mypy needs
 set -eu
 cd "$(dirname "$0")/.."
 pins=dev/python-packages.txt
@@ -17,8 +18,9 @@ for purpose in "$@"; do
     image) packages="$test kubernetes-validate check-jsonschema spdx-tools cyclonedx-python-lib[json-validation] PyYAML" ;;
     page) packages="$test playwright axe-playwright-python" ;;
     chart) packages="$test PyYAML" ;;
-    lint) packages="ruff mypy" ;;
-    *) echo "usage: $0 [test|image|page|chart|lint]..." >&2; exit 2 ;;
+    docs) packages="zensical markdown-it-py Pygments" ;;
+    lint) packages="ruff mypy markdown-it-py types-Pygments" ;;
+    *) echo "usage: $0 [test|image|page|chart|docs|lint]..." >&2; exit 2 ;;
     esac
     # The stamp tells what was installed for this purpose, so that other packages or versions are installed again.
     stamp=.venv/$purpose.stamp
