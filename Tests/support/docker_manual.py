@@ -12,8 +12,8 @@ FENCED = re.compile(r"^ *```\w*\n(.*?)^ *```$", re.M | re.S)
 IN_A_SENTENCE = re.compile(r"`((?:sudo )?docker \w+ (?!-[\w-]+`)[^`]+)`")
 
 
-def blocks():
-    fenced = [block for page in PAGES for block in FENCED.findall(page.read_text())]
+def blocks(pages=PAGES):
+    fenced = [block for page in pages for block in FENCED.findall(page.read_text())]
     indented = re.findall(r"(?:^#   .*\n)+", (ROOT / "container/compose.yaml").read_text(), re.M)
     return [textwrap.dedent(block) for block in fenced + [re.sub(r"(?m)^#", "", block) for block in indented]]
 
@@ -44,5 +44,6 @@ def shown_block(part):
 
 
 def block_after(line):
-    found = blocks()
+    # README.md repeats the first commands of the manual.
+    found = blocks([page for page in PAGES if page != ROOT / "README.md"])
     return found[found.index(only(found, line)) + 1]
