@@ -331,7 +331,7 @@ let modules: [Target] = [
         [
             "EtcdBase", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdRaft", "EtcdWAL",
             "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdReplica", "EtcdSimulatedDisk", "EtcdCondition",
-            "EtcdDataDirectory",
+            "EtcdDataDirectory", "EtcdAdmission",
         ]),
     tests(
         "EtcdMemberTests", in: "Member",

@@ -12,11 +12,15 @@ static inline void allocator_trim(void) { malloc_trim(0); }
 ///
 /// That also keeps the library from raising its limit for free memory at the end of a heap, which is 128 KB. Each batch of requests
 /// would then get new pages and return them.
-static inline void allocator_map_large_blocks(void) {
+static inline void allocator_map_large_blocks(int kept_bytes) {
     mallopt(M_MMAP_THRESHOLD, 1 << 20);
-    mallopt(M_TRIM_THRESHOLD, 8 << 20);
+    mallopt(M_TRIM_THRESHOLD, kept_bytes);
 }
+
+/// Threads share this many heaps. The default is eight for each processor of the host, and each keeps its own free memory.
+static inline void allocator_limit_arenas(int count) { mallopt(M_ARENA_MAX, count); }
 #else
-static inline void allocator_map_large_blocks(void) {}
+static inline void allocator_map_large_blocks(int kept_bytes) {}
+static inline void allocator_limit_arenas(int count) {}
 static inline void allocator_trim(void) {}
 #endif

@@ -10,6 +10,22 @@ extension Limits {
     package static let connectionShares = 32
     /// If a cgroup allows less memory than this, the defaults of all pools shrink in proportion. Together they get about half of it.
     package static let fullSizeMemoryBytes = 4 << 30
+    /// Of a memory limit, the program and the smallest pools get this much, or half if that is less. The store may use the rest.
+    package static let programBytes: Int = 32 << 20
+    /// The key index, leases and watchers cause the finding `memory-filling` at this percentage of that rest.
+    package static let storeWarningPercent: Int = 55
+    /// At this percentage, new keys without a lease are refused.
+    package static let storeNewKeysPercent: Int = 70
+    /// At this percentage, all puts and new leases are refused.
+    package static let storePutsPercent: Int = 85
+    /// What one watcher counts for these percentages.
+    package static let watcherMemoryBytes: Int = 400
+    /// A lower `--memory-limit` is refused, because its unit was probably forgotten.
+    package static let memoryLimitBytesMin: Int = 32 << 20
+    /// A member has at most one event loop for each such part of its memory limit, and two arenas of the allocator.
+    package static let loopMemoryBytes: Int = 64 << 20
+    /// It has at most one event loop for so many tasks that its cgroup allows.
+    package static let loopTasks: Int = 32
     /// The newest entries of the WAL stay in memory. Older ones are read from the WAL again, to apply them or for a slow follower.
     package static let followerEntryBytes = 128 << 20
 

@@ -67,9 +67,9 @@ package enum Limits {
     package static let contentionSeconds = 30
     /// Writes are refused while more committed entries than this are not applied, as in etcd.
     package static let unappliedEntries = 5000
-    /// Writes and applying wait while more than this waits for the database. With 5 MB of writes a second, a defragmentation has almost two minutes.
+    /// Writes and applying wait while more than this waits for the database. At 5 MB a second, a defragmentation has almost two minutes.
     package static let uncommittedBytes = 512 << 20
-    /// A member whose log hangs serves on until this much waits for the log, or for the database behind it. Then it steps aside.
+    /// A member whose log hangs serves on until this much waits for the log, or for the database behind it. Then it rejects calls.
     package static let unsavedBytes: Int = 64 << 20
     /// Entries and messages that wait for the WAL. Then a follower takes no more entries, and a leader no more writes.
     package static let logQueueBytes: Int = 128 << 20

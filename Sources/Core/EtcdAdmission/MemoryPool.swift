@@ -113,7 +113,7 @@ package final class MemoryPool {
     package var rules = ClientLimits() {
         didSet { for (caller, entry) in accounts { entry.account.weight = rules.weight(of: caller) } }
     }
-    package let limit: MemoryLimit
+    package var limit: MemoryLimit
     private let overhead: Int
     private let resource: Resource
     private let meter: AdmissionMeter

@@ -14,6 +14,18 @@ import Musl
 ///   - name: shown by the system's tools, which keep at most its first fifteen bytes.
 ///   - stackBytes: size of the thread's stack, or nil for the system's default.
 package func startThread(named name: String? = nil, stackBytes: Int? = nil, _ body: @escaping @Sendable () -> Void) {
+    let number = makeThread(named: name, stackBytes: stackBytes, body)
+    // The program cannot continue, because the callers need the thread for their work.
+    precondition(number == 0, "a thread cannot be made: \(systemText(number))")
+}
+
+/// For work that can do without its own thread. A running member must outlast a full limit of tasks.
+/// - Returns: false if `body` does not run.
+package func startThreadIfPossible(named name: String, _ body: @escaping @Sendable () -> Void) -> Bool {
+    makeThread(named: name, stackBytes: nil, body) == 0
+}
+
+private func makeThread(named name: String?, stackBytes: Int?, _ body: @escaping @Sendable () -> Void) -> CInt {
     var attributes = pthread_attr_t()
     pthread_attr_init(&attributes)
     defer { pthread_attr_destroy(&attributes) }
@@ -33,8 +45,9 @@ package func startThread(named name: String? = nil, stackBytes: Int? = nil, _ bo
         },
         start.toOpaque()
     )
-    // The program cannot continue, because the callers need the thread for their work.
-    precondition(number == 0, "a thread cannot be made: \(systemText(number))")
+    // SAFETY: without a thread, nothing else takes this reference.
+    if number != 0 { start.release() }
+    return number
 }
 
 /// Lets the calling thread sleep.

@@ -62,6 +62,9 @@ package struct Finding: Sendable, Equatable {
         case logBlocked = "log-blocked"
         case storeFull = "store-full"
         case storeFilling = "store-filling"
+        /// The key index, leases and watchers leave too little of the limit of memory.
+        case memoryFull = "memory-full"
+        case memoryFilling = "memory-filling"
         /// A certificate, its key, the authorities or the list of revocations would not load.
         case certificateUnusable = "certificate-unusable"
         case certificateRefused = "certificate-refused"
@@ -72,11 +75,12 @@ package struct Finding: Sendable, Equatable {
             switch self {
             case .databaseDamaged, .databaseUnusable, .logDamaged, .logInDoubt, .dataDiffer, .dataDisputed, .dataUndecided, .corruptAlarm,
                 .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired, .twoClusters,
-                .historyContinued, .restoreBlocked, .writesStalled, .callsFail, .storeFull, .certificateUnusable, .memberRemoved:
+                .historyContinued, .restoreBlocked, .writesStalled, .callsFail, .storeFull, .certificateUnusable, .memberRemoved,
+                .memoryFull:
                 true
             case .membersDiffer, .passwordsDiffer, .leasesDiffer, .backupFailing, .certificateExpires, .settingsDiffer, .cannotHeal,
                 .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers, .settingMisread, .diskStalled, .diskSlow, .processStarved,
-                .linkDown, .memberLags, .logBlocked, .storeFilling, .certificateRefused, .restoreDiffers, .backupKeyDiffers:
+                .linkDown, .memberLags, .logBlocked, .storeFilling, .certificateRefused, .restoreDiffers, .backupKeyDiffers, .memoryFilling:
                 false
             }
         }

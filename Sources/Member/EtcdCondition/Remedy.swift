@@ -27,6 +27,7 @@ package struct Remedy: Sendable, Equatable {
         case setPasswords
         case compareLeases
         case freeSpace
+        case freeMemory
         /// Only the member itself knows more.
         case readLog
         case logIn
@@ -75,6 +76,7 @@ package struct Remedy: Sendable, Equatable {
                 case (.passwordsDiffer, _): .setPasswords
                 case (.leasesDiffer, _): .compareLeases
                 case (.noSpaceAlarm, _), (.storeFull, _), (.storeFilling, _): .freeSpace
+                case (.memoryFull, _), (.memoryFilling, _): .freeMemory
                 case (.diskStalled, _), (.diskSlow, _), (.writesStalled, _): .mendDisk
                 case (.processStarved, _): .giveProcessor
                 case (.linkDown, _): .mendLink
@@ -225,8 +227,13 @@ extension Remedy.Action {
         case .freeSpace:
             "Raise --quota-backend-bytes, which loses nothing. Or delete the keys that you no longer need, "
                 + "check again for the new revision, and free the space"
+        case .freeMemory:
+            "Raise the member's memory limit, which loses nothing. Or compact. If that frees too little, "
+                + "delete keys that you no longer need, some thousands at a time, and compact at the new revision"
         case .readLog: "Follow what this member's log says, and delete no data before that. Then check again"
-        case .mendDisk: "Look for errors of the disk, and for other programs that use it. Remove no member, and stop no other voter"
+        case .mendDisk:
+            "Look for errors of the disk, and for other programs that use it. Stop no other voter. "
+                + "Replace a member only if its disk does not return"
         case .giveProcessor: "Raise or remove this member's CPU limit, or move other programs and heavy clients away from it"
         case .mendLink: "Check firewalls, routes and peer certificates between the two, in both directions. Both run, so remove neither"
         case .mendClientPort:
@@ -273,7 +280,7 @@ extension Remedy.Action {
         case .rebuildDatabase, .restoreBackup: "the writes after the backup"
         case .restoreDatabase: "the last writes, which only the log had"
         case .chooseHistory, .abandonHistories: "no file, but restores then leave the writes of those histories out"
-        case .freeSpace: "all earlier values of the keys, and with them `etcdctl undo`"
+        case .freeSpace, .freeMemory: "all earlier values of the keys, and with them `etcdctl undo`"
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
             .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
             .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime, .correctSetting,
@@ -336,6 +343,7 @@ extension Circumstances {
         case .freeSpace:
             ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
                 + (code == .noSpaceAlarm ? ["etcdctl alarm disarm"] : [])
+        case .freeMemory: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")"]
         case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
         case .chooseHistory, .inspectBackup, .abandonHistories, .placeFiles:
             ["etcdutl backup list" + argument(backupPath, backupAccess)]

@@ -36,6 +36,7 @@ package struct Lessor: Sendable {
     /// Members compare this checksum of the leases' IDs and granted times.
     package private(set) var sum = SetSum()
     private var attachments = SegmentedDictionary<Bytes, LeaseID>()
+    private var attachedBytes: Int = 0
     private var deadlines = DeadlineQueue()
     /// The times at which checkpoints of leases are due. A time that differs from its lease's `checkpointDue` is outdated.
     private var checkpoints = DeadlineQueue()
@@ -79,7 +80,7 @@ package struct Lessor: Sendable {
     /// - Returns: the revoked lease; the caller deletes its row and its keys.
     package mutating func revoke(_ id: LeaseID) throws(LeaseError) -> Lease {
         guard let lease = leases.removeValue(forKey: id) else { throw .notFound }
-        for key in lease.keys { attachments[key] = nil }
+        for key in lease.keys where attachments.removeValue(forKey: key) != nil { attachedBytes -= key.count }
         sum.remove(UInt64(bitPattern: id), UInt64(bitPattern: lease.grantedTTL))
         return lease
     }
@@ -90,12 +91,15 @@ package struct Lessor: Sendable {
         guard leases[id] != nil else { return }
         leases[id]?.keys.insert(key)
         leases[id]?.attachCount += 1
+        let count = attachments.count
         attachments[key] = id
+        if attachments.count > count { attachedBytes += key.count }
         if unfinished != nil { unfinished?.attached[id, default: []].insert(key) }
     }
 
     package mutating func detach(_ key: Bytes) {
         guard let id = attachments.removeValue(forKey: key) else { return }
+        attachedBytes -= key.count
         leases[id]?.keys.remove(key)
         if unfinished != nil, unfinished?.attached[id]?.remove(key) == nil { unfinished?.detached[id, default: []].append(key) }
     }
@@ -117,6 +121,8 @@ package struct Lessor: Sendable {
     /// All keys that are attached to leases, unordered.
     package var attachedKeys: some Sequence<Bytes> { attachments.keys }
     package var attachedKeyCount: Int { attachments.count }
+    /// An estimate, with tables that are half full.
+    package var memoryBytes: Int { leases.count * 400 + attachments.count * 200 + attachedBytes }
     /// Whether any key is attached to a lease.
     package var hasAttachments: Bool { !attachments.isEmpty }
     package func contains(_ id: LeaseID) -> Bool { leases[id] != nil }

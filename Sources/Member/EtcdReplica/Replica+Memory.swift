@@ -1,6 +1,6 @@
 // Keeps the way from a proposal to the database within its bounds. A member that cannot keep up falls behind, and catches up from its WAL.
 
-import EtcdAdmission
+package import EtcdAdmission
 import EtcdBase
 import EtcdRaft
 import EtcdRaftMessages
@@ -15,6 +15,12 @@ extension Replica {
 
     /// An entry that has begun is finished first, because no batch can be sealed until then.
     var awaitsDatabase: Bool { apply.isDatabaseBehind && !apply.state.isUnfinished }
+
+    package mutating func resize(_ pools: PoolSizes) {
+        consensus.pools = pools
+        unsavedBytesMax = pools.unsaved
+        apply.uncommittedBytesMax = pools.uncommitted
+    }
 
     mutating func updatePressure() {
         let pressure: WritePressure = backlog.isFull(consensus.pools) ? .log : awaitsDatabase ? .database : .none

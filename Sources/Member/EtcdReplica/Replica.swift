@@ -133,8 +133,7 @@ package struct Replica: ~Copyable {
         committedIndex = self.apply.appliedIndex
         self.configuration = configuration
         stall = StallMonitor(electionTicks: configuration.electionTicks)
-        unsavedBytesMax = self.consensus.pools.unsaved
-        self.apply.uncommittedBytesMax = self.consensus.pools.uncommitted
+        resize(self.consensus.pools)
     }
 
     /// Whether a leader's snapshot is about to replace the state.

@@ -19,6 +19,11 @@ extension EtcdError {
         case .costExceeded:
             self = EtcdError(
                 code: .resourceExhausted, message: "grpc: trying to send message larger than max (\(ReadCost.messageBytesMax))")
+        case .exceedsMemory(let bytes):
+            self = EtcdError(
+                code: .resourceExhausted,
+                message: "etcdserver: the response needs at least \(bytes >> 20) MiB, which does not fit into this member's memory limit; "
+                    + "read it in pages with a limit, or with RangeStream (etcdctl get --stream)")
         case .notInMemory: self = EtcdError(code: .unknown, message: "\(BBoltError.notInMemory)")
         }
     }

@@ -33,6 +33,10 @@ package struct ReadOnlyTxn: Sendable {
     /// The size of `responses`.
     package private(set) var responseBytes = 0
     private var pairCounts: [Int] = []
+    /// For the responses and their copy in the message.
+    package var allowance: ResponseAllowance = ResponseAllowance()
+    /// The least allowance for another attempt, if this one has failed for memory.
+    package private(set) var neededBytes: Int?
 
     package init(_ request: TxnRequest, on view: StoreView, isLarge: Bool = false) {
         self.request = request
@@ -78,14 +82,15 @@ package struct ReadOnlyTxn: Sendable {
         do throws(MVCCError) {
             while !isDone {
                 if keys > Self.partKeysMax || bytes > Self.partBytesMax { return nil }
-                var cost = ReadCost()
+                var cost = ReadCost(allowance: ResponseAllowance(bytes: allowance.bytes / 2 - responseBytes))
                 try step(&cost)
                 keys += cost.keys
                 bytes += cost.bytes + cost.otherBytes
                 if responseBytes > ReadCost.messageBytesMax { throw .costExceeded }
             }
         } catch {
-            throw EtcdError(error)
+            if case .exceedsMemory(let bytes) = error { neededBytes = 2 * (responseBytes + bytes) }
+            throw EtcdError(neededBytes.map { .exceedsMemory(bytes: $0) } ?? error)
         }
         return finish(head)
     }

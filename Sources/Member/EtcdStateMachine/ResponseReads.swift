@@ -71,9 +71,11 @@ package final class UnfinishedResponse: Sendable {
     }
 
     /// Does the reads and encodes the response.
-    /// - Parameter head: creates the header; nil for a response without one.
-    package func finish(revision: Int64, head: MessageHead?) throws(MVCCError) -> Bytes {
-        var (response, cost) = (response, ReadCost())
+    /// - Parameters:
+    ///   - head: creates the header; nil for a response without one.
+    ///   - bytesMax: the memory for the reads and their copy in the message.
+    package func finish(revision: Int64, head: MessageHead?, bytesMax: Int = .max) throws(MVCCError) -> Bytes {
+        var (response, cost) = (response, ReadCost(allowance: ResponseAllowance(bytes: bytesMax / 2)))
         for read in reads { response.fill(read.position[...], with: try read.view.response(read.request, cost: &cost)) }
         var writer = head?.begin(revision: revision, capacity: cost.bytes) ?? WireWriter(capacity: cost.bytes)
         response.encodeFields(into: &writer)

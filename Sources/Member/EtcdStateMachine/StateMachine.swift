@@ -290,7 +290,7 @@ enum RequestFailure: Error {
         switch error {
         case .compacted: self = .response(.compacted)
         case .futureRevision: self = .response(.futureRevision)
-        case .backend, .corruptRow, .costExceeded, .notInMemory: self = .store(error)
+        case .backend, .corruptRow, .costExceeded, .exceedsMemory, .notInMemory: self = .store(error)
         }
     }
 }

@@ -64,7 +64,7 @@ package final class EtcdServer {
         self.configuration = configuration
         self.logger = logger
         self.callbacks = callbacks
-        FreeMemory.mapLargeBlocks()
+        FreeMemory.configure(memoryBytes: configuration.requests.memory.sizingBytes)
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         loop = group.next()
         loop.execute { nameThread("etcd-member") }
@@ -87,7 +87,7 @@ package final class EtcdServer {
         if configuration.cluster.looksAfterMembers, callbacks.startsOver == nil {
             throw ServerStartError(description: "an embedded member cannot use --initial-cluster-state=auto or join")
         }
-        let descriptors = DescriptorBudget.raisingProcessLimit(eventLoops: ClientLoops.count + 1)
+        let descriptors = DescriptorBudget.raisingProcessLimit(eventLoops: configuration.requests.clientLoops + 1)
         try bindPeers()
         logger.info("configuring client listeners", [.strings("listen-client-urls", listen.clientURLs.map(\.description))])
         let clientTLS = try clientTLSSettings()

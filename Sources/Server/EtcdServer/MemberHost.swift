@@ -138,9 +138,16 @@ final class MemberHost {
             schedule.every(compactCheck) { self.peerComponents?.corruption.checkCompactions(self.services.compactionHashes.hashes) }
         }
         if downgradeCheck > .zero { schedule.every(downgradeCheck) { self.peerComponents?.versions.endDowngrade() } }
-        let housekeeper = Housekeeper(configuration, logger)
+        let host = NIOLoopBound(self, eventLoop: eventLoop)
+        let housekeeper = Housekeeper(configuration, logger) { [eventLoop] budget in eventLoop.execute { host.value.follow(budget) } }
         schedule.every(Housekeeper.interval) { housekeeper.step(requests: self.metrics.clientEvents, applied: self.appliedIndex) }
         if configuration.tracing.enabled { schedule.every(Self.spanDelay) { self.flushSpans() } }
+    }
+
+    private func follow(_ budget: MemoryBudget) {
+        guard budget != state.memory.budget else { return }
+        logger.info("the memory limit has changed", [.int("memory-limit-bytes", budget.isLimited ? budget.sizingBytes : 0)])
+        post(.memoryChanged(budget))
     }
 
     private func sampleLateness() {

@@ -36,7 +36,7 @@ extension MemberSettings {
         settings.stopsServingOnDefragmentation = configuration.featureGates.isEnabled(.stopGRPCServiceOnDefrag)
         self.init(
             settings, name: configuration.name, clientURLs: configuration.listen.advertiseClientURLs.map(\.description),
-            walDirectory: configuration.effectiveWALDirectory, clientLoops: ClientLoops.count, tokenKind: authenticator.kind,
+            walDirectory: configuration.effectiveWALDirectory, clientLoops: requests.clientLoops, tokenKind: authenticator.kind,
             tokenLifetime: authenticator.tokenLifetime, trustsCertificates: authenticator.trustsCertificates,
             unixOffset: MemberHost.unixOffset)
         if configuration.storage.batchIntervalSetting != .zero { smallBatchInterval = .zero }
@@ -47,6 +47,7 @@ extension MemberSettings {
             "heartbeat-interval": "\(configuration.raft.heartbeatMilliseconds)",
             "auth-token": authenticator.kind == .signed ? "jwt" : authenticator.kind == .simple ? "simple" : "none",
         ]
+        memory = requests.memory
         heals = configuration.cluster.looksAfterMembers
         trustsPeers = configuration.trustsPeers
         repairsDatabase = configuration.storage.autoRepair

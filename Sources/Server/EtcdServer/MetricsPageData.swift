@@ -42,6 +42,9 @@ struct MetricsPageData: Sendable {
     let backup: BackupMeter.Measurements?
     let statistics: DatabaseStatistics
     let quota: QuotaMonitor
+    let memory: MemoryUse
+    let indexBytes: Int
+    let leaseBytes: Int
     let liveKeys: Int
     /// The number of keys with each prefix of `--prefix-metrics`.
     let prefixKeys: [(prefix: String, count: Int)]
@@ -83,6 +86,7 @@ struct MetricsPageData: Sendable {
         backup = member.backup?.meter.all
         statistics = member.statistics
         quota = member.state.quota
+        (memory, indexBytes, leaseBytes) = (member.state.memory, member.state.indexBytes, member.state.leaseBytes)
         let view = member.view
         liveKeys = view.liveCount(KeyRange(key: [0], end: [0]))
         prefixKeys = configuration.monitoring.prefixMetrics.map { ($0, view.liveCount(KeyRange(prefix: Bytes($0)))) }

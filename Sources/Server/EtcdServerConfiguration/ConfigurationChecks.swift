@@ -174,6 +174,10 @@ struct ConfigurationChecks {
             let message = "--backend-batch-interval is below 1ms, so 1ms is used; in a configuration file, a number means nanoseconds"
             warnings.append(Warning(message: message, fields: [.string("given", "\(configuration.storage.batchInterval)")]))
         }
+        let limit = configuration.requests.memoryLimitText
+        if MemoryLimitSetting(limit) == nil {
+            throw ConfigurationError("--memory-limit must be none, or a size of at least 32MiB, such as 512MiB or 2GiB (set to \(limit))")
+        }
         let budget = configuration.requests.readMemoryBudget
         if budget < 1 << 20 { throw ConfigurationError("--read-memory-budget must be at least 1048576 (set to \(budget))") }
         let prefixes = configuration.monitoring.prefixMetrics

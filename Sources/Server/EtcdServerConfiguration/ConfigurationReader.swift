@@ -94,7 +94,7 @@ struct ConfigurationReader {
         }
 
         logRunning()
-        sizePools(memoryBytes: ControlGroups.memoryBytes(readFile) ?? .max)
+        findLimits(readFile)
         deriveAddresses(defaultHost: defaultHost(), defaultInitialCluster: defaultInitialCluster)
         warnOfLocalListener()
         if configuration.dataDirectory.isEmpty {
@@ -144,13 +144,10 @@ struct ConfigurationReader {
 
     // MARK: Steps
 
-    private mutating func sizePools(memoryBytes: Int) {
-        var pools = PoolSizes(memoryBytes: memoryBytes, messageBytes: configuration.requests.messageBytesMax)
-        let budget = Int(clamping: configuration.requests.readMemoryBudget)
-        // The keys of a file match in any case. The defaults of an image change a value without being explicit.
-        let explicit = configuration.explicitlySet.map { $0.lowercased() }
-        if explicit.contains("read-memory-budget") || budget != Limits.readMemoryBytes { pools.reads = budget }
-        configuration.requests.pools = pools
+    private mutating func findLimits(_ readFile: (String) throws -> [UInt8]) {
+        configuration.requests.memory = configuration.memoryBudget(readFile)
+        configuration.requests.tasksMax = ControlGroups.tasks(readFile)
+        let (memoryBytes, pools) = (configuration.requests.memory.sizingBytes, configuration.requests.pools)
         guard memoryBytes < Limits.fullSizeMemoryBytes else { return }
         log(
             .info, "sized memory pools for the limit of the cgroup",

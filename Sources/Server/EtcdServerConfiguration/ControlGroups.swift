@@ -1,13 +1,30 @@
-// Finds the limits of memory and processors that a container or a service has set for this process.
+// Finds the limits of memory, processors and tasks that a container or a service has set for this process.
 
 /// Reads Linux's cgroups of both versions. Files that are missing or make no sense set no limit.
 enum ControlGroups {
-    /// The lowest limit of the process's group and of all visible groups above it. Version 1 has a huge number for no limit.
+    /// Version 1 has a number above this for no limit.
+    private static let unlimited: Int = 1 << 62
+
     static func memoryBytes(_ readFile: (String) throws -> [UInt8]) -> Int? {
-        folders(of: "memory", readFile).flatMap { folder, isVersion2 in
-            (isVersion2 ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"])
-                .flatMap { lines("\(folder)/\($0)", readFile) }
-        }.compactMap(limit).filter { $0 > 0 }.min()
+        lowest("memory", version1: ["memory.limit_in_bytes", "memory.stat"], version2: ["memory.max"], readFile)
+    }
+
+    /// Above this, the kernel slows the process down, but does not kill it.
+    static func highMemoryBytes(_ readFile: (String) throws -> [UInt8]) -> Int? {
+        lowest("memory", version1: [], version2: ["memory.high"], readFile)
+    }
+
+    static func tasks(_ readFile: (String) throws -> [UInt8]) -> Int? {
+        lowest("pids", version1: ["pids.max"], version2: ["pids.max"], readFile)
+    }
+
+    /// The lowest limit of the process's group and of all visible groups above it.
+    private static func lowest(
+        _ controller: Substring, version1: [String], version2: [String], _ readFile: (String) throws -> [UInt8]
+    ) -> Int? {
+        folders(of: controller, readFile).flatMap { folder, isVersion2 in
+            (isVersion2 ? version2 : version1).flatMap { lines("\(folder)/\($0)", readFile) }
+        }.compactMap(limit).filter { $0 > 0 && $0 < unlimited }.min()
     }
 
     /// The lowest quota of the same groups in processors, rounded up.

@@ -134,7 +134,7 @@ extension FlagTable {
             "snapshot-catchup-entries",
             .uint64(\.raft.snapshotCatchUpEntries),
             .features,
-            "Number of log entries before a snapshot to keep for slow followers. If not set, they take at most 128 MiB."
+            "Number of log entries before a snapshot to keep for slow followers. Beyond 128 MiB, they are read from the WAL."
         ),
         .init(
             "force-new-cluster",

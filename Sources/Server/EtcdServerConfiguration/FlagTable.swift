@@ -124,6 +124,13 @@ enum FlagTable {
             "Maximum size of a client request in bytes."
         ),
         .init(
+            "memory-limit",
+            .string(\.requests.memoryLimitText),
+            .member,
+            "Memory that the member may use, such as 512MiB. A lower limit of its cgroup counts, too, unless this is 'none'. "
+                + "Not in Go's etcd."
+        ),
+        .init(
             "read-memory-budget",
             .uint(\.requests.readMemoryBudget),
             .member,

@@ -1,10 +1,10 @@
 // How many processors this process can use at once. swift-nio's `System.coreCount` knows neither the affinity nor a service's quota.
 
+import EtcdAdmission
 import EtcdFileIO
 import Glibc
 
 package enum Processors {
-    /// Found once, because the parts of a member must agree about the number of event loops.
     package static let usable: Int = count { try POSIXFileSystem().read($0) }
 
     static func count(_ readFile: (String) throws -> [UInt8]) -> Int {
@@ -15,6 +15,11 @@ package enum Processors {
         let lists: [Set<Int>] = [affinity ?? "", text("/sys/devices/system/cpu/online")[...]].map(numbers).filter { !$0.isEmpty }
         let allowed: Int? = lists.first.map { lists.reduce($0) { $0.intersection($1) }.count }
         return max(1, [allowed, ControlGroups.processors(readFile)].compactMap(\.self).min() ?? sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+    }
+
+    /// How many event loops for clients fit into the limits of processors, memory and tasks. More than 64 have no benefit.
+    static func loops(processors: Int, memoryBytes: Int, tasks: Int?) -> Int {
+        min(processors, 64, max(2, min(memoryBytes / Limits.loopMemoryBytes, (tasks ?? .max) / Limits.loopTasks)))
     }
 
     /// The numbers in a list such as `0-3,8`.

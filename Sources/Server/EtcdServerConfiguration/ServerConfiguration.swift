@@ -229,8 +229,13 @@ package struct RequestConfiguration: Sendable, Equatable {
     package var maxRequestBytes: UInt64 = 1_572_864
     /// The memory for responses that clients have not read yet, and for those of running large reads, in bytes.
     package var readMemoryBudget = UInt64(Limits.readMemoryBytes)
-    /// The sizes that apply, with this budget and the memory limit of the cgroup.
-    package var pools = PoolSizes()
+    /// `--memory-limit`; empty for the limit of the cgroup.
+    package var memoryLimitText: String = ""
+    /// As found at the start.
+    package var memory: MemoryBudget = MemoryBudget()
+    package var tasksMax: Int?
+    package var pools: PoolSizes { memory.pools() }
+    package var clientLoops: Int { Processors.loops(processors: Processors.usable, memoryBytes: memory.sizingBytes, tasks: tasksMax) }
     /// The file with limits for clients; empty if there are none.
     package var clientLimitsFile = ""
     /// The content of this file at the start.

@@ -14,6 +14,8 @@ package enum MVCCError: Error, Sendable, Equatable {
     case corruptRow(Revision)
     /// The read examines more than its `ReadCost` allows.
     case costExceeded
+    /// The response needs at least this much memory, which is more than its `ResponseAllowance`.
+    case exceedsMemory(bytes: Int)
     /// The read needs a page from the disk, and its view does not wait for that.
     case notInMemory
 

@@ -16,7 +16,7 @@ struct LogBacklogTests {
     private func entry(_ index: LogIndex) -> Entry { Entry(term: 1, index: index, data: Bytes([UInt8](repeating: 1, count: 1000))) }
 
     private func append(_ entries: [Entry]) -> LogAppend {
-        LogAppend(entries: entries, responses: [Message(type: .appendResponse, to: 2)])
+        LogAppend(entries: entries, mustSync: true, responses: [Message(type: .appendResponse, to: 2)])
     }
 
     @Test("with a full queue, a follower takes only matching appends without entries, and those only up to a bound")

@@ -16,7 +16,7 @@ struct ControlGroupsTests {
         }
     }
 
-    @Test("the lowest limit on the way up counts", arguments: ["memory.max", "a/memory.max", "a/b:c/memory.max", "a/memory.high"])
+    @Test("the lowest limit on the way up counts", arguments: ["memory.max", "a/memory.max", "a/b:c/memory.max"])
     func nested(lowest: String) {
         var limits = ["/groups/a/memory.max": "max\n", "/groups/a/b:c/memory.max": "900\n", "/groups/other/memory.max": "1\n"]
         limits["/groups/" + lowest] = "500\n"
@@ -68,6 +68,34 @@ struct ControlGroupsTests {
         #expect(configuration.requests.pools.requests == 64 << 20)
         #expect(configuration.requests.pools.reads == (source == "none" ? 64 : 256) << 20)
         #expect(lines.contains { $0.message == "sized memory pools for the limit of the cgroup" })
+    }
+
+    private func budget(_ flag: String, _ limits: [String: String]) -> MemoryBudget? {
+        let outcome = ServerConfiguration.parse(
+            arguments: ["etcd", "--memory-limit=" + flag], environment: [:], readFile: files("0::/", Self.version2, limits))
+        guard case .run(let configuration, _) = outcome else { return nil }
+        return configuration.requests.memory
+    }
+
+    @Test("the lower of --memory-limit and the cgroup's limit counts, and memory.high only sizes the pools")
+    func memoryLimit() {
+        let limits = ["/groups/memory.max": "\(1 << 30)", "/groups/memory.high": "\(1 << 29)"]
+        #expect(budget("", limits)?.limitBytes == 1 << 30 && budget("", limits)?.sizingBytes == 1 << 29)
+        #expect(budget("2GiB", limits)?.limitBytes == 1 << 30 && budget("256Mi", limits)?.limitBytes == 1 << 28)
+        #expect(budget("none", limits)?.isLimited == false && budget("", [:])?.isLimited == false)
+        #expect(["1.5G", "1500 MB", "1500000000"].allSatisfy { budget($0, [:])?.limitBytes == 1_500_000_000 })
+        #expect(["512", "0", "-1Gi", "Gi", "1Xi", "1.2.3G", "99999999999Ti"].allSatisfy { budget($0, [:]) == nil })
+        let unlimited = files("4:memory:/pods/a\n", Self.version1, ["/memory/memory.limit_in_bytes": "9223372036854771712\n"])
+        #expect(ControlGroups.memoryBytes(unlimited) == nil)
+    }
+
+    @Test("a large host gets only the event loops that fit into the limits of memory and tasks")
+    func loops() {
+        #expect(Processors.loops(processors: 192, memoryBytes: .max, tasks: nil) == 64)
+        #expect(Processors.loops(processors: 192, memoryBytes: 128 << 20, tasks: nil) == 2)
+        #expect(Processors.loops(processors: 192, memoryBytes: .max, tasks: 100) == 3)
+        #expect(Processors.loops(processors: 1, memoryBytes: 1 << 20, tasks: 100) == 1)
+        #expect(ControlGroups.tasks(files("0::/a\n", Self.version2, ["/groups/pids.max": "100\n", "/groups/a/pids.max": "max\n"])) == 100)
     }
 
     @Test("the pools take half of the limit, never grow, and have room for the largest request")

@@ -52,6 +52,8 @@ final class AdmissionControl {
         let continuation: CallContinuation
         let writer: any ResponseWriter
         let wait: Wait
+        /// The size of its response, if that was measured.
+        let responseBytes: Int
         /// The order of arrival.
         let number: UInt64
         /// What the call counts in `parkedCalls`. Nil if it must not be refused.
@@ -84,6 +86,9 @@ final class AdmissionControl {
     /// Parts of the memory for requests, whose ceiling holds for them. Each has its own pool, so that a flood of one kind does not
     /// block the others.
     let parkedCalls, unverifiedCalls, refusedWrites: MemoryPool
+    private static let unverifiedOverhead: Int = Limits.unverifiedCallBytes / Limits.unverifiedCalls
+    /// All large responses together; nil without a limit of memory.
+    var responseBytesMax: Int?
     /// The mean size of a pair in the responses to large reads. The size of the next response is estimated with it.
     private var pairBytes = 1024
     /// The parked calls by their identity. The queues have only their writers, so a call that ends frees its request at once.
@@ -104,15 +109,26 @@ final class AdmissionControl {
         passwords = Slots(.passwords, meter, capacity: Limits.longJobs)
         watchStreams = WorkQueue(.eventMemory, meter)
         memory = ClientMemory(settings, meter)
-        // The parts shrink with the whole.
-        let divisor = max(1, Limits.requestMemoryBytes / settings.requestMemoryBytes)
-        parkedCalls = MemoryPool(.parkedCalls, meter, MemoryLimit(total: Limits.parkedCallBytes / divisor))
-        let overhead = Limits.unverifiedCallBytes / Limits.unverifiedCalls
-        let unverified = MemoryLimit(total: overhead * Limits.unverifiedCalls / divisor)
-        unverifiedCalls = MemoryPool(.unverifiedCalls, meter, unverified, overhead: overhead)
-        refusedWrites = MemoryPool(.refusedWrites, meter, unverified, overhead: overhead)
+        parkedCalls = MemoryPool(.parkedCalls, meter, MemoryLimit(total: 0))
+        unverifiedCalls = MemoryPool(.unverifiedCalls, meter, MemoryLimit(total: 0), overhead: Self.unverifiedOverhead)
+        refusedWrites = MemoryPool(.refusedWrites, meter, MemoryLimit(total: 0), overhead: Self.unverifiedOverhead)
+        sizeParts(of: settings.requestMemoryBytes)
         for kind in [Budget.Kind.entries, .watches] { budget.setShare((Limits.iterationCost / 2)...Int.max, of: kind) }
         sizeBudget()
+    }
+
+    func resize(requestBytes: Int, readBytes: Int) {
+        memory.resize(requestBytes: requestBytes, readBytes: readBytes)
+        sizeParts(of: requestBytes)
+        if hasParkedCalls || !watchStreams.isEmpty { continuations.append(.capacityFreed) }
+    }
+
+    /// The parts shrink with the whole.
+    private func sizeParts(of requestBytes: Int) {
+        let divisor = max(1, Limits.requestMemoryBytes / max(1, requestBytes))
+        parkedCalls.limit = MemoryLimit(total: Limits.parkedCallBytes / divisor)
+        unverifiedCalls.limit = MemoryLimit(total: Self.unverifiedOverhead * Limits.unverifiedCalls / divisor)
+        refusedWrites.limit = unverifiedCalls.limit
     }
 
     func set(_ limits: ClientLimits) {
@@ -155,7 +171,9 @@ final class AdmissionControl {
 
     /// Keeps a call until it can continue, or until it ends. Refuses the call if the caller's parked calls already use too much memory.
     /// - Parameter requestBytes: the size of the request data that is kept with the call.
-    func park(_ writer: any ResponseWriter, requestBytes: Int = 0, until wait: Wait, then continuation: CallContinuation) {
+    func park(
+        _ writer: any ResponseWriter, requestBytes: Int = 0, responseBytes: Int = 0, until wait: Wait, then continuation: CallContinuation
+    ) {
         guard writer.isOpen else { return }
         if isStopped { return continuations.append(.refusedCall(continuation, writer, .stopped)) }
         let caller = writer.caller
@@ -164,7 +182,8 @@ final class AdmissionControl {
         let memory = isCounted ? parkedCalls.hold(requestBytes, for: caller) : nil
         if isCounted, memory == nil { return continuations.append(.refusedCall(continuation, writer, .requestTooManyRequests)) }
         lastNumber += 1
-        parked[writer.identity] = ParkedCall(continuation: continuation, writer: writer, wait: wait, number: lastNumber, memory: memory)
+        parked[writer.identity] = ParkedCall(
+            continuation: continuation, writer: writer, wait: wait, responseBytes: responseBytes, number: lastNumber, memory: memory)
         let slots: CallSlots
         switch wait {
         case .turn: return waitForTurn(caller, requestBytes: requestBytes, .parked(writer))
@@ -189,7 +208,7 @@ final class AdmissionControl {
     func nextAdmitted() -> (any ResponseWriter)? {
         // All calls of a connection may have arrived before the first response was sent, which its client now does not read.
         func next(in slots: CallSlots, needsMemory: Bool = false) -> (any ResponseWriter)? {
-            slots.next { !$0.isOpen || (!$0.isBacklogFull && (!needsMemory || $0.hasReadMemory)) }
+            slots.next { !$0.isOpen || (!$0.isBacklogFull && (!needsMemory || mayRead($0, parked[$0.identity]?.responseBytes ?? 0))) }
         }
         if let writer = next(in: smallReads) ?? next(in: streamPieces) ?? next(in: largeReads, needsMemory: true) { return writer }
         return next(in: largeTxns, needsMemory: true) ?? next(in: largeWrites) ?? next(in: hashes) ?? next(in: requestChecks)
@@ -221,15 +240,17 @@ final class AdmissionControl {
 
     /// Begins a read on another thread.
     /// - Returns: false if too many such reads are running, or if the responses for this client already need too much memory.
-    func beginRead(_ size: ReadSize, for writer: any ResponseWriter) -> Bool {
-        size == .small ? smallReads.enter() : writer.hasReadMemory && largeReads.enter()
+    func beginRead(_ size: ReadSize, for writer: any ResponseWriter, responseBytes: Int = 0) -> Bool {
+        size == .small ? smallReads.enter() : mayRead(writer, responseBytes) && largeReads.enter()
     }
+
+    private func mayRead(_ writer: any ResponseWriter, _ bytes: Int) -> Bool { writer.hasReadMemory && hasRoom(forResponse: bytes) }
 
     /// Begins a large read-only transaction.
     /// - Returns: the caller, for `txnEnded`; nil if the transaction has to wait.
-    func beginTxn(for writer: any ResponseWriter) -> CallerName? {
+    func beginTxn(for writer: any ResponseWriter, responseBytes: Int) -> CallerName? {
         let caller = writer.caller
-        return writer.hasReadMemory && largeTxns.enter(caller) ? caller : nil
+        return mayRead(writer, responseBytes) && largeTxns.enter(caller) ? caller : nil
     }
 
     func txnEnded(of caller: CallerName) { leave(\.largeTxns, caller) }

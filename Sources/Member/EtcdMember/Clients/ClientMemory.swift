@@ -30,12 +30,18 @@ final class ClientMemory {
     private var callers: [CallerName: Accounts] = [:]
 
     init(_ settings: ServiceSettings, _ meter: AdmissionMeter) {
-        let quarter = settings.requestMemoryBytes / 4
-        let total = min(settings.readMemoryBudget, .max / Limits.readMemoryCeiling)
-        let reads = MemoryLimit(total: total, ceiling: total * Limits.readMemoryCeiling)
-        requests = MemoryPool(.requestMemory, meter, MemoryLimit(total: 2 * quarter, ceiling: 3 * quarter, reserve: quarter))
-        responses = MemoryPool(.responseMemory, meter, reads)
-        events = MemoryPool(.eventMemory, meter, reads)
+        requests = MemoryPool(.requestMemory, meter, MemoryLimit(total: 0))
+        responses = MemoryPool(.responseMemory, meter, MemoryLimit(total: 0))
+        events = MemoryPool(.eventMemory, meter, MemoryLimit(total: 0))
+        resize(requestBytes: settings.requestMemoryBytes, readBytes: settings.readMemoryBudget)
+    }
+
+    func resize(requestBytes: Int, readBytes: Int) {
+        let quarter = requestBytes / 4
+        let total = min(readBytes, .max / Limits.readMemoryCeiling)
+        requests.limit = MemoryLimit(total: 2 * quarter, ceiling: 3 * quarter, reserve: quarter)
+        responses.limit = MemoryLimit(total: total, ceiling: total * Limits.readMemoryCeiling)
+        events.limit = responses.limit
     }
 
     func connected(_ name: CallerName) -> Accounts {

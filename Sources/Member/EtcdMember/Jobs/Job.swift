@@ -18,12 +18,12 @@ package enum Job: Sendable {
     /// - Parameter isPaced: whether the thread pauses, to leave the disk and the processor to the clients.
     case compactionHash(CompactionHash, rowsMax: Int, isPaced: Bool)
     case sumRows(RowChecksums, revision: Int64)
-    case range(StoreView, RangeRequest, MessageHead?, ReadSize)
+    case range(StoreView, RangeRequest, MessageHead?, ReadSize, ResponseAllowance)
     case rangeStream(StoreView, RangeStreamer, MessageHead)
     /// Runs the next part of a read-only transaction.
     case txn(ReadOnlyTxn, MessageHead)
     /// Completes the response to an applied write by doing its large reads and encoding it.
-    case response(UnfinishedResponse, revision: Int64, MessageHead?)
+    case response(UnfinishedResponse, revision: Int64, MessageHead?, bytesMax: Int)
     /// Encodes the list of all leases.
     case leases([LeaseDeadline], revision: Int64, MessageHead)
     /// Encodes the response about a lease with many keys.
@@ -56,6 +56,15 @@ package enum Job: Sendable {
     case entry(EntryJob)
     case readLog(LogRead)
 
+    /// Whether the job needs memory that the allocator may still keep for itself.
+    package var needsMuchMemory: Bool {
+        switch self {
+        case .range(_, _, _, _, let allowance): allowance.expectedBytes > 0
+        case .txn(let txn, _): txn.allowance.expectedBytes > 0 && txn.responseBytes == 0
+        default: false
+        }
+    }
+
     package var kind: JobKind {
         switch self {
         case .hashKV, .backendHash, .prefixUsage, .findDamagedRows: .hash
@@ -67,10 +76,10 @@ package enum Job: Sendable {
         case .entry: .entry
         case .readLog: .log
         // Later entries may have to wait, so that decoded responses cannot pile up.
-        case .response(let unfinished, _, _) where !unfinished.hasReads: .entry
-        case .range(_, _, _, .small), .history(_, _, .small): .smallRead
+        case .response(let unfinished, _, _, _) where !unfinished.hasReads: .entry
+        case .range(_, _, _, .small, _), .history(_, _, .small): .smallRead
         case .txn(let txn, _) where !txn.isLarge: .smallRead
-        case .response(let unfinished, _, _) where !unfinished.isLarge: .smallRead
+        case .response(let unfinished, _, _, _) where !unfinished.isLarge: .smallRead
         default: .read
         }
     }
@@ -166,8 +175,8 @@ extension Job {
             let outcome = result { () throws(MVCCError) in try hash.step(rowsMax: rowsMax) { if isPaced { pace() } } }
             return .compactionHash(hash, outcome)
         case .sumRows(let rows, let revision): return .rowSum(rows.sum(through: revision))
-        case .range(let view, let request, let head, let size):
-            var cost = size == .small ? ReadCost.small : ReadCost()
+        case .range(let view, let request, let head, let size, let allowance):
+            var cost = size == .small ? ReadCost.small : ReadCost(allowance: allowance)
             return .range(result { () throws(MVCCError) in try view.range(request, head: head, cost: &cost) })
         case .rangeStream(let view, var streamer, let head):
             let piece = result { () throws(MVCCError) in try streamer.message(on: view, head: head) }
@@ -177,8 +186,8 @@ extension Job {
                 try txn.isLarge ? txn.nextPart(head: head) : txn.smallResponse(waitsForDisk: true, head: head)
             }
             return .txn(txn, response)
-        case .response(let unfinished, let revision, let head):
-            return .response(result { () throws(MVCCError) in try unfinished.finish(revision: revision, head: head) })
+        case .response(let unfinished, let revision, let head, let bytesMax):
+            return .response(result { () throws(MVCCError) in try unfinished.finish(revision: revision, head: head, bytesMax: bytesMax) })
         case .leases(let leases, let revision, let head):
             return .leases(LeaseDeadline.list(leases, revision: revision, head: head))
         case .leaseTime(let time): return .leaseTime(time.fields)

@@ -1,6 +1,7 @@
 // Tasks that a member does without a request: it publishes itself, raises alarms, revokes expired leases and
 // hashes the keys for compactions.
 
+import EtcdAdmission
 import EtcdAuth
 import EtcdBBolt
 import EtcdBackend
@@ -158,6 +159,7 @@ extension Member {
         forgetResidentPages(now)
         if !tasks.hasPublished, tasks.awaitedPublication == nil { publishAgain(now) }
         services.updateQuota()
+        if state.memory.budget.isLimited { state.memory.watcherBytes = services.watches.counts.memoryBytes }
         guard state.replica.apply.state.lessor.isPrimary else { return }
         let expired = state.replica.apply.state.lessor.expired(now: now, retryAfter: .seconds(7))
         effects.measurements.expiredLeases += expired.count

@@ -155,6 +155,7 @@ package struct Member: ~Copyable {
             exchangeVitals(times)
             state.replica.setStalled(state.vitals.cluster.reached.filter(\.value.isStalled).map(\.key))
             tickLeadership()
+            if state.memory.budget.isLimited { services.fitPools() }
             services.expire(now: state.now)
         case .seal: state.sealBatch()
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
@@ -167,6 +168,9 @@ package struct Member: ~Copyable {
         case .transferLeadership(let target): state.replica.consensus.transferLeadership(to: target)
         case .defragment: defragment(0)
         case .limitsChanged(let limits): services.admission.set(limits)
+        case .memoryChanged(let budget):
+            state.memory.budget = budget
+            services.fitPools()
         case .request(let token, let request): services.begin(request, token: token)
         case .propose(let body): services.proposeInternally(body)
         case .beginDraining:

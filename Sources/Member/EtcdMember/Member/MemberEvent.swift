@@ -1,5 +1,6 @@
 // The interface between a member and its host: events go in, effects come out, both in batches.
 
+package import EtcdAdmission
 package import EtcdAuth
 package import EtcdBBolt
 package import EtcdBase
@@ -65,6 +66,7 @@ package enum MemberEvent: Sendable {
     case defragment
     /// The file of `--client-limits` has changed.
     indirect case limitsChanged(ClientLimits)
+    indirect case memoryChanged(MemoryBudget)
     /// A request of the host itself. The response has the same token.
     indirect case request(UInt64, HostRequest)
     /// Proposes a request with the permissions of root. Nobody needs its outcome, so it is lost if there is no leader.

@@ -1,5 +1,6 @@
 // The settings of a member.
 
+package import EtcdAdmission
 import EtcdBase
 package import EtcdCondition
 import EtcdLease
@@ -37,6 +38,7 @@ package struct MemberSettings: Sendable {
     /// For the commands in findings.
     package var paths = Circumstances.Paths()
     package var role = MemberRole()
+    package var memory: MemoryBudget = MemoryBudget()
 
     package init(
         _ services: ServiceSettings, name: String, clientURLs: [String], walDirectory: String, clientLoops: Int = 1,

@@ -57,6 +57,7 @@ package final class MemberState {
     /// How often a new leader was elected since the start.
     package internal(set) var leaderChanges = 0
     package var quota: QuotaMonitor
+    package internal(set) var memory: MemoryUse
     var verifiedTokens = VerifiedTokens()
     /// What follows from `condition` for an operator; nil if nothing is wrong with the data.
     package internal(set) var finding: Finding?
@@ -102,6 +103,7 @@ package final class MemberState {
     ) {
         self.settings = settings
         leadership = Leadership(settings)
+        memory = MemoryUse(budget: settings.memory)
         vitals = VitalsMonitor(id: settings.services.memberID, electionTimeout: settings.services.electionTimeout)
         quota = QuotaMonitor(
             settings.services.quota, isAlarmRaised: replica.apply.state.alarms.isRaised(.noSpace, by: settings.services.memberID))

@@ -85,6 +85,10 @@ final class RequestProposer {
             let write = decoded().map(WriteOperation.decoded) ?? .encoded(kind, request)
             guard authorizer.isPermitted(write, memoryBytes: request.count, metadata, otherwise: .proposal(proposal)) else { return }
         }
+        if member.lacksMemory(for: kind, request) {
+            member.memory.refusedWrites += 1
+            return refuse(recipient, .noMemory)
+        }
         func verdict(_ size: DatabaseStatistics) -> QuotaPolicy.Admission {
             demand.map { member.quota.policy.admission(of: $0, size) } ?? member.quota.admission(of: kind, request, size)
         }
@@ -246,13 +250,16 @@ final class RequestProposer {
         var head: MessageHead?
         if case .client = call.recipient { head = member.responseHead }
         jobs.run(
-            .response(unfinished, revision: reply.revision ?? 0, head), for: call.recipient.caller,
+            .response(unfinished, revision: reply.revision ?? 0, head, bytesMax: admission.responseBytesMax ?? .max), for: call.recipient.caller,
             then: .response(call, revision: reply.revision))
     }
 
     /// Passes on a response that another thread has completed.
     func completed(_ call: ProposalTracker.Pending, revision: Int64?, _ outcome: Result<Bytes, MVCCError>) {
         switch (outcome, call.recipient) {
+        case (.failure(.exceedsMemory), _):
+            member.memory.refusedReads += 1
+            fail(call, .appliedWithoutResponse)
         case (.failure(let error), _): fail(call, EtcdError(error))
         case (.success(let body), .step): finish(call, .success(Reply(revision: revision, body: body)))
         case (.success(let message), .client(let writer)):

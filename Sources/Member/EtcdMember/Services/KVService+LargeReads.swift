@@ -22,6 +22,8 @@ struct RangeRead {
     let head: MessageHead?
     let stamp: PermissionStamp
     let recipient: Recipient
+    /// Nil until an attempt has measured the response.
+    var allowance: ResponseAllowance?
 }
 
 extension KVService {
@@ -61,13 +63,17 @@ extension KVService {
 
     /// Reads a range of keys on another thread. A small read that turns out to be large begins again as a large one.
     private func runRange(_ read: RangeRead, _ size: ReadSize) {
-        guard admission.beginRead(size, for: read.writer) else {
-            return admission.park(read.writer, requestBytes: read.request.memoryBytes, until: .read(size), then: .rangeJob(read, size))
+        let measured: Int = read.allowance?.bytes ?? 0
+        guard admission.beginRead(size, for: read.writer, responseBytes: measured) else {
+            return admission.park(
+                read.writer, requestBytes: read.request.memoryBytes, responseBytes: measured, until: .read(size),
+                then: .rangeJob(read, size))
         }
-        let view = member.view
-        let bytes = size == .large ? expectedBytes(read.request, view) : 0
+        let (view, allowance) = (member.view, read.allowance ?? admission.firstAllowance)
+        let bytes = size == .large ? max(measured, min(expectedBytes(read.request, view), allowance.bytes)) : 0
         read.writer.recordLargeRead(bytes)
-        jobs.run(.range(view, read.request, read.head, size), for: read.writer.caller, then: .range(read, size, expectedBytes: bytes))
+        jobs.run(
+            .range(view, read.request, read.head, size, allowance), for: read.writer.caller, then: .range(read, size, expectedBytes: bytes))
     }
 
     /// Continues a read that has waited for others.
@@ -79,6 +85,15 @@ extension KVService {
     func jobFinished(_ read: RangeRead, _ size: ReadSize, expectedBytes: Int, _ outcome: Result<RangeResult, MVCCError>) {
         defer { admission.readEnded(size) }
         if size == .small, case .failure(.costExceeded) = outcome { return runRange(read, .large) }
+        if case .failure(.exceedsMemory(let bytes)) = outcome {
+            var read = read
+            read.allowance = admission.allowance(after: read.allowance ?? admission.firstAllowance, neededBytes: bytes)
+            if read.allowance != nil {
+                read.writer.recordLargeRead(-expectedBytes)
+                return runRange(read, .large)
+            }
+            member.memory.refusedReads += 1
+        }
         if size == .large, case .success(let response) = outcome {
             admission.largeReadEnded(pairs: response.pairCount, bytes: response.body.count)
         }

@@ -16,6 +16,10 @@ struct ReadOnlyCall {
     var times: ReadTimes
     /// Whether the transaction is known to be large, and should not begin on the member's thread.
     var isLarge = false
+    /// Nil until an attempt has needed more memory than it had.
+    var allowance: ResponseAllowance?
+
+    fileprivate var measuredBytes: Int { allowance?.bytes ?? 0 }
 }
 
 /// What a read-only transaction counts in the limits while other threads run its parts.
@@ -70,6 +74,7 @@ extension KVService {
             let context = member.context
             let head = member.head.at(context.term)
             var txn = ReadOnlyTxn(call.request, on: context.view, isLarge: call.isLarge)
+            txn.allowance = call.allowance ?? admission.firstAllowance
             if !call.isLarge, let response = try txn.smallResponse(waitsForDisk: false, head: head) {
                 admission.budget.read(keys: response.pairCounts.reduce(0, +), bytes: response.message.count)
                 return finish(call.request, response, call.times, writer)
@@ -84,18 +89,22 @@ extension KVService {
     /// Continues a transaction on another thread. If a small transaction reads too much, it continues as a large one.
     private func run(_ txn: ReadOnlyTxn, _ head: MessageHead, _ stamp: PermissionStamp, for call: ReadOnlyCall) {
         let writer = call.writer
-        guard let reservation = reserve(for: txn, writer) else {
+        guard let reservation = reserve(for: txn, call) else {
             var call = call
             call.isLarge = txn.isLarge
-            return admission.park(writer, requestBytes: call.requestBytes, until: txn.isLarge ? .largeTxn : .read(.small), then: .txn(call))
+            return admission.park(
+                writer, requestBytes: call.requestBytes, responseBytes: call.measuredBytes, until: txn.isLarge ? .largeTxn : .read(.small),
+                then: .txn(call))
         }
         jobs.run(.txn(txn, head), for: writer.caller, then: .txn(call, head, stamp, reservation))
     }
 
     /// - Returns: nil if the transaction has to wait.
-    private func reserve(for txn: ReadOnlyTxn, _ writer: any ResponseWriter) -> TxnReservation? {
-        if txn.isLarge { return admission.beginTxn(for: writer).map { .large($0, bytes: 0) } }
-        return admission.beginRead(.small, for: writer) ? .small : nil
+    private func reserve(for txn: ReadOnlyTxn, _ call: ReadOnlyCall) -> TxnReservation? {
+        guard txn.isLarge else { return admission.beginRead(.small, for: call.writer) ? .small : nil }
+        guard let caller = admission.beginTxn(for: call.writer, responseBytes: call.measuredBytes) else { return nil }
+        call.writer.recordLargeRead(call.measuredBytes)
+        return .large(caller, bytes: call.measuredBytes)
     }
 
     /// - Parameter outcome: nil if more parts follow.
@@ -109,12 +118,21 @@ extension KVService {
         case .success(nil) where !writer.isOpen: break
         case .success(nil):
             if case .large(let caller, let bytes) = reservation {
-                writer.recordLargeRead(txn.responseBytes - bytes)
+                let counted: Int = max(txn.responseBytes, bytes)
+                writer.recordLargeRead(counted - bytes)
                 // The next part is a new job, so that reads of other clients can run before it.
-                return jobs.run(.txn(txn, head), for: caller, then: .txn(call, head, stamp, .large(caller, bytes: txn.responseBytes)))
+                return jobs.run(.txn(txn, head), for: caller, then: .txn(call, head, stamp, .large(caller, bytes: counted)))
             }
             run(txn, head, stamp, for: call)
-        case .failure(let error): writer.finish(error)
+        case .failure(let error):
+            guard let bytes = txn.neededBytes, let allowance = admission.allowance(after: txn.allowance, neededBytes: bytes) else {
+                if txn.neededBytes != nil { member.memory.refusedReads += 1 }
+                writer.finish(error)
+                break
+            }
+            var call = call
+            (call.isLarge, call.allowance) = (true, allowance)
+            admission.park(writer, requestBytes: call.requestBytes, responseBytes: allowance.bytes, until: .largeTxn, then: .txn(call))
         }
         guard case .large(let caller, let bytes) = reservation else { return admission.readEnded(.small) }
         writer.recordLargeRead(-bytes)

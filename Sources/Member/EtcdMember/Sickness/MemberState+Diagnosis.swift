@@ -18,7 +18,7 @@ extension MemberState {
         let refusesWrites = quota.refusesWrites || quota.policy.admission(of: SpaceDemand(bytes: 1), statistics) == .reserved
         let behind = replica.hasStoppedApplying ? nil : vitals.entriesBehind(applied: appliedIndex)
         let found: [Finding?] = [
-            stalledDisk ?? slowDisk, starvation, room.finding(refusesWrites: refusesWrites, revision: latestRevision),
+            stalledDisk ?? slowDisk, starvation, room.finding(refusesWrites: refusesWrites, revision: latestRevision), memoryFinding,
             isAside ? Finding(.callsFail, cause: "it refuses calls until its disk answers, because it can apply no more entries") : nil,
             replica.stall.isQuorumStalled
                 ? Finding(.writesStalled, cause: "no write is committed, because too few voters store entries") : nil,

@@ -33,10 +33,11 @@ final class ClientLimitsReader: Sendable {
     /// Reads the file on another thread, unless that thread is still busy. Never blocks.
     func read() {
         guard isAtWork.take() else { return }
-        startThread(named: "etcd-limits") { [self] in
+        let hasBegun = startThreadIfPossible(named: "etcd-limits") { [self] in
             look()
             isAtWork.clear()
         }
+        if !hasBegun { isAtWork.clear() }
     }
 
     /// Reads the whole file, because the time of its last change is not reliable on all file systems.

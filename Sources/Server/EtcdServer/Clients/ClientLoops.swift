@@ -28,9 +28,6 @@ final class ClientLoops: Sendable {
         let responses: Mailbox<[ClientResponse]>
     }
 
-    /// The largest number of event loops. More would only spread the connections over more threads, without a benefit.
-    private static let loopsMax = 64
-
     let group: MultiThreadedEventLoopGroup
     let loops: [Loop]
     let tracer: Tracer?
@@ -42,9 +39,6 @@ final class ClientLoops: Sendable {
     private let conversions = WorkerThreads<@Sendable () -> Void>(
         name: "etcd-json", count: max(2, min(Processors.usable, 4)), stackBytes: nil
     ) { $0() }
-
-    /// How many event loops a member has.
-    static var count: Int { min(loopsMax, Processors.usable) }
 
     /// Starts the event loops. Blocks until they are ready.
     /// - Parameters:
@@ -61,7 +55,7 @@ final class ClientLoops: Sendable {
         let memory = ConnectionMemory(configuration.requests.pools)
         let accessLog = AccessLog.start(configuration.accessLog, logger, leaving: DiskReserve.accessLog(configuration))
         self.accessLog = accessLog
-        group = MultiThreadedEventLoopGroup(numberOfThreads: Self.count)
+        group = MultiThreadedEventLoopGroup(numberOfThreads: configuration.requests.clientLoops)
         let conversions = conversions
         loops = try group.makeIterator().enumerated().map { number, eventLoop in
             let (listener, handling) = try eventLoop.submit {

@@ -2,6 +2,7 @@
 // that once had gigabytes of large values in its log would therefore stay that large.
 
 import CEtcdSystem
+import EtcdAdmission
 import EtcdProfiling
 
 enum FreeMemory {
@@ -12,12 +13,18 @@ enum FreeMemory {
     private static let busySurplusBytesMax: UInt64 = 512 << 20
 
     /// Makes the allocator return blocks of 1 MiB or more to the system as soon as they are freed, such as large requests and
-    /// responses. To be called once.
-    static func mapLargeBlocks() { allocator_map_large_blocks() }
+    /// responses. A small limit gets fewer heaps, which keep less free memory.
+    static func configure(memoryBytes: Int) {
+        allocator_map_large_blocks(Int32(min(max(memoryBytes / 128, 1 << 20), 8 << 20)))
+        if memoryBytes < .max { allocator_limit_arenas(Int32(min(max(memoryBytes / Limits.loopMemoryBytes * 2, 4), 64))) }
+    }
+
+    static func giveBackAll() { allocator_trim() }
 
     /// Returns free memory to the system if there is much of it.
-    static func giveBack(isIdle: Bool) {
-        guard let unused = ProcessMemory.unused(), unused.bytes >= max(surplusBytesMin, unused.used / 4) else { return }
+    static func giveBack(isIdle: Bool, memoryBytes: Int) {
+        guard let unused = ProcessMemory.unused() else { return }
+        guard unused.bytes >= min(max(surplusBytesMin, unused.used / 4), UInt64(memoryBytes / 16)) else { return }
         if isIdle || unused.bytes <= busySurplusBytesMax { allocator_trim() }
     }
 }

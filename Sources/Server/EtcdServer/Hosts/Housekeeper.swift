@@ -1,7 +1,8 @@
-// Periodic cleaning: deletes old WAL segments and snapshots, returns free memory to the system, and counts open files. It has a
-// thread of its own, because deleting a segment of 64 MB takes a file system ten milliseconds or more, and the first step after a
-// high load deletes many.
+// Periodic cleaning: deletes old WAL segments and snapshots, returns free memory to the system, counts open files, and reads the
+// limit of memory again. It has a thread of its own, because deleting a segment of 64 MB takes a file system ten milliseconds or more,
+// and the first step after a high load deletes many.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdDataDirectory
 import EtcdFileIO
@@ -9,6 +10,7 @@ import EtcdListener
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdThreads
+import Glibc
 import NIOCore
 
 /// Confined to the member's event loop, except for its thread.
@@ -16,12 +18,28 @@ final class Housekeeper {
     private let files: MemberDirectory
     private let kept: (snapshots: Int, segments: Int)
     private let logger: ServerLogger
+    private let readMemory: @Sendable () -> MemoryBudget
     private let isAtWork = Flag()
     /// It stays, because a full limit of tasks would allow no new one.
     private let thread: WorkerThreads<@Sendable () -> Void> = WorkerThreads(name: "etcd-keeper", count: 1, isUrgent: true) { $0() }
     private var steps: (count: Int, requests: UInt64) = (0, 0)
 
-    init(_ configuration: ServerConfiguration, _ logger: ServerLogger) {
+    /// - Parameter foundMemory: called on the housekeeper's thread after each step.
+    init(_ configuration: ServerConfiguration, _ logger: ServerLogger, foundMemory: @escaping @Sendable (MemoryBudget) -> Void) {
+        readMemory = {
+            var hasFailed = false
+            let budget: MemoryBudget = configuration.memoryBudget { path in
+                do throws(FileError) {
+                    return try POSIXFileSystem().read(path)
+                } catch {
+                    if [EMFILE, ENFILE, ENOMEM].contains(error.number) { hasFailed = true }
+                    throw error
+                }
+            }
+            // A process without free descriptors still has its limit.
+            if !hasFailed { foundMemory(budget) }
+            return budget
+        }
         files = MemberDirectory(configuration.layout, POSIXFileSystem())
         kept = (Int(clamping: configuration.raft.maxSnapshots), Int(clamping: configuration.raft.maxWALs))
         self.logger = logger
@@ -49,12 +67,12 @@ final class Housekeeper {
         let purgesFiles = steps.count % Self.stepsBetweenPurges == 0
         let countsFiles = steps.count % Self.stepsBetweenCounts == 1
         guard isAtWork.take() else { return }
-        thread.post { [files, kept, logger, isAtWork] in
+        thread.post { [files, kept, logger, isAtWork, readMemory] in
             if purgesFiles { Self.purge(files, kept: kept, applied: applied, logger) }
             if countsFiles, let used = OpenFiles.count, let limit = DescriptorBudget.processLimit {
                 OpenFiles.warnIfNearLimit(used: used, limit: limit, logger)
             }
-            FreeMemory.giveBack(isIdle: isIdle)
+            FreeMemory.giveBack(isIdle: isIdle, memoryBytes: readMemory().sizingBytes)
             isAtWork.clear()
         }
     }

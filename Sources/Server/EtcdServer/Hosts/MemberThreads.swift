@@ -97,6 +97,7 @@ final class MemberThreads: Sendable {
             let threads = WorkerThreads<(UInt64, Job)>(
                 name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry || kind == .log, stackBytes: kind.stackBytes
             ) { token, job in
+                if job.needsMuchMemory { FreeMemory.giveBackAll() }
                 let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
                 let pace: BackgroundPace? =
                     kind == .compaction ? BackgroundPace(pauseFactor: Limits.compactionPausePerWork, until: isStopping) : nil

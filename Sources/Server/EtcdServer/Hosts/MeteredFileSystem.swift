@@ -86,7 +86,7 @@ struct MeteredFileSystem: FileSystem {
     let walDirectory: String
     /// The path of the database. The name of a defragmented file begins with it.
     let database: String
-    private let base = POSIXFileSystem { work in startThread(named: "etcd-release", work) }
+    private let base = POSIXFileSystem { work in if !startThreadIfPossible(named: "etcd-release", work) { work() } }
 
     init(meter: DiskMeter, walDirectory: String, database: String) {
         self.meter = meter

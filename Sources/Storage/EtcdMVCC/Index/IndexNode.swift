@@ -63,6 +63,13 @@ final class IndexNode: @unchecked Sendable {
 
     static func emptyLeaf() -> IndexNode { IndexNode(keys: PackedKeys(), histories: [], liveCount: 0) }
 
+    /// What a leaf has allocated, without the older revisions of its keys. 0 for other nodes, and for an empty leaf.
+    var leafBytes: Int {
+        histories.isEmpty ? 0 : Self.allocationBytes + histories.capacity * MemoryLayout<KeyHistory>.stride + keys.memoryBytes
+    }
+    /// The node itself, and the headers of its three arrays.
+    private static let allocationBytes: Int = 220
+
     var isLeaf: Bool { children.isEmpty }
 
     static func makeUnique(_ node: inout IndexNode) {

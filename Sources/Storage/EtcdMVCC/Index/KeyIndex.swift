@@ -5,13 +5,23 @@ package import EtcdBase
 
 package struct KeyIndex: Sendable {
     private(set) var root = IndexNode.emptyLeaf()
-    /// The number of keys, including deleted ones that are not compacted yet.
-    package private(set) var count = 0
+    private var size: Size = Size()
     /// The last change of each revision that has several, in ascending order. Without it, a scan of the file would not notice that the
     /// last rows of a revision are missing.
     var revisionEnds = RevisionList()
 
+    private struct Size {
+        var keys: Int = 0
+        var bytes: Int = 0
+    }
+
     package init() {}
+
+    /// The number of keys, including deleted ones that are not compacted yet.
+    package var count: Int { size.keys }
+    /// What the leaves and their histories have allocated. Inner nodes have a sixtieth of that, and do not count.
+    var leafBytes: Int { size.bytes }
+    package var memoryBytes: Int { size.bytes + revisionEnds.memoryBytes }
 
     /// The number of keys that exist now.
     package var liveCount: Int { root.liveCount }
@@ -27,8 +37,8 @@ package struct KeyIndex: Sendable {
     /// Calls `change` with the key's history, or with nil if the key is not in the index, and stores the result.
     mutating func update(_ key: UnsafeRawBufferPointer, _ change: (inout KeyHistory?) -> Void) {
         IndexNode.makeUnique(&root)
-        let position = Self.update(root, key, &count, change).position
-        if let position, let (separator, right) = root.split(after: position) {
+        let position = Self.update(root, key, &size, change).position
+        if let position, let (separator, right) = Self.split(root, after: position, &size) {
             var separators = PackedKeys()
             separators.insert(separator, at: 0)
             root = IndexNode(separators: separators, children: [root, right])
@@ -42,17 +52,21 @@ package struct KeyIndex: Sendable {
     /// Updates the key in the subtree of `node`, which must not be shared.
     /// - Returns: the change in the number of live keys, and the index in `node` where an element was inserted, if any.
     private static func update(
-        _ node: IndexNode, _ key: UnsafeRawBufferPointer, _ count: inout Int, _ change: (inout KeyHistory?) -> Void
+        _ node: IndexNode, _ key: UnsafeRawBufferPointer, _ size: inout Size, _ change: (inout KeyHistory?) -> Void
     ) -> (grown: Int, position: Int?) {
         if node.isLeaf {
+            size.bytes -= node.leafBytes
+            defer { size.bytes += node.leafBytes }
             let (index, isFound) = node.keys.search(key)
             if isFound {
                 let wasLive = node.histories[index].isLive
                 // Moves the history out during the change, so that its array has a single owner and is changed in place.
                 var history: KeyHistory? = KeyHistory(tombstone: Revision(main: 0))
                 swapHistories(&node.histories[index], &history)
+                size.bytes -= history?.older.memoryBytes ?? 0
                 change(&history)
                 guard let history else { preconditionFailure("an update does not remove") }
+                size.bytes += history.older.memoryBytes
                 node.histories[index] = history
                 let grown = (history.isLive ? 1 : 0) - (wasLive ? 1 : 0)
                 node.liveCount += grown
@@ -62,19 +76,27 @@ package struct KeyIndex: Sendable {
             change(&history)
             guard let history else { return (0, nil) }
             node.insert(key, history, at: index)
-            count += 1
+            size.keys += 1
+            size.bytes += history.older.memoryBytes
             let grown = history.isLive ? 1 : 0
             node.liveCount += grown
             return (grown, index)
         }
         let index = node.childIndex(key)
         IndexNode.makeUnique(&node.children[index])
-        let (grown, position) = update(node.children[index], key, &count, change)
+        let (grown, position) = update(node.children[index], key, &size, change)
         node.liveCount += grown
-        guard let position, let (separator, right) = node.children[index].split(after: position) else { return (grown, nil) }
+        guard let position, let (separator, right) = split(node.children[index], after: position, &size) else { return (grown, nil) }
         node.children.insert(right, at: index + 1)
         node.keys.insert(separator, at: index)
         return (grown, index + 1)
+    }
+
+    private static func split(_ node: IndexNode, after position: Int, _ size: inout Size) -> (separator: Bytes, right: IndexNode)? {
+        let before = node.leafBytes
+        guard let parts = node.split(after: position) else { return nil }
+        size.bytes += node.leafBytes + parts.right.leafBytes - before
+        return parts
     }
 
     private static func swapHistories(_ stored: inout KeyHistory, _ taken: inout KeyHistory?) {
@@ -180,7 +202,7 @@ extension KeyIndex {
             let leaf = leaf(for: start ?? Bytes())
             if leaf.node.histories.contains(where: { $0.isAffected(byCompactionAt: main) }) {
                 IndexNode.makeUnique(&root)
-                if let rest = Self.compact(root, start ?? Bytes(), at: main, &slice, &count, dropped) {
+                if let rest = Self.compact(root, start ?? Bytes(), at: main, &slice, &size, dropped) {
                     start = rest
                     continue
                 }
@@ -209,14 +231,18 @@ extension KeyIndex {
     /// Compacts the leaf of `key` in the subtree of `node`, which must not be shared, and removes nodes that become empty.
     /// - Returns: the key to continue with on the same leaf; nil if the whole leaf is compacted.
     private static func compact(
-        _ node: IndexNode, _ key: Bytes, at main: Int64, _ slice: inout Slice, _ count: inout Int,
+        _ node: IndexNode, _ key: Bytes, at main: Int64, _ slice: inout Slice, _ size: inout Size,
         _ dropped: (RevisionMark) -> Void
     ) -> Bytes? {
-        if node.isLeaf { return compactLeaf(node, at: main, &slice, &count, dropped) }
+        if node.isLeaf { return compactLeaf(node, at: main, &slice, &size, dropped) }
         let index = key.withUnsafeBytes { node.childIndex($0) }
         IndexNode.makeUnique(&node.children[index])
-        let rest = compact(node.children[index], key, at: main, &slice, &count, dropped)
+        let rest = compact(node.children[index], key, at: main, &slice, &size, dropped)
         let child = node.children[index]
+        let (first, others) = (max(0, index - 1), max(0, node.children.count - index - 2))
+        func nearBytes() -> Int { node.children.dropFirst(first).dropLast(others).reduce(0) { $0 + $1.leafBytes } }
+        size.bytes -= nearBytes()
+        defer { size.bytes += nearBytes() }
         if child.isLeaf ? child.histories.isEmpty : child.children.isEmpty {
             // This may remove the last child. The caller then removes this inner node, because it has no children left.
             // If this node is the root, it becomes an empty leaf, because a node without children is a leaf.
@@ -228,8 +254,10 @@ extension KeyIndex {
     }
 
     private static func compactLeaf(
-        _ leaf: IndexNode, at main: Int64, _ slice: inout Slice, _ count: inout Int, _ dropped: (RevisionMark) -> Void
+        _ leaf: IndexNode, at main: Int64, _ slice: inout Slice, _ size: inout Size, _ dropped: (RevisionMark) -> Void
     ) -> Bytes? {
+        size.bytes -= leaf.leafBytes
+        defer { size.bytes += leaf.leafBytes }
         var index = 0
         while index < leaf.histories.count {
             guard leaf.histories[index].isAffected(byCompactionAt: main) else {
@@ -238,10 +266,12 @@ extension KeyIndex {
                 continue
             }
             if slice.rows <= 0 { return leaf.keys[index] }
+            size.bytes -= leaf.histories[index].older.memoryBytes
             let (isLeft, isDone) = leaf.histories[index].compact(at: main, limit: slice.rows) { mark in
                 slice.rows -= 1
                 dropped(mark)
             }
+            if isLeft { size.bytes += leaf.histories[index].older.memoryBytes }
             if !isDone { return leaf.keys[index] }
             slice.keys -= 1
             if isLeft {
@@ -249,7 +279,7 @@ extension KeyIndex {
             } else {
                 leaf.histories.remove(at: index)
                 leaf.keys.remove(at: index)
-                count -= 1
+                size.keys -= 1
             }
         }
         return nil

@@ -33,6 +33,7 @@ struct PackedKeys: Sendable {
 
     var count: Int { slots.count }
     var byteCount: Int { bytes.count }
+    var memoryBytes: Int { bytes.capacity + slots.capacity * MemoryLayout<Slot>.stride }
 
     private func start(_ index: Int) -> Int { index == 0 ? 0 : Int(slots[index - 1].end) }
     private func place(_ index: Int) -> Range<Int> { start(index)..<Int(slots[index].end) }

@@ -25,6 +25,14 @@ struct RevisionList: Sendable, Equatable, RandomAccessCollection {
         storage = .long(stride(from: 0, to: marks.count, by: Self.chunkCount).map { Array(marks[$0...].prefix(Self.chunkCount)) })
     }
 
+    /// An array has a header, and so has its allocation.
+    var memoryBytes: Int {
+        switch storage {
+        case .short(let marks): marks.isEmpty ? 0 : 48 + marks.capacity * MemoryLayout<RevisionMark>.stride
+        case .long(let chunks): chunks.count * Self.chunkCount * MemoryLayout<RevisionMark>.stride
+        }
+    }
+
     var startIndex: Int { 0 }
 
     var endIndex: Int {

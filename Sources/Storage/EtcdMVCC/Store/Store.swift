@@ -57,6 +57,8 @@ package struct Store: ~Copyable {
     // MARK: Transactions
 
     /// The main revision of the current transaction's changes.
+    package var indexBytes: Int { index.memoryBytes }
+
     private var nextRevision: Int64 { currentRevision + 1 }
 
     /// - Parameter changesMax: an upper bound on the number of changes, if there will be many. The list of changes then

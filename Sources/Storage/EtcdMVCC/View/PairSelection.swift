@@ -24,6 +24,9 @@ struct PairSelection {
     /// The number of pairs that pass the filters.
     private(set) var count = 0
 
+    /// What the pairs need, with their copy in the response.
+    var memoryBytes: Int { 2 * bytes + kept.count * 300 }
+
     init(_ request: RangeRequest) {
         self.request = request
         // With a target other than the key, order NONE means ascending, as in etcd.

@@ -150,15 +150,17 @@ extension StoreView {
                 // Rows of a range usually have similar sizes. Capacity based on the first row makes it rare that the response has to
                 // grow.
                 if position == 0 {
-                    encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: Self.capacity(for: shown, rowsOf: row.count)))
+                    let capacity = cost.allowance.expectedBytes > 0 ? cost.allowance.bytes : Self.capacity(for: shown, rowsOf: row.count)
+                    encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: capacity))
                 }
                 cost.countRow(row.count + Self.rowOverhead)
-                if cost.isExceeded { return }
+                if cost.isExceeded || cost.onlyMeasures { return }
                 encoder.reserve(row.count + Self.rowOverhead, after: position, of: shown)
                 encoder.append(encoded: row)
             }
             try cost.check()
         }
+        try cost.checkAllowance()
         return finish(&encoder, shown, more: found.count > shown, count: count)
     }
 
@@ -181,7 +183,7 @@ extension StoreView {
             !request.hasRevisionFilter
         else { return nil }
         let limit = request.limit > 0 ? Int(clamping: request.limit) : Int.max
-        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: 0))
+        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: cost.allowance.expectedBytes > 0 ? cost.allowance.bytes : 0))
         var (shown, isCutOff, isKnown) = (0, false, true)
         index.forEach(request.range) { key, history in
             guard cost.countKey() else { return false }
@@ -197,12 +199,13 @@ extension StoreView {
             let pair = KeyValue(key: Bytes(copying: key), createRevision: createRevision, modRevision: mark.main, version: version)
                 .encoded()
             cost.countRow(pair.count + Self.rowOverhead)
-            encoder.append(encoded: pair)
+            if !cost.onlyMeasures { encoder.append(encoded: pair) }
             shown += 1
             return !cost.isExceeded
         }
         try cost.check()
         guard isKnown else { return nil }
+        try cost.checkAllowance()
         let count = try isCutOff && countsAll ? count(request.range, at: revision, cost: &cost) : shown
         return finish(&encoder, shown, more: isCutOff, count: count)
     }
@@ -223,9 +226,10 @@ extension StoreView {
             if !isPair { throw damageLog.record(.corruptRow(mark.revision)) }
             try cost.check()
             if selection.bytes > ReadCost.messageBytesMax { throw .costExceeded }
+            if selection.memoryBytes > cost.allowance.bytes { throw .exceedsMemory(bytes: selection.memoryBytes) }
         }
         let pairs = selection.finish()
-        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: 0))
+        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: selection.bytes + pairs.count * Self.revisionFieldBytes))
         for pair in pairs { encoder.append(pair) }
         return finish(&encoder, pairs.count, more: selection.count > pairs.count, count: count)
     }

@@ -141,5 +141,5 @@ extension StoreView {
     }
 
     /// The most that a pair without a value has besides its key.
-    private static let revisionFieldBytes: Int = 48
+    static let revisionFieldBytes: Int = 48
 }

@@ -1,5 +1,14 @@
 // Limits on how much a read may examine.
 
+/// The memory that a response may take.
+package struct ResponseAllowance: Sendable, Equatable {
+    package let bytes: Int
+    /// What an earlier attempt has measured, or 0. A buffer that grows would need its size twice.
+    package let expectedBytes: Int
+
+    package init(bytes: Int = .max, expectedBytes: Int = 0) { (self.bytes, self.expectedBytes) = (bytes, expectedBytes) }
+}
+
 /// Counts the keys and bytes that a read examines, and ends the read when it exceeds a limit. The cost is not known in advance:
 /// a range may contain any number of deleted keys, and values of any size.
 package struct ReadCost: Sendable {
@@ -20,8 +29,10 @@ package struct ReadCost: Sendable {
     package private(set) var otherBytes = 0
     private let keysMax: Int
     private let bytesMax: Int
+    let allowance: ResponseAllowance
 
-    package init(keysMax: Int = .max, bytesMax: Int = ReadCost.messageBytesMax) {
+    package init(keysMax: Int = .max, bytesMax: Int = ReadCost.messageBytesMax, allowance: ResponseAllowance = ResponseAllowance()) {
+        self.allowance = allowance
         self.keysMax = keysMax
         self.bytesMax = bytesMax
     }
@@ -41,6 +52,13 @@ package struct ReadCost: Sendable {
     /// Counts a row that may not become a part of the response. Without a smaller limit, only the size of the response matters.
     @inline(__always)
     mutating func countExaminedRow(_ size: Int) { if bytesMax < Self.messageBytesMax { bytes += size } else { otherBytes += size } }
+
+    /// Beyond its allowance, a read keeps no rows, and only counts them.
+    var onlyMeasures: Bool { bytes > allowance.bytes }
+
+    func checkAllowance() throws(MVCCError) {
+        if onlyMeasures { throw .exceedsMemory(bytes: bytes) }
+    }
 
     func check() throws(MVCCError) {
         if isExceeded { throw .costExceeded }

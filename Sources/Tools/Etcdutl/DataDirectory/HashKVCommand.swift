@@ -38,7 +38,7 @@ enum HashKVCommand {
             case .backend(let error): throw error
             case .corruptRow(let revision):
                 throw failure("the row of revision \(revision.main).\(revision.sub) is damaged")
-            case .costExceeded, .notInMemory: throw error
+            case .costExceeded, .exceedsMemory, .notInMemory: throw error
             }
         }
     }

@@ -1,0 +1,27 @@
+// Large responses within a limit of memory. A read first gets a small allowance, and beyond it only measures. It then waits until
+// there is room for what it has measured, and begins again.
+
+import EtcdAdmission
+import EtcdMVCC
+
+extension AdmissionControl {
+    /// For a read whose size is not known.
+    var firstAllowance: ResponseAllowance {
+        ResponseAllowance(bytes: responseBytesMax.map { min(memory.responses.limit.total, $0 / Limits.largeCalls) } ?? .max)
+    }
+
+    /// - Parameter neededBytes: what the last attempt has found; a sorted or filtered read may need more.
+    /// - Returns: nil if the response could never fit.
+    func allowance(after last: ResponseAllowance, neededBytes: Int) -> ResponseAllowance? {
+        let most: Int = responseBytesMax ?? .max
+        guard neededBytes <= most else { return nil }
+        // The store changes between two attempts.
+        return ResponseAllowance(bytes: min(most, max(neededBytes + neededBytes / 16, 2 * last.bytes)), expectedBytes: neededBytes)
+    }
+
+    /// - Parameter bytes: 0 if the size is not known.
+    func hasRoom(forResponse bytes: Int) -> Bool {
+        guard let most = responseBytesMax, memory.responses.bytes > 0 else { return true }
+        return memory.responses.bytes + max(bytes, firstAllowance.bytes) <= most
+    }
+}

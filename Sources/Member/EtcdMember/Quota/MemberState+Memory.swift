@@ -1,0 +1,73 @@
+// Counts the memory that a member cannot free, and refuses the writes that would make it too much for the next start.
+
+package import EtcdAdmission
+import EtcdBase
+import EtcdCondition
+import EtcdLease
+import EtcdMVCC
+import EtcdMessages
+import EtcdReplica
+import EtcdStateMachine
+
+package struct MemoryUse: Sendable {
+    package internal(set) var budget: MemoryBudget
+    /// As of the last periodic step, because counting visits each stream.
+    package internal(set) var watcherBytes: Int = 0
+    /// Writes and reads that were refused since the start.
+    package internal(set) var refusedWrites: UInt64 = 0
+    package internal(set) var refusedReads: UInt64 = 0
+}
+
+extension MemberState {
+    package var indexBytes: Int { replica.apply.state.store.indexBytes }
+    package var leaseBytes: Int { replica.apply.state.lessor.memoryBytes }
+    var storeBytes: Int { indexBytes + leaseBytes + memory.watcherBytes }
+
+    var memoryFinding: Finding? {
+        let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes)
+        guard level > .low, let limit = memory.budget.limitBytes else { return nil }
+        let room = MemoryRoom(indexBytes: indexBytes, leaseBytes: leaseBytes, watcherBytes: memory.watcherBytes, limitBytes: limit)
+        return room.finding(refusal: level == .filling ? nil : level == .refusesPuts ? .puts : .newKeys, revision: latestRevision)
+    }
+
+    /// - Parameter request: is decoded only if the store is nearly full.
+    func lacksMemory(for kind: RaftRequestKind, _ request: Bytes) -> Bool {
+        guard memory.budget.limitBytes != nil, kind == .put || kind == .txn || kind == .leaseGrant else { return false }
+        let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes)
+        guard level >= .refusesNewKeys else { return false }
+        if kind == .leaseGrant { return level == .refusesPuts }
+        let store: StoreView = view
+        func grows(_ operation: RequestOp) -> Bool {
+            switch operation {
+            case .put(let put): level == .refusesPuts || put.lease == 0 && !store.contains(put.key)
+            case .txn(let txn): txn.success.contains(where: grows) || txn.failure.contains(where: grows)
+            case .range, .deleteRange, .none: false
+            }
+        }
+        if kind == .put { return (try? PutRequest(decoding: request)).map { grows(.put($0)) } ?? false }
+        guard let txn = try? TxnRequest(decoding: request) else { return false }
+        return !SpaceDemand(txn).freesSpace && grows(.txn(txn))
+    }
+}
+
+extension MemberServices {
+    /// Sizes the pools for what the store and the large responses leave.
+    func fitPools() {
+        let budget: MemoryBudget = member.memory.budget
+        let readBytes: Int = max(0, admission.memory.responses.bytes - admission.memory.responses.limit.total)
+        let pools: PoolSizes = budget.pools(storeBytes: member.storeBytes + readBytes)
+        member.replica.resize(pools)
+        admission.resize(requestBytes: pools.requests, readBytes: budget.pools(storeBytes: member.storeBytes).reads)
+        admission.responseBytesMax = budget.responseBytesMax(storeBytes: member.storeBytes)
+    }
+}
+
+extension EtcdError {
+    static let noMemory: EtcdError = EtcdError(
+        code: .resourceExhausted,
+        message: "etcdserver: the store fills this member's memory limit; raise the limit, or delete keys and compact")
+    static let appliedWithoutResponse: EtcdError = EtcdError(
+        code: .resourceExhausted,
+        message: "etcdserver: the write was applied, but its response does not fit into this member's memory limit; "
+            + "read large ranges and previous values in pages, before the write")
+}

@@ -1,0 +1,109 @@
+import EtcdAdmission
+import EtcdBase
+import EtcdCondition
+import EtcdMVCC
+import EtcdMessages
+import Testing
+
+@testable import EtcdMember
+
+@Suite("A member with a limit of memory")
+struct MemoryLimitTests {
+    private let host: HostedMember
+
+    init() throws { host = try HostedMember() }
+
+    /// Below 64 MiB, the store and the responses get half of the limit.
+    private func limit(room: Int?) throws { try host.run([.memoryChanged(MemoryBudget(limitBytes: room.map { 2 * $0 }))]) }
+
+    private func error(_ rpc: RPC, _ request: Bytes) throws -> EtcdError? {
+        host.responses = []
+        if try host.response(to: rpc, request) != nil { return nil }
+        for case .end(_, let error) in host.responses { return error }
+        return .timeout
+    }
+
+    private func put(_ key: Bytes, lease: LeaseID = 0) -> RequestOp { .put(PutRequest(key: key, value: "v", lease: lease)) }
+    private func isRefused(_ operation: RequestOp) throws -> Bool { try error(.txn, TxnRequest(success: [operation]).encoded()) == .noMemory }
+    private var codes: [Finding.Code] { host.state?.findings.map(\.code).filter { $0.rawValue.hasPrefix("memory") } ?? [] }
+
+    private func fill(_ count: Int, bytes: Int) throws {
+        for number in 0..<count {
+            let request = PutRequest(key: Bytes("k\(1000 + number)"), value: Bytes([UInt8](repeating: 1, count: bytes)))
+            try #require(try error(.put, request.encoded()) == nil)
+        }
+    }
+
+    @Test("it warns, then refuses new keys, then all puts, and takes them again after a compaction")
+    func growingStore() throws {
+        try #require(try error(.leaseGrant, LeaseGrantRequest(ttl: 100, id: 7).encoded()) == nil)
+        try fill(500, bytes: 1)
+        let bytes = try #require(host.state?.storeBytes)
+        try limit(room: bytes * 100 / 60)
+        #expect(try codes == [.memoryFilling] && !isRefused(put("first")))
+
+        try limit(room: bytes * 100 / 72)
+        #expect(try codes == [.memoryFull] && isRefused(put("new")) && isRefused(.txn(TxnRequest(failure: [put("new")]))))
+        #expect(try error(.put, PutRequest(key: "new").encoded()) == .noMemory)
+        #expect(try !isRefused(put("first")) && !isRefused(put("lock", lease: 7)))
+        #expect(try error(.leaseGrant, LeaseGrantRequest(ttl: 100, id: 8).encoded()) == nil)
+
+        try limit(room: bytes)
+        #expect(try isRefused(put("first")) && isRefused(put("lock", lease: 7)) && !isRefused(put("compact_rev_key")))
+        #expect(try error(.leaseGrant, LeaseGrantRequest(ttl: 100, id: 9).encoded()) == .noMemory)
+        #expect(try error(.range, RangeRequest(key: "first").encoded()) == nil)
+        #expect(try error(.deleteRange, DeleteRangeRequest(key: "k", rangeEnd: "l").encoded()) == nil)
+        #expect(try error(.deleteRange, DeleteRangeRequest(key: "first").encoded()) == nil)
+        #expect(try error(.compact, CompactionRequest(revision: try #require(host.state?.latestRevision)).encoded()) == nil)
+        try host.run(Array(repeating: .compactionSlice, count: 10))
+        #expect(try codes.isEmpty && !isRefused(put("new")))
+    }
+
+    @Test("without a limit, nothing is refused")
+    func noLimit() throws {
+        try fill(3, bytes: 900_000)
+        try host.run([.memoryChanged(MemoryBudget(highBytes: 1000))])
+        #expect(try codes.isEmpty && !isRefused(put("new")))
+        #expect(try error(.range, RangeRequest(key: "k", rangeEnd: "l").encoded()) == nil)
+    }
+
+    @Test("a response that fits is the same as without a limit, and a larger one is refused", arguments: [false, true], [false, true])
+    func responses(isSorted: Bool, isTxn: Bool) throws {
+        try fill(60, bytes: 200_000)
+        func request(limit: Int64) -> (RPC, Bytes) {
+            var range = RangeRequest(key: "k", rangeEnd: Bytes("k\(1000 + limit)"))
+            if isSorted { (range.sortTarget, range.sortOrder) = (.mod, .descend) }
+            return isTxn ? (.txn, TxnRequest(success: [.range(range)]).encoded()) : (.range, range.encoded())
+        }
+        let (rpc, fitting) = request(limit: 10)
+        let expected = try #require(try host.response(to: rpc, fitting))
+        try limit(room: 10 << 20)
+        let refusal = try #require(try error(rpc, request(limit: 60).1))
+        #expect(refusal.code == .resourceExhausted && refusal.message.contains("pages"))
+        #expect(try host.response(to: rpc, fitting) == expected)
+    }
+
+    @Test("a measured response waits until a client has read an earlier one")
+    func turns() throws {
+        try fill(35, bytes: 200_000)
+        try limit(room: 10 << 20)
+        let state = try #require(host.services?.admission)
+        let unread = state.memory.responses.account(of: CallerName(user: nil, address: "other"))
+        unread.add(5 << 20)
+        host.responses = []
+        let (id, event) = host.call(.range, RangeRequest(key: "k", rangeEnd: "l").encoded())
+        try host.run([.clients(loop: 0, [event])])
+        #expect(host.responses.isEmpty)
+        unread.add(-5 << 20)
+        try host.run([.tick(connections: [:])])
+        #expect(host.responses.contains { if case .success(id, _) = $0 { true } else { false } })
+    }
+
+    @Test("a write whose previous values do not fit says that it was applied")
+    func previousValues() throws {
+        try fill(60, bytes: 200_000)
+        try limit(room: 10 << 20)
+        #expect(try error(.deleteRange, DeleteRangeRequest(key: "k", rangeEnd: "l", prevKV: true).encoded()) == .appliedWithoutResponse)
+        #expect(host.state?.view.contains("k1000") == false)
+    }
+}
