@@ -33,10 +33,14 @@ extension MemberDirectory {
         return try disk.list(staging).map { join(staging, $0) }.filter(own.contains)
     }
 
+    /// No restore writes through a link, so what lies behind one is somebody else's.
+    fileprivate var hasOwnStaging: Bool {
+        get throws { try disk.status(staging)?.isDirectory == true && !disk.isLinkOrMountPoint(staging) }
+    }
+
     /// Removes the folder, too, unless it has other files.
     fileprivate func clearStaging() throws {
-        // No restore writes through a link.
-        guard try disk.status(staging)?.isDirectory == true, !disk.isLinkOrMountPoint(staging) else { return }
+        guard try hasOwnStaging else { return }
         for path in try stagedPaths() { try disk.removeTree(path) }
         if try disk.list(staging).isEmpty { try disk.remove(staging) } else { try disk.syncDirectory(staging) }
     }
@@ -142,7 +146,7 @@ package final class Installation {
     package func requireVacancy() throws {
         func isAccepted(_ name: String) throws -> Bool {
             switch name {
-            case DataDirectory.stagingName: try disk.status(target.staging)?.isDirectory == true && !disk.isLinkOrMountPoint(target.staging)
+            case DataDirectory.stagingName: try target.hasOwnStaging
             case DataDirectory.memberName: try isInPlace && (target.isVacant || target.unfinishedRestore() != nil)
             default: name == "lost+found" || name.hasPrefix(DataDirectory.copyPrefix) || name.hasPrefix(".") || name == namesToLog?.first
             }
@@ -159,6 +163,7 @@ package final class Installation {
         try createDirectory(layout.path)
         lock = try target.lock()
         try requireVacancy()
+        if try disk.exists(target.staging), try !target.hasOwnStaging { throw DirectoryError.notEmpty(target.staging) }
         try target.finishSettingAside()
         try discardAttempt()
         // An empty directory is accepted, because it may be a mount point, or a link to another disk.
@@ -235,7 +240,7 @@ package final class Installation {
         }
         if target[.standing] == .superseded, try kind == .automatic || isUnfinished && !target.hasLog { try target.apply(.discard) }
         try disk.removeTree(target.unfinishedDatabase)
-        guard kind != .automatic, try disk.exists(target.staging) else { return }
+        guard kind != .automatic, try target.hasOwnStaging else { return }
         let kept = isUnfinished ? [target.movingNote, target.movedNote] : []
         for path in try target.stagedPaths() where !kept.contains(path) { try disk.removeTree(path) }
         try disk.syncDirectory(target.staging)

@@ -124,6 +124,14 @@ import Testing
         #expect(try machine.disk.list("d/restore.tmp") == ["snapshot.db"])
     }
 
+    @Test func noRestoreDeletesBehindALinkInThePlaceOfItsFolder() throws {
+        let machine = try Machine(.ownData)
+        try machine.disk.mount("d/restore.tmp")
+        try machine.disk.replaceContents(of: "d/restore.tmp/log-metadata", with: "data")
+        #expect(throws: DirectoryError.notEmpty("d/restore.tmp")) { try machine.stage() }
+        #expect(try machine.disk.list("d/restore.tmp") == ["log-metadata"])
+    }
+
     @Test(arguments: layouts)
     func noRestoreTouchesAMembersData(layout: (wal: String, mounts: [String])) throws {
         let used = try Machine(.ownData, wal: layout.wal, mounts: layout.mounts)
