@@ -10,6 +10,9 @@ from sick.commands import COMMAND_SECONDS, command_line, environment, etcdctl, u
 # A cluster refuses changes of its members for five seconds after a connection has changed.
 REFUSAL_SECONDS = 20
 CATCH_UP_SECONDS = 90
+# The errors after which an operator tries again.
+PASSING = re.compile(
+    "unhealthy cluster|in sync with leader|not enough started members|timed out|deadline exceeded|leader changed|no leader", re.I)
 
 
 def begin(scene):
@@ -27,9 +30,12 @@ def change(scene, done, *words, seconds=REFUSAL_SECONDS):
     """An attempt that has timed out may have taken effect. The next one then fails with `done`."""
     def attempt():
         error = etcdctl(scene.sound, "member", *words, seconds=REFUSAL_SECONDS)
-        return "" if done in error else error
+        errors.append("" if done in error else error)
+        return errors[-1] if PASSING.search(error) else ""
 
-    return until(attempt, seconds)
+    errors = []
+    until(attempt, seconds)
+    return errors[-1]
 
 
 def promote(scene, old, new):
