@@ -1,6 +1,7 @@
 // Functions for files that are missing in Swift's module of the C library.
 #include <fcntl.h>
 #include <stdint.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -11,6 +12,11 @@ static inline int file_is_mount_root(const char *path) {
     uint64_t status[32] = {0};
     const uint64_t mount_root = 0x2000;
     return syscall(SYS_statx, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, 0, status) == 0 && (status[1] & mount_root) != 0;
+}
+
+static inline _Bool file_system_is_btrfs(const char *path) {
+    struct statfs status;
+    return statfs(path, &status) == 0 && (uint32_t)status.f_type == 0x9123683E;
 }
 
 /// Reserves the first `size` bytes of a file. Returns 0, or -1 with `errno`. Where the file system cannot do that, `posix_fallocate`

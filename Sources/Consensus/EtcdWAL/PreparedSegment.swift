@@ -9,7 +9,8 @@ package struct SegmentPreparation: Sendable {
     let sizeBytes: UInt64
 
     /// Creates and preallocates the file.
-    package func run() throws(FileError) -> PreparedSegment {
+    /// - Parameter mayBeEmpty: whether a file without its space will do. On a nearly full disk, the log must still take deletes.
+    package func run(mayBeEmpty: Bool = false) throws(FileError) -> PreparedSegment {
         let file = try fileSystem.open(path, OpenOptions(write: true, create: true, mode: WALFormat.fileMode))
         do throws(FileError) {
             guard try file.tryLock() else {
@@ -18,7 +19,7 @@ package struct SegmentPreparation: Sendable {
             // A crash during an earlier change of segments may have left a file with this name. Its old bytes must not appear
             // between new frames.
             try file.truncate(to: 0)
-            try file.preallocate(to: sizeBytes)
+            if mayBeEmpty { try? file.preallocate(to: sizeBytes) } else { try file.preallocate(to: sizeBytes) }
         } catch {
             file.close()
             throw error

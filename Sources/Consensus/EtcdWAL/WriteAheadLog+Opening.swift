@@ -81,6 +81,10 @@ extension WriteAheadLog {
         do throws(WALError) {
             var contents = try WALContents(segments, from: snapshot, retention: retention)
             try mapFileError { () throws(FileError) in
+                // A crash leaves the prepared segment behind. On a full disk, its space lets the member start and compact.
+                for number in 0...1 where try fileSystem.status("\(directory)/\(number).tmp") != nil {
+                    try fileSystem.remove("\(directory)/\(number).tmp")
+                }
                 if contents.tornTail != nil || keepsCopy { contents.brokenCopy = try WALRepair.copyBroken(tail, in: fileSystem) }
                 // No copy is made before this, because it would fail if a received database has filled the disk.
                 contents.removeUnfinishedSnapshot(path: tail.path)

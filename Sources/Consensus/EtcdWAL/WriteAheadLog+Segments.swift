@@ -22,6 +22,9 @@ extension WriteAheadLog {
         )
     }
 
+    /// Whether the tail is half full, and the next segment has no space yet.
+    package var needsSegment: Bool { prepared == nil && offset >= options.segmentSizeBytes / 2 }
+
     /// Takes over a prepared segment.
     package mutating func adopt(_ segment: PreparedSegment) {
         precondition(prepared == nil)
@@ -31,7 +34,7 @@ extension WriteAheadLog {
     }
 
     /// Prepares the next segment on this thread, if none is prepared. An error does not harm the log, because `cut`
-    /// tries again. Until then, this does nothing: on a nearly full disk, each attempt takes the space that the database needs.
+    /// tries again. Until then or until `checkFiles`, this does nothing, because each write would otherwise cause an attempt.
     package mutating func prepareNextSegment() throws(WALError) {
         guard !hasFailedToPrepare, let preparation = nextPreparation else { return }
         do throws(FileError) {
@@ -91,7 +94,7 @@ extension WriteAheadLog {
     mutating func cut() throws(FileError) -> String {
         try tail.file.truncate(to: offset)
         try synchronize()
-        if let preparation = nextPreparation { adopt(try preparation.run()) }
+        if let preparation = nextPreparation { adopt(try preparation.run(mayBeEmpty: true)) }
         guard let next = prepared.take() else { preconditionFailure("a segment was just prepared") }
 
         let name = WALFileName(sequence: tail.name.sequence + 1, firstIndex: lastIndex + 1)

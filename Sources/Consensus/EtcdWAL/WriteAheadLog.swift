@@ -168,6 +168,8 @@ package struct WriteAheadLog: ~Copyable {
 
     /// Throws if a segment in use was deleted, emptied or replaced. Nothing more is written then.
     package mutating func checkFiles() throws(WALError) {
+        // A purge may have made room for the next segment.
+        hasFailedToPrepare = false
         guard let lost = segments.last(where: { fileSystem.hasLost($0.file, at: $0.path, sizeMin: $0.name == tail.name ? offset : 0) })
         else { return }
         let error = FileError(operation: "check", path: lost.path, number: 0, reason: "the file was deleted, emptied or replaced")

@@ -18,6 +18,8 @@ extension Limits {
     package static let storeNewKeysPercent: Int = 70
     /// At this percentage, all puts and new leases are refused.
     package static let storePutsPercent: Int = 85
+    /// Writes wait while old views of the key index, such as that of a hash, keep more than this part of what the store leaves.
+    package static let indexCopyDivisor: Int = 3
     /// What one watcher counts for these percentages.
     package static let watcherMemoryBytes: Int = 400
     /// A lower `--memory-limit` is refused, because its unit was probably forgotten.

@@ -65,6 +65,8 @@ package struct Finding: Sendable, Equatable {
         /// The key index, leases and watchers leave too little of the limit of memory.
         case memoryFull = "memory-full"
         case memoryFilling = "memory-filling"
+        case volumeFull = "volume-full"
+        case volumeFilling = "volume-filling"
         /// A certificate, its key, the authorities or the list of revocations would not load.
         case certificateUnusable = "certificate-unusable"
         case certificateRefused = "certificate-refused"
@@ -76,11 +78,12 @@ package struct Finding: Sendable, Equatable {
             case .databaseDamaged, .databaseUnusable, .logDamaged, .logInDoubt, .dataDiffer, .dataDisputed, .dataUndecided, .corruptAlarm,
                 .noSpaceAlarm, .noLeader, .memberSilent, .memberWaiting, .statusRefused, .certificateExpired, .twoClusters,
                 .historyContinued, .restoreBlocked, .writesStalled, .callsFail, .storeFull, .certificateUnusable, .memberRemoved,
-                .memoryFull:
+                .memoryFull, .volumeFull:
                 true
             case .membersDiffer, .passwordsDiffer, .leasesDiffer, .backupFailing, .certificateExpires, .settingsDiffer, .cannotHeal,
                 .cannotRepair, .repairOff, .dataUnconfirmed, .peerURLDiffers, .settingMisread, .diskStalled, .diskSlow, .processStarved,
-                .linkDown, .memberLags, .logBlocked, .storeFilling, .certificateRefused, .restoreDiffers, .backupKeyDiffers, .memoryFilling:
+                .linkDown, .memberLags, .logBlocked, .storeFilling, .certificateRefused, .restoreDiffers, .backupKeyDiffers, .memoryFilling,
+                .volumeFilling:
                 false
             }
         }

@@ -28,6 +28,7 @@ package struct Remedy: Sendable, Equatable {
         case compareLeases
         case freeSpace
         case freeMemory
+        case freeVolume
         /// Only the member itself knows more.
         case readLog
         case logIn
@@ -77,6 +78,7 @@ package struct Remedy: Sendable, Equatable {
                 case (.leasesDiffer, _): .compareLeases
                 case (.noSpaceAlarm, _), (.storeFull, _), (.storeFilling, _): .freeSpace
                 case (.memoryFull, _), (.memoryFilling, _): .freeMemory
+                case (.volumeFull, _), (.volumeFilling, _): .freeVolume
                 case (.diskStalled, _), (.diskSlow, _), (.writesStalled, _): .mendDisk
                 case (.processStarved, _): .giveProcessor
                 case (.linkDown, _): .mendLink
@@ -230,6 +232,9 @@ extension Remedy.Action {
         case .freeMemory:
             "Raise the member's memory limit, which loses nothing. Or compact. If that frees too little, "
                 + "delete keys that you no longer need, some thousands at a time, and compact at the new revision"
+        case .freeVolume:
+            "Enlarge the volume, or remove other programs' files from it, which loses nothing. Or compact. If that frees too little, "
+                + "delete keys that you no longer need, some thousands at a time, and compact at the new revision"
         case .readLog: "Follow what this member's log says, and delete no data before that. Then check again"
         case .mendDisk:
             "Look for errors of the disk, and for other programs that use it. Stop no other voter. "
@@ -280,7 +285,7 @@ extension Remedy.Action {
         case .rebuildDatabase, .restoreBackup: "the writes after the backup"
         case .restoreDatabase: "the last writes, which only the log had"
         case .chooseHistory, .abandonHistories: "no file, but restores then leave the writes of those histories out"
-        case .freeSpace, .freeMemory: "all earlier values of the keys, and with them `etcdctl undo`"
+        case .freeSpace, .freeMemory, .freeVolume: "all earlier values of the keys, and with them `etcdctl undo`"
         case .wait, .startMembers, .compare, .judgeAlarm, .compareMembers, .setPasswords, .compareLeases, .readLog, .logIn,
             .renewCertificate, .alignSettings, .prepareHealing, .enableRepair, .awaitMembers, .startNewMember, .makePlace, .replace,
             .addReplicaAgain, .saveOpenFile, .repairKeys, .repairOthers, .chooseCluster, .updateMember, .moveOneAtATime, .correctSetting,
@@ -343,7 +348,7 @@ extension Circumstances {
         case .freeSpace:
             ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
                 + (code == .noSpaceAlarm ? ["etcdctl alarm disarm"] : [])
-        case .freeMemory: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")"]
+        case .freeMemory, .freeVolume: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")"]
         case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
         case .chooseHistory, .inspectBackup, .abandonHistories, .placeFiles:
             ["etcdutl backup list" + argument(backupPath, backupAccess)]

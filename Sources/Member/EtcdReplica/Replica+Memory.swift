@@ -2,6 +2,7 @@
 
 package import EtcdAdmission
 import EtcdBase
+import EtcdMVCC
 import EtcdRaft
 import EtcdRaftMessages
 import EtcdStateMachine
@@ -9,12 +10,18 @@ import EtcdWAL
 
 extension Replica {
     /// Whether this member's own writes have to wait.
-    package var holdsWrites: Bool { apply.isDatabaseBehind || consensus.pressure == .log }
+    package var holdsWrites: Bool { apply.isDatabaseBehind || awaitsViews || consensus.pressure == .log }
+
+    /// Whether changes of the key index have to wait until old views of it are gone.
+    package var awaitsViews: Bool { copies.areTooMany(bytes: apply.state.store.retiredBytes) }
+    package var wantsViewsGone: Bool { copies.areMany(bytes: apply.state.store.retiredBytes) }
 
     package var unsavedBytes: Int { backlog.unsavedBytes }
+    /// The size of all entries since the start.
+    package var appendedBytes: Int { backlog.appendedBytes }
 
     /// An entry that has begun is finished first, because no batch can be sealed until then.
-    var awaitsDatabase: Bool { apply.isDatabaseBehind && !apply.state.isUnfinished }
+    var awaitsDatabase: Bool { (apply.isDatabaseBehind || awaitsViews) && !apply.state.isUnfinished }
 
     package mutating func resize(_ pools: PoolSizes) {
         consensus.pools = pools

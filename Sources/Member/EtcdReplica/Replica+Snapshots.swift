@@ -72,6 +72,13 @@ extension Replica {
         outbox.log.append(.keepSegments(from: consensus.keepsLog ? consensus.window.first : .max))
     }
 
+    /// Lets the WAL's old segments be purged, also those that the receiver of a snapshot still needs.
+    package mutating func releaseOldSegments() {
+        sending.stopKeepingLog()
+        updateKeptLog()
+        triggerSnapshot()
+    }
+
     /// - Parameter members: the other members whose logs hang.
     package mutating func setStalled(_ members: [MemberID]) { sending.stalledMembers = members }
 

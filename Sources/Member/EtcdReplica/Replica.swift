@@ -105,6 +105,8 @@ package struct Replica: ~Copyable {
     /// What the cluster began from; nil if this member does not know it.
     package var origin: ClusterOrigin?
 
+    package var copies: IndexCopies = IndexCopies()
+    package var isVolumeFull: Bool = false
     var backlog: LogBacklog = LogBacklog()
     var reads: LogReads
     var revocations: CommittedRevocations = CommittedRevocations()
@@ -158,9 +160,10 @@ package struct Replica: ~Copyable {
         let status = consensus.fullStatus
         if consensus.keepsLog { releaseLog(status, now: now) }
         reads.tick()
+        copies.tick(bytes: apply.state.store.retiredBytes, now: now)
         let awaitsJob = apply.state.isWaitingForJob && !isInstalling && !hasStoppedApplying
         let target = stall.tick(status, lastIndex: consensus.window.last, lastTerm: consensus.logEnd.term, awaitsDatabase: awaitsJob)
-        stall.recordApplied(apply.appliedIndex, takesWrites: takesWrites && !apply.isDatabaseBehind)
+        stall.recordApplied(apply.appliedIndex, takesWrites: takesWrites && !apply.isDatabaseBehind && !awaitsViews)
         consensus.sendReceipts(to: wantsReceipts ? receiptTakers() : [])
         guard let target else { return }
         consensus.transferLeadership(to: target)
@@ -205,6 +208,8 @@ package struct Replica: ~Copyable {
         guard mayExchange(with: message.from) else { return }
         if message.type == .append {
             stall.leaderCommitted(message.commit)
+            // Entries that are not applied cannot be purged.
+            if isVolumeFull, !message.entries.isEmpty, hasStoppedApplying || awaitsDatabase { return }
             guard backlog.takes(message, consensus.pools, matches: consensus.matches(index: message.index, term: message.logTerm)) else {
                 return
             }

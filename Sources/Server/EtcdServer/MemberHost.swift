@@ -102,6 +102,7 @@ final class MemberHost {
         watchSlowRequests()
         startTimers()
         startClientLimits()
+        startVolumeGauge()
     }
 
     private func startTimers() {
@@ -109,6 +110,7 @@ final class MemberHost {
         schedule.every(TimeAmount(heartbeat)) { [self] in
             metrics.recordTick(at: Self.now(), due: Instant(nanoseconds: schedule.runningDue.uptimeNanoseconds), interval: heartbeat)
             findingMonitor?.tellMember()
+            if state.replica.wantsViewsGone { threads.hurries.set() } else { threads.hurries.clear() }
             times.databaseWait = threads.databaseWait
             iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
         }
@@ -293,7 +295,9 @@ final class MemberHost {
     /// because only durable writes are acknowledged.
     func fail(_ reason: String) {
         guard lifecycle.fail() else { return }
-        logger.fatal("the member stops: \(reason)", [.string("local-member-id", hexadecimal(memberID))])
+        let remedy = "Enlarge the volume, or remove other programs' files from it, and start the member again. Or replace the member"
+        let advice: [LogField] = reason.contains("no space left on device") ? [.string("remedy", remedy)] : []
+        logger.fatal("the member stops: \(reason)", [.string("local-member-id", hexadecimal(memberID))] + advice)
         // The callback can end the process, and the command for backups would go on.
         backup?.endCommand()
         iterations.dropRequests()

@@ -94,6 +94,7 @@ extension MemberMetrics {
         page.gauge("etcd_server_quota_backend_bytes", Int(storage.effectiveQuotaBytes ?? storage.quotaBackendBytes))
         page.gauge("etcd_server_quota_nearly_reached", member.quota.isNearlyReached ? 1 : 0)
         page.counter("etcd_server_quota_reserve_refusals_total", member.quota.refusals)
+        page.gauge("etcd_server_volume_room_bytes", member.volume.map { max(0, $0.bytes) } ?? -1)
         page.gauge("etcd_server_memory_limit_bytes", member.memory.budget.limitBytes ?? 0)
         page.family(
             "etcd_server_memory_store_bytes", "gauge",
@@ -101,7 +102,9 @@ extension MemberMetrics {
                 .map { (MetricPage.label("part", $0), Double($1)) })
         page.family(
             "etcd_server_memory_refusals_total", "counter",
-            [("read", member.memory.refusedReads), ("write", member.memory.refusedWrites)].map { (MetricPage.label("kind", $0), Double($1)) })
+            [("read", member.memory.refusedReads), ("write", member.memory.refusedWrites)].map {
+                (MetricPage.label("kind", $0), Double($1))
+            })
         page.family("etcd_server_version", "gauge", [("server_version=\"\(SemanticVersion.server)\"", 1)])
         page.family(
             "etcd_server_go_version", "gauge", [("server_go_version=\"\(swiftVersion)\"", 1)])

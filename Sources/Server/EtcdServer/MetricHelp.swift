@@ -133,6 +133,7 @@ enum MetricHelp {
         "etcd_server_memory_limit_bytes": "The memory limit of the cgroup or of --memory-limit in bytes, or 0 without a limit.",
         "etcd_server_memory_refusals_total": "The total number of requests refused because the memory limit leaves no room for them.",
         "etcd_server_memory_store_bytes": "The memory that the member cannot free, by part, in bytes.",
+        "etcd_server_volume_room_bytes": "What writes may still take on the member's volumes in bytes, or -1 if that is unknown.",
         "etcd_server_proposals_committed_total": "The total number of consensus proposals committed.",
         "etcd_server_proposals_failed_total": "The total number of failed proposals seen.",
         "etcd_server_proposals_pending": "The current number of pending proposals to commit.",

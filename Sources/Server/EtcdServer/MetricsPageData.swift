@@ -43,6 +43,7 @@ struct MetricsPageData: Sendable {
     let statistics: DatabaseStatistics
     let quota: QuotaMonitor
     let memory: MemoryUse
+    let volume: VolumeRoom?
     let indexBytes: Int
     let leaseBytes: Int
     let liveKeys: Int
@@ -86,6 +87,7 @@ struct MetricsPageData: Sendable {
         backup = member.backup?.meter.all
         statistics = member.statistics
         quota = member.state.quota
+        volume = member.state.volume.own
         (memory, indexBytes, leaseBytes) = (member.state.memory, member.state.indexBytes, member.state.leaseBytes)
         let view = member.view
         liveKeys = view.liveCount(KeyRange(key: [0], end: [0]))

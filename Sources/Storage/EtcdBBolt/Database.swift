@@ -67,6 +67,8 @@ package final class Database: Sendable {
         var statistics = DatabaseStatistics()
         /// The number of pages to which the file should shrink; nil if it should keep its size.
         var shrinkTarget: PageID?
+        /// Whether that target is for a nearly full volume.
+        var needsRoom: Bool = false
         /// The oldest state that is being read, if its readers may keep the file from becoming smaller.
         var blockingState: TransactionID?
         /// Whether the free pages are still searched. Until then, commits append their pages to the file.
@@ -100,9 +102,9 @@ package final class Database: Sendable {
     }
 
     private static func shrinkTarget(
-        _ source: PageSource, _ freelist: Freelist, _ options: DatabaseOptions, isShrinking: Bool
+        _ source: PageSource, _ freelist: Freelist, _ options: DatabaseOptions, isShrinking: Bool, needsRoom: Bool = false
     ) -> PageID? {
-        options.shrinking.target(
+        (needsRoom ? options.shrinking.forRoom : options.shrinking).target(
             pages: source.meta.highWater, unused: freelist.freeCount + UInt64(freelist.pendingCount),
             pageSize: UInt64(source.meta.pageSize), isShrinking: isShrinking)
     }
@@ -285,6 +287,18 @@ package final class Database: Sendable {
         try beginWrite(isOptional: true).commit(reached: reached)
     }
 
+    /// Lets the following commits shrink the file further than its options say. Call this between write transactions.
+    /// - Returns: false if too little is free.
+    package func beginShrinkingForRoom() -> Bool {
+        state.withLock { state in
+            guard !state.lacksFreePages, let freelist = state.freelist,
+                let target = Self.shrinkTarget(state.source, freelist, options, isShrinking: false, needsRoom: true)
+            else { return false }
+            (state.shrinkTarget, state.needsRoom, state.statistics.isShrinking) = (target, true, true)
+            return true
+        }
+    }
+
     private func beginWrite(isOptional: Bool) throws(BBoltError) -> WriteTransaction {
         if options.readOnly { throw .readOnly }
         let begun: Result<(PageSource, Freelist, PageID?), BBoltError> = state.withLock { state in
@@ -347,7 +361,9 @@ package final class Database: Sendable {
             state.statistics = Self.statistics(source, freelist)
             // The pages that are found later must not be behind the end of the file.
             state.shrinkTarget =
-                state.lacksFreePages ? nil : Self.shrinkTarget(source, freelist, options, isShrinking: state.shrinkTarget != nil)
+                state.lacksFreePages
+                ? nil : Self.shrinkTarget(source, freelist, options, isShrinking: state.shrinkTarget != nil, needsRoom: state.needsRoom)
+            if state.shrinkTarget == nil { state.needsRoom = false }
             state.statistics.isShrinking = size < before || progress == .succeeded || (progress == .notTried && state.shrinkTarget != nil)
             let needed = meta.highWater * UInt64(meta.pageSize)
             let canBeCut = options.shrinking.cutSize(size, needed: needed, step: options.growStepBytes) < size

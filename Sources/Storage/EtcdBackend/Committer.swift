@@ -136,6 +136,9 @@ package struct Committer: ~Copyable {
         return result()
     }
 
+    /// - Returns: nil if there is nothing to gain.
+    package mutating func shrinkForRoom() -> CommitResult? { mayShrink && database.beginShrinkingForRoom() ? result() : nil }
+
     /// The current state of the file.
     package func result() -> CommitResult {
         let reader = database.beginRead()

@@ -81,7 +81,8 @@ final class Operator: WorldPart {
         case .mendDisk, .giveProcessor, .mendLink, .awaitCatchingUp: return false
         // The command only writes the right URL again.
         case .updateMember where member.hasDamage, .moveOneAtATime where member.hasDamage: return !world.exempts(.harmedPeerURL)
-        case .freeSpace, .freeMemory, .logIn, .renewCertificate, .alignSettings, .correctSetting, .chooseCluster, .updateMember, .moveOneAtATime,
+        case .freeSpace, .freeMemory, .freeVolume, .logIn, .renewCertificate, .alignSettings, .correctSetting, .chooseCluster,
+            .updateMember, .moveOneAtATime,
             .chooseHistory, .inspectBackup, .abandonHistories, .placeFiles, .alignKeys, .mendClientPort, .unblockLog, .mendBackup,
             .mendCertificate:
             throw Violation(checker: "advice", text: "without a reason, \(member.name) advises: \(finding.remedy.line)")

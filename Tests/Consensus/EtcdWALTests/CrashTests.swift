@@ -292,6 +292,17 @@ private struct Workload {
         try log.close()
     }
 
+    @Test func theLogGoesOnIfAWholeSegmentDoesNotFit() throws {
+        let disk = SimulatedDisk(seed: 1)
+        var log = try WriteAheadLog.create(disk, "wal", metadata: "meta", options: Workload.options)
+        disk.plan(DiskFaults(capacityBytes: 3000))
+        let entries = [entry(1, Bytes([UInt8](repeating: 1, count: 2048))), entry(2, "small")]
+        for one in entries { try log.save([one], HardState(term: 1, vote: 1, commit: 0)) }
+        try log.close()
+        #expect(try disk.list("wal").filter { $0.hasSuffix(".wal") }.count == 2)
+        #expect(try WriteAheadLog.read(disk, "wal", at: WALSnapshot(index: 0, term: 0, confState: nil)).entries == entries)
+    }
+
     @Test func fullDiskIsAnErrorThatSaysSo() throws {
         for capacity in stride(from: 1000, to: 12_000, by: 250) as StrideTo<UInt64> {
             let disk = SimulatedDisk(seed: 3, faults: DiskFaults(capacityBytes: capacity))

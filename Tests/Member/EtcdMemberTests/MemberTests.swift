@@ -497,12 +497,14 @@ struct MemberTests {
     func slowDatabase() throws {
         let host = try HostedMember()
         host.state?.replica.apply.uncommittedBytesMax = 1000
+        host.isDatabasePaused = true
         #expect(try host.response(to: .put, put("k", Bytes([UInt8](repeating: 1, count: 2000)))) != nil)
         let (id, event) = host.call(.put, put("late", "v"))
         try host.run([.clients(loop: 0, [event])])
         func isAnswered() -> Bool { host.responses.contains { if case .success(id, _) = $0 { true } else { false } } }
         #expect(!isAnswered())
         #expect(try host.response(to: .range, RangeRequest(key: "k").encoded()) != nil)
+        host.isDatabasePaused = false
         try host.run([.seal])
         #expect(isAnswered())
     }

@@ -3,6 +3,7 @@ import EtcdBase
 import EtcdCondition
 import EtcdMVCC
 import EtcdMessages
+import EtcdReplica
 import Testing
 
 @testable import EtcdMember
@@ -14,7 +15,9 @@ struct MemoryLimitTests {
     init() throws { host = try HostedMember() }
 
     /// Below 64 MiB, the store and the responses get half of the limit.
-    private func limit(room: Int?) throws { try host.run([.memoryChanged(MemoryBudget(limitBytes: room.map { 2 * $0 }))]) }
+    private func limit(room: Int) throws {
+        try host.run([.seal, .memoryChanged(MemoryBudget(limitBytes: 2 * room, messageBytes: 1 << 20))])
+    }
 
     private func error(_ rpc: RPC, _ request: Bytes) throws -> EtcdError? {
         host.responses = []
@@ -24,7 +27,9 @@ struct MemoryLimitTests {
     }
 
     private func put(_ key: Bytes, lease: LeaseID = 0) -> RequestOp { .put(PutRequest(key: key, value: "v", lease: lease)) }
-    private func isRefused(_ operation: RequestOp) throws -> Bool { try error(.txn, TxnRequest(success: [operation]).encoded()) == .noMemory }
+    private func isRefused(_ operation: RequestOp) throws -> Bool {
+        try error(.txn, TxnRequest(success: [operation]).encoded()) == .noMemory
+    }
     private var codes: [Finding.Code] { host.state?.findings.map(\.code).filter { $0.rawValue.hasPrefix("memory") } ?? [] }
 
     private func fill(_ count: Int, bytes: Int) throws {
@@ -59,10 +64,38 @@ struct MemoryLimitTests {
         #expect(try codes.isEmpty && !isRefused(put("new")))
     }
 
+    @Test("writes wait while an old view keeps too much of the index, but not for ever", arguments: [false, true])
+    func oldView(isDropped: Bool) throws {
+        try fill(200, bytes: 1)
+        host.state?.replica.copies.bytesMax = 1000
+        var view = host.state?.view
+        #expect(try error(.put, PutRequest(key: "k1000").encoded()) == nil)
+        #expect(try error(.put, PutRequest(key: "k1199").encoded()) != nil && host.responses.isEmpty)
+        try host.run([.tick(connections: [:])])
+        #expect(view?.contains("k1000") == true)
+        if isDropped { view = nil } else { host.time += 16_000_000_000 }
+        try host.run([.tick(connections: [:])])
+        #expect(try error(.put, PutRequest(key: "k1100").encoded()) == nil)
+        withExtendedLifetime(view) {}
+    }
+
+    @Test("a delete that could never fit is refused, also in a transaction, and a part of it is taken")
+    func largeDelete() throws {
+        for group in 10..<50 {
+            let puts = (100..<200).map { put(Bytes("k\(group)\($0)" + String(repeating: "x", count: 300))) }
+            try #require(try error(.txn, TxnRequest(success: puts).encoded()) == nil)
+        }
+        try limit(room: 5 << 20)
+        let all = DeleteRangeRequest(key: "k", rangeEnd: "l")
+        #expect(try error(.deleteRange, all.encoded())?.message.contains("delete smaller ranges") == true)
+        #expect(try error(.txn, TxnRequest(success: [.deleteRange(all)]).encoded())?.code == .resourceExhausted)
+        #expect(try error(.deleteRange, DeleteRangeRequest(key: "k", rangeEnd: "k3").encoded()) == nil)
+    }
+
     @Test("without a limit, nothing is refused")
     func noLimit() throws {
         try fill(3, bytes: 900_000)
-        try host.run([.memoryChanged(MemoryBudget(highBytes: 1000))])
+        try host.run([.seal, .memoryChanged(MemoryBudget(highBytes: 1000, messageBytes: 1 << 20))])
         #expect(try codes.isEmpty && !isRefused(put("new")))
         #expect(try error(.range, RangeRequest(key: "k", rangeEnd: "l").encoded()) == nil)
     }
@@ -76,11 +109,12 @@ struct MemoryLimitTests {
             return isTxn ? (.txn, TxnRequest(success: [.range(range)]).encoded()) : (.range, range.encoded())
         }
         let (rpc, fitting) = request(limit: 10)
-        let expected = try #require(try host.response(to: rpc, fitting))
         try limit(room: 10 << 20)
         let refusal = try #require(try error(rpc, request(limit: 60).1))
         #expect(refusal.code == .resourceExhausted && refusal.message.contains("pages"))
-        #expect(try host.response(to: rpc, fitting) == expected)
+        let limited = try #require(try host.response(to: rpc, fitting))
+        try host.run([.memoryChanged(MemoryBudget())])
+        #expect(try host.response(to: rpc, fitting) == limited)
     }
 
     @Test("a measured response waits until a client has read an earlier one")

@@ -12,7 +12,7 @@ import Testing
 struct UnloadedEntriesTests {
     private var pools: PoolSizes {
         var pools = PoolSizes()
-        (pools.followerEntries, pools.uncommitted, pools.logRead) = (5000, 5000, 3000)
+        (pools.followerEntries, pools.uncommitted, pools.logRead, pools.followerWindow) = (5000, 5000, 3000, 3000)
         return pools
     }
 
@@ -48,6 +48,9 @@ struct UnloadedEntriesTests {
         _ = try memberBehindItsLog(disk)
         let member = try SimulatedMember(disk.crash(), ceiling: .max, pools: pools)
         #expect(member.loadedAtStart <= 5000)
+        try catchUp(member)
+        // The crash loses the last commit index, and Raft holds no election before it has applied the members.
+        member.replica?.consensus.campaign()
         try catchUp(member)
         for number in 1...60 { #expect(try member.value(Bytes("k\(number)")) == value(number)) }
     }

@@ -18,7 +18,7 @@ import Testing
                     "cluster-version-ceiling", "config-file", "enable-status-page", "lease-checkpoint-interval",
                     "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "version", "test.coverprofile",
                     "test.outputdir", "leader-priority", "read-replica",
-                    "allow-unverified-join", "recover-without", "initial-root-password-file", "auto-restore",
+                    "allow-unverified-join", "recover-without", "initial-root-password-file", "auto-restore", "memory-limit",
                 ]
         )
     }

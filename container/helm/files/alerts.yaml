@@ -140,6 +140,34 @@ groups:
         annotations:
           summary: "Member {{ $labels.server_id }} has the alarm {{ $labels.alarm_type }}."
           runbook: Documentation/Operations/Runbook.md#members-and-alarms
+      - alert: EtcdMemoryFull
+        expr: etcd_server_finding{job="etcd",code="memory-full"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes, because its store fills its memory limit."
+          runbook: Documentation/Operations/Runbook.md#memory-full
+      - alert: EtcdMemoryFilling
+        expr: etcd_server_finding{job="etcd",code="memory-filling"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of {{ $labels.instance }} will soon fill its memory limit."
+          runbook: Documentation/Operations/Runbook.md#memory-filling
+      - alert: EtcdVolumeFull
+        expr: etcd_server_finding{job="etcd",code="volume-full"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes are refused, because the volume of {{ $labels.instance }} is full."
+          runbook: Documentation/Operations/Runbook.md#volume-full
+      - alert: EtcdVolumeFilling
+        expr: etcd_server_finding{job="etcd",code="volume-filling"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The volume of {{ $labels.instance }} is nearly full."
+          runbook: Documentation/Operations/Runbook.md#volume-filling
       - alert: EtcdReserveRefusesWrites
         expr: increase(etcd_server_quota_reserve_refusals_total{job="etcd"}[10m]) > 0
         labels: {severity: critical}

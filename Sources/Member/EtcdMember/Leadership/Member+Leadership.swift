@@ -95,7 +95,8 @@ extension Member {
         for id in others where state.roles[id]?.knowsPartialFailures == false && state.connections[id] != nil {
             state.vitals.heard(id, nil, now: state.now)
         }
-        let own = Vitals(isStalled: state.isLogStalled, isFitToLead: tasks.hasPublished && isFitToLead, applied: state.appliedIndex)
+        var own = Vitals(isStalled: state.isLogStalled, isFitToLead: tasks.hasPublished && isFitToLead, applied: state.appliedIndex)
+        own.roomBytes = state.volume.own.map { max(0, $0.bytes) }
         let commit = state.replica.stall.knownCommit
         guard let vitals = state.vitals.tick(own, times, others: others, commit: commit, now: state.now) else { return }
         // A member that waits for its first snapshot knows no others.

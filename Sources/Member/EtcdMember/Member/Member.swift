@@ -154,6 +154,7 @@ package struct Member: ~Copyable {
             controlDamage()
             exchangeVitals(times)
             state.replica.setStalled(state.vitals.cluster.reached.filter(\.value.isStalled).map(\.key))
+            state.judgeVolumes()
             tickLeadership()
             if state.memory.budget.isLimited { services.fitPools() }
             services.expire(now: state.now)
@@ -168,6 +169,7 @@ package struct Member: ~Copyable {
         case .transferLeadership(let target): state.replica.consensus.transferLeadership(to: target)
         case .defragment: defragment(0)
         case .limitsChanged(let limits): services.admission.set(limits)
+        case .volumeMeasured(let room, let hasOldSegments): state.volumeMeasured(room, hasOldSegments: hasOldSegments)
         case .memoryChanged(let budget):
             state.memory.budget = budget
             services.fitPools()
@@ -231,7 +233,7 @@ package struct Member: ~Copyable {
     }
 
     private mutating func compactionSlice() {
-        guard state.replica.apply.isCompacting, state.condition.allows(.compact) else { return }
+        guard state.replica.apply.isCompacting, state.condition.allows(.compact), !state.replica.awaitsViews else { return }
         let begun = state.clock()
         state.replica.apply.compactionSlice(before: services.hasher.firstNeededRow)
         effects.measurements.compaction = CompactionSlice(
@@ -249,7 +251,7 @@ package struct Member: ~Copyable {
             return fail(.state(error))
         }
         if let job = state.replica.apply.state.takeJob() { services.shared.jobs.run(.entry(job), then: .entry) }
-        services.setDatabaseBehind(state.replica.holdsWrites || state.condition.unappliableIndex != nil)
+        services.setDatabaseBehind(state.replica.holdsWrites || state.waitsForVolume || state.condition.unappliableIndex != nil)
         passResults()
         if state.replica.hasStoppedApplying { applyingStopped() } else { recordFirstCommit() }
         tasks.hasStoppedApplying = state.replica.hasStoppedApplying

@@ -67,6 +67,7 @@ package enum MemberEvent: Sendable {
     /// The file of `--client-limits` has changed.
     indirect case limitsChanged(ClientLimits)
     indirect case memoryChanged(MemoryBudget)
+    indirect case volumeMeasured(VolumeRoom?, hasOldSegments: Bool)
     /// A request of the host itself. The response has the same token.
     indirect case request(UInt64, HostRequest)
     /// Proposes a request with the permissions of root. Nobody needs its outcome, so it is lost if there is no leader.

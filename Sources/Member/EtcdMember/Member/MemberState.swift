@@ -58,6 +58,7 @@ package final class MemberState {
     package internal(set) var leaderChanges = 0
     package var quota: QuotaMonitor
     package internal(set) var memory: MemoryUse
+    package internal(set) var volume: VolumeMonitor = VolumeMonitor()
     var verifiedTokens = VerifiedTokens()
     /// What follows from `condition` for an operator; nil if nothing is wrong with the data.
     package internal(set) var finding: Finding?

@@ -89,6 +89,9 @@ final class RequestProposer {
             member.memory.refusedWrites += 1
             return refuse(recipient, .noMemory)
         }
+        if member.lacksVolume(for: kind, request, demand: demand, unfinishedBytes: admission.memory.requests.bytes) {
+            return refuse(recipient, .noVolume)
+        }
         func verdict(_ size: DatabaseStatistics) -> QuotaPolicy.Admission {
             demand.map { member.quota.policy.admission(of: $0, size) } ?? member.quota.admission(of: kind, request, size)
         }
@@ -250,7 +253,8 @@ final class RequestProposer {
         var head: MessageHead?
         if case .client = call.recipient { head = member.responseHead }
         jobs.run(
-            .response(unfinished, revision: reply.revision ?? 0, head, bytesMax: admission.responseBytesMax ?? .max), for: call.recipient.caller,
+            .response(unfinished, revision: reply.revision ?? 0, head, bytesMax: admission.responseBytesMax ?? .max),
+            for: call.recipient.caller,
             then: .response(call, revision: reply.revision))
     }
 

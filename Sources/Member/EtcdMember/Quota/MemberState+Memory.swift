@@ -30,6 +30,26 @@ extension MemberState {
         return room.finding(refusal: level == .filling ? nil : level == .refusesPuts ? .puts : .newKeys, revision: latestRevision)
     }
 
+    /// Every member applies a delete in one piece, so one that does not fit would kill them all, and again in each start.
+    func refusal(ofDeletesIn operation: RequestOp) -> EtcdError? {
+        guard memory.budget.limitBytes != nil, let most = memory.budget.responseBytesMax(storeBytes: storeBytes) else { return nil }
+        func bytes(_ operation: RequestOp) -> Int {
+            switch operation {
+            case .deleteRange(let delete) where !delete.rangeEnd.isEmpty:
+                view.deletionBytes(KeyRange(key: delete.key, end: delete.rangeEnd))
+            case .txn(let txn): max(txn.success.reduce(0) { $0 + bytes($1) }, txn.failure.reduce(0) { $0 + bytes($1) })
+            case .deleteRange, .put, .range, .none: 0
+            }
+        }
+        let needed: Int = bytes(operation)
+        guard needed > most else { return nil }
+        memory.refusedWrites += 1
+        return EtcdError(
+            code: .resourceExhausted,
+            message: "etcdserver: the delete needs about \(needed >> 20) MiB, and this member's memory limit leaves \(most >> 20) MiB; "
+                + "nothing was deleted; delete smaller ranges, one after the other")
+    }
+
     /// - Parameter request: is decoded only if the store is nearly full.
     func lacksMemory(for kind: RaftRequestKind, _ request: Bytes) -> Bool {
         guard memory.budget.limitBytes != nil, kind == .put || kind == .txn || kind == .leaseGrant else { return false }
@@ -59,6 +79,7 @@ extension MemberServices {
         member.replica.resize(pools)
         admission.resize(requestBytes: pools.requests, readBytes: budget.pools(storeBytes: member.storeBytes).reads)
         admission.responseBytesMax = budget.responseBytesMax(storeBytes: member.storeBytes)
+        member.replica.copies.bytesMax = admission.responseBytesMax.map { $0 / Limits.indexCopyDivisor }
     }
 }
 

@@ -43,6 +43,7 @@ extension KVService {
     }
 
     func proposeWhenReady(_ write: Write, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
+        if let refusal = member.refusal(ofDeletesIn: write.operation) { return writer.finish(refusal) }
         var cost = ReadCost(keysMax: Self.sizedKeysMax)
         let size = responseSize(of: write.operation, ownBytes: write.logged.count, &cost)
         if size.bytes > 0 || size.isLarge {

@@ -39,7 +39,10 @@ final class KVService {
 
     func deleteRange(_ delete: CheckedWrite<DeleteRangeRequest>, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         recorder.trace(writer) { $0.begin("delete_range", delete.request.spanAttributes) }
-        if delete.request.prevKV { return propose(Write(.deleteRange, .deleteRange(delete.request), delete.logged), metadata, writer) }
+        let isRange: Bool = member.memory.budget.limitBytes != nil && !delete.request.rangeEnd.isEmpty
+        if delete.request.prevKV || isRange {
+            return propose(Write(.deleteRange, .deleteRange(delete.request), delete.logged), metadata, writer)
+        }
         proposer.propose(.deleteRange, delete.logged, metadata, for: .client(writer), decoded: .deleteRange(delete.request))
     }
 

@@ -19,6 +19,7 @@ extension MemberState {
         let behind = replica.hasStoppedApplying ? nil : vitals.entriesBehind(applied: appliedIndex)
         let found: [Finding?] = [
             stalledDisk ?? slowDisk, starvation, room.finding(refusesWrites: refusesWrites, revision: latestRevision), memoryFinding,
+            volumeFinding,
             isAside ? Finding(.callsFail, cause: "it refuses calls until its disk answers, because it can apply no more entries") : nil,
             replica.stall.isQuorumStalled
                 ? Finding(.writesStalled, cause: "no write is committed, because too few voters store entries") : nil,

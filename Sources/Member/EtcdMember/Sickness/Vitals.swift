@@ -17,6 +17,8 @@ struct Vitals: Equatable {
     var hasSlowDatabase: Bool = false
     var isFitToLead: Bool = true
     var applied: LogIndex = 0
+    /// What its volumes can still hold; nil if it does not know.
+    var roomBytes: Int?
     /// The members that it has not heard for two election timeouts.
     var unheard: Set<MemberID> = []
     /// Those with which it has exchanged vitals without a break for a while.
@@ -52,6 +54,7 @@ extension Vitals {
             writer.explicit(10, id)
             writer.explicit(11, UInt64(clamping: time.wholeNanoseconds))
         }
+        if let roomBytes { writer.explicit(13, UInt64(roomBytes)) }
         return writer.bytes
     }
 
@@ -72,6 +75,7 @@ extension Vitals {
             case 9: sentAt = try reader.uint64(field)
             case 10: target = try reader.uint64(field)
             case 11: roundTrips[target] = .nanoseconds(Int64(clamping: try reader.uint64(field)))
+            case 13: roomBytes = Int(clamping: try reader.uint64(field))
             default: try reader.skip(field)
             }
         }

@@ -27,6 +27,8 @@ package enum CommitRequest: Sendable {
     case discard(RepairCopy)
     /// Return free space to the file system, if there are no changes to commit.
     case shrink
+    /// Let the following commits shrink the file even if little of it is free, because its volume is nearly full.
+    case shrinkForRoom
     /// Move no pages until the database is replaced, because it is damaged.
     case stopShrinking
     /// Check that a restart would find the database.
@@ -153,6 +155,7 @@ package struct BackendWriter: ~Copyable {
                     replies.append(.shrinkingFailed(error))
                 }
             case .checkFile: if !isUnwritable, committer.isLost { replies.append(try fileWasLost()) }
+            case .shrinkForRoom: if !isUnwritable, let result = committer.shrinkForRoom() { replies.append(.committed(result)) }
             case .stopShrinking: committer.mayShrink = false
             case .addFreePages(let pages): replies.append(.committed(committer.addFreePages(pages)))
             }

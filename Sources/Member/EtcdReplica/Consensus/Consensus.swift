@@ -154,7 +154,8 @@ package struct Consensus: ~Copyable {
     /// - Parameter readIndexSeed: must be new for every start. It determines the contexts of requests for read indexes. If another
     ///   member or an earlier run of this member had used the same context, the response to its request could confirm a wrong index
     ///   here.
-    package init(raft: consuming RaftNode, applied: LogIndex, catchUpEntries: UInt64, pools: PoolSizes = PoolSizes(), readIndexSeed: UInt64) {
+    package init(raft: consuming RaftNode, applied: LogIndex, catchUpEntries: UInt64, pools: PoolSizes = PoolSizes(), readIndexSeed: UInt64)
+    {
         self.catchUpEntries = catchUpEntries
         self.pools = pools
         self.applied = applied

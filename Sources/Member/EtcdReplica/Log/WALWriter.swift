@@ -115,6 +115,8 @@ package struct WALWriter: ~Copyable {
         }
     }
 
+    package var needsSegment: Bool { log.needsSegment }
+
     /// Prepares the next segment while the writer is idle. Ignores errors, because the writer tries again when it needs the
     /// segment.
     package mutating func prepareNextSegment() {

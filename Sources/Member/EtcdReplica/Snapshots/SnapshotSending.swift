@@ -67,6 +67,8 @@ struct SnapshotSending: Sendable {
         if success { catchingUp[target] = (now + Self.catchUpTime, 0) }
     }
 
+    mutating func stopKeepingLog() { appendedBytesMax = nil }
+
     /// Forgets the followers that have caught up or have taken too long.
     mutating func forgetReceivers(now: Instant, caughtUpAt index: LogIndex, appendedBytes: Int, match: (MemberID) -> LogIndex?) {
         if appendedBytes > appendedBytesMax ?? .max { appendedBytesMax = nil }

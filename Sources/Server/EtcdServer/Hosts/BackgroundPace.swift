@@ -10,13 +10,16 @@ final class BackgroundPace: Sendable {
     private static let pauseMax = Duration.seconds(Limits.backgroundPauseSeconds)
     private let pauseFactor: Int
     private let isStopping: Flag
+    private let hurries: Flag
     /// When the thread continued after the last pause; nil before the first one.
     private let resumed = Mutex<UInt64?>(nil)
 
     /// - Parameters:
     ///   - pauseFactor: how many times longer than the work each pause is.
     ///   - isStopping: set when somebody waits for the end of the work. There are no more pauses then.
-    init(pauseFactor: Int = Limits.backgroundPausePerWork, until isStopping: Flag) {
+    ///   - hurries: set for a while, if the work keeps memory that the member needs.
+    init(pauseFactor: Int = Limits.backgroundPausePerWork, until isStopping: Flag, unless hurries: Flag = Flag()) {
+        self.hurries = hurries
         self.pauseFactor = pauseFactor
         self.isStopping = isStopping
     }
@@ -24,7 +27,7 @@ final class BackgroundPace: Sendable {
     func pause() {
         if isStopping.isSet { return }
         let now = DispatchTime.now().uptimeNanoseconds
-        if let resumed = resumed.withLock({ $0 }) {
+        if !hurries.isSet, let resumed = resumed.withLock({ $0 }) {
             sleepThread(min(Duration.nanoseconds(Int64(now - resumed)) * pauseFactor, Self.pauseMax))
         }
         resumed.withLock { $0 = DispatchTime.now().uptimeNanoseconds }

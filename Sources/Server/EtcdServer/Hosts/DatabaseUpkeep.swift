@@ -55,7 +55,7 @@ final class DatabaseUpkeep {
     private func checkDatabase() {
         guard !member.state.quota.isNearlyReached, member.alarms.members.isEmpty else { return }
         nextCheck = MemberHost.now() + Self.checkInterval
-        let pace = BackgroundPace(until: member.threads.isStopping)
+        let pace = BackgroundPace(until: member.threads.isStopping, unless: member.threads.hurries)
         member.run(.checkDatabase(pause: { pace.pause() })) { [weak self] problem in
             guard let self, let problem else { return }
             member.logger.error(
@@ -72,7 +72,7 @@ final class DatabaseUpkeep {
         guard hasSpace(keyCount: view.keyCount) else { return schedule.ended(now: now) }
         // There is none while a compaction is under way.
         guard let checkpoint = member.state.replica.apply.keyIndexCheckpoint else { return }
-        let pace = BackgroundPace(until: member.threads.isStopping)
+        let pace = BackgroundPace(until: member.threads.isStopping, unless: member.threads.hurries)
         let isConfirmation = exchange(&hasUnsavedConfirmation, with: false)
         isSaving = true
         member.run(.saveKeyIndex(checkpoint, to: file, pause: { pace.pause() })) { [weak self] problem in

@@ -1,6 +1,7 @@
 // Keeps other files from filling a disk that the member needs for its WAL and its database. Without space for these, the member would
 // stop. Files that can grow for ever leave a large reserve, and files that the member is waiting for leave a small one.
 
+import CEtcdSystem
 import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
@@ -33,6 +34,15 @@ struct DiskSpace {
         (total, free) = (UInt64(disk.f_blocks) * UInt64(disk.f_frsize), UInt64(disk.f_bavail) * UInt64(disk.f_frsize))
         usable = geteuid() == 0 ? UInt64(disk.f_bfree) * UInt64(disk.f_frsize) : free
     }
+
+    /// Whether two paths take their space from one volume. Each subvolume of btrfs has a device number of its own, but reports the
+    /// size of the whole.
+    static func isShared(_ left: String, _ right: String) -> Bool {
+        let files = POSIXFileSystem()
+        if files.device(left) == files.device(right) { return true }
+        guard let one = DiskSpace(left), let other = DiskSpace(right) else { return false }
+        return one.total == other.total && file_system_is_btrfs(left) && file_system_is_btrfs(right)
+    }
 }
 
 /// The space that stays free for the member's WAL and database when it writes files that it can do without.
@@ -52,9 +62,7 @@ struct DiskReserve: SpaceReserve {
     func check(_ bytes: UInt64) throws(InsufficientSpace) {
         guard let disk = DiskSpace(directory) else { return }
         let (free, total) = (disk.free, disk.total)
-        let fileSystem = POSIXFileSystem()
-        let device = fileSystem.device(directory)
-        let isShared = memberDirectories.contains { fileSystem.device($0) == device }
+        let isShared = memberDirectories.contains { DiskSpace.isShared(directory, $0) }
         guard !Self.fits(bytes, free: free, total: total, isShared: isShared) else { return }
         let reason = isShared ? ", and the member needs the same disk for its own files" : ""
         throw InsufficientSpace(
@@ -95,8 +103,7 @@ struct DiskReserve: SpaceReserve {
 /// The space that the writes of clients need while the member writes a large file: the copy of a defragmentation, a leader's database,
 /// or the key index. It is as small as possible, because a defragmentation is needed most when the disk is nearly full.
 struct WriteReserve: SpaceReserve {
-    /// For the writes between two checks, for the pages above changed rows, and for Raft's snapshot files.
-    private static let baseBytes: UInt64 = 8 << 20
+    private static let baseBytes: UInt64 = UInt64(VolumeRoom.reservedBytes)
     /// How the names of the large files begin. Raft's snapshot files may use the reserve.
     private static let prefixes = ["db.tmp", "tmp", "key-index"]
 
@@ -116,6 +123,15 @@ struct WriteReserve: SpaceReserve {
             reservedBytes: baseBytes, oldDatabaseBytes: (try? files.status(layout.database))?.sizeBytes ?? 0)
     }
 
+    /// The segments of an existing WAL. They can grow with their writes instead.
+    func preallocationCheck(forFile path: String) -> SpaceCheck? {
+        guard path.hasPrefix(walDirectory + "/"), (try? WALDirectory.holdsLog(POSIXFileSystem(), walDirectory)) == true else { return nil }
+        return { (bytes) throws(InsufficientSpace) in
+            let reserved: UInt64 = Self.baseBytes + 2 * UInt64(clamping: meter.uncommittedBytes.load(ordering: .relaxed))
+            if DiskSpace(walDirectory)?.usable ?? .max < bytes + reserved { throw InsufficientSpace(description: "no room for a segment") }
+        }
+    }
+
     func check(forFile path: String) -> SpaceCheck? {
         guard let name = path.split(separator: "/").last, Self.prefixes.contains(where: name.hasPrefix), !name.hasSuffix(".snap") else {
             return nil
@@ -123,7 +139,7 @@ struct WriteReserve: SpaceReserve {
         let (directory, files) = (parentDirectory(of: path), POSIXFileSystem())
         let segmentBytes = WriteAheadLog.Options().segmentSizeBytes
         // If the next segment does not fit now, this file takes nothing from the WAL.
-        let competesWithWAL = files.device(directory) == files.device(walDirectory) && (DiskSpace(directory)?.usable ?? 0) >= segmentBytes
+        let competesWithWAL = DiskSpace.isShared(directory, walDirectory) && (DiskSpace(directory)?.usable ?? 0) >= segmentBytes
         return { (bytes) throws(InsufficientSpace) in
             guard let free = DiskSpace(directory)?.usable else { return }
             // Rows may fill only half of their pages.

@@ -12,6 +12,7 @@ import EtcdServerLog
 import EtcdThreads
 import Glibc
 import NIOCore
+import Synchronization
 
 /// Confined to the member's event loop, except for its thread.
 final class Housekeeper {
@@ -47,6 +48,8 @@ final class Housekeeper {
 
     deinit { thread.stop() }
 
+    /// `VolumeGauge` purges, too, and a file that it has just deleted would cause a warning here.
+    static let purging: Mutex<Void> = Mutex(())
     /// The time between two cleaning steps.
     static let interval = TimeAmount.seconds(5)
     /// Files are purged in every sixth cleaning step, that is every half minute, as in etcd.
@@ -68,7 +71,7 @@ final class Housekeeper {
         let countsFiles = steps.count % Self.stepsBetweenCounts == 1
         guard isAtWork.take() else { return }
         thread.post { [files, kept, logger, isAtWork, readMemory] in
-            if purgesFiles { Self.purge(files, kept: kept, applied: applied, logger) }
+            if purgesFiles { Self.purging.withLock { _ in Self.purge(files, kept: kept, applied: applied, logger) } }
             if countsFiles, let used = OpenFiles.count, let limit = DescriptorBudget.processLimit {
                 OpenFiles.warnIfNearLimit(used: used, limit: limit, logger)
             }

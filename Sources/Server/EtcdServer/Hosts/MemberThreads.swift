@@ -38,6 +38,8 @@ final class MemberThreads: Sendable {
     private let commitThread: WriterThread<CommitRequest>
     /// Set when `stop` waits for the jobs under way. They pause no more then.
     let isStopping = Flag()
+    /// Set while background work should give its views of the key index back soon.
+    let hurries: Flag = Flag()
     /// Nil unless batches are being written. Other work of that thread may take any time.
     private let commitBegun: SharedInstant = SharedInstant()
     private let hasLogFailed: Flag = Flag()
@@ -62,7 +64,10 @@ final class MemberThreads: Sendable {
             do {
                 let result = try walWriter.use { (writer: inout WALWriter) in try writer.receive(batch, measuredBy: diskMeter) }
                 inbox.post(.log(result ?? ([], 0, 0, false), requests: batch.count), wakes: batch.contains(where: \.isUrgent))
-                walWriter.use { (writer: inout WALWriter) in writer.prepareNextSegment() }
+                walWriter.use { (writer: inout WALWriter) in
+                    writer.prepareNextSegment()
+                    diskMeter.needsSegment.store(writer.needsSegment, ordering: .relaxed)
+                }
                 return true
             } catch {
                 hasLogFailed.set()
@@ -93,14 +98,15 @@ final class MemberThreads: Sendable {
                 return false
             }
         }
-        let kinds = JobKind.allCases.map { [isStopping] kind in
+        let kinds = JobKind.allCases.map { [isStopping, hurries] kind in
             let threads = WorkerThreads<(UInt64, Job)>(
                 name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry || kind == .log, stackBytes: kind.stackBytes
             ) { token, job in
                 if job.needsMuchMemory { FreeMemory.giveBackAll() }
                 let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
                 let pace: BackgroundPace? =
-                    kind == .compaction ? BackgroundPace(pauseFactor: Limits.compactionPausePerWork, until: isStopping) : nil
+                    kind == .compaction
+                    ? BackgroundPace(pauseFactor: Limits.compactionPausePerWork, until: isStopping, unless: hurries) : nil
                 let result = job.run(authenticator) { pace?.pause() }
                 inbox.post(.job(token, result, seconds: secondsSince(begun), processorNanoseconds: threadProcessorNanoseconds() - used))
             }

@@ -28,6 +28,8 @@ final class DiskMeter: Sendable {
 
     /// The size of the rows that wait for the database, in bytes.
     let uncommittedBytes = Atomic(0)
+    /// See `WriteAheadLog.needsSegment`.
+    let needsSegment: Atomic<Bool> = Atomic(false)
     /// When the last write or sync of the database ended.
     let databaseProgressed: SharedInstant = SharedInstant()
 

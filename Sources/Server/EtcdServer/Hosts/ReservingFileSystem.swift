@@ -10,6 +10,12 @@ typealias SpaceCheck = @Sendable (UInt64) throws(InsufficientSpace) -> Void
 protocol SpaceReserve: Sendable {
     /// The check before each write to a file that is being opened; nil if the file may fill the disk.
     func check(forFile path: String) -> SpaceCheck?
+    /// The same for a file that may fill the disk with its writes, but not by allocating space in advance.
+    func preallocationCheck(forFile path: String) -> SpaceCheck?
+}
+
+extension SpaceReserve {
+    func preallocationCheck(forFile path: String) -> SpaceCheck? { nil }
 }
 
 struct ReservingFileSystem: FileSystem {
@@ -23,8 +29,9 @@ struct ReservingFileSystem: FileSystem {
 
     func open(_ path: String, _ options: OpenOptions) throws(FileError) -> any File {
         let file = try base.open(path, options)
-        guard options.write, let check = reserve.check(forFile: path) else { return file }
-        return ReservingFile(file, check)
+        guard options.write else { return file }
+        if let check = reserve.check(forFile: path) { return ReservingFile(file, check, checksWrites: true) }
+        return reserve.preallocationCheck(forFile: path).map { ReservingFile(file, $0, checksWrites: false) } ?? file
     }
 
     func createDirectory(_ path: String, mode: UInt16) throws(FileError) { try base.createDirectory(path, mode: mode) }
@@ -40,8 +47,10 @@ struct ReservingFileSystem: FileSystem {
 private final class ReservingFile: File {
     private let base: any File
     private let check: SpaceCheck
+    private let checksWrites: Bool
 
-    init(_ base: any File, _ check: @escaping SpaceCheck) {
+    init(_ base: any File, _ check: @escaping SpaceCheck, checksWrites: Bool) {
+        self.checksWrites = checksWrites
         self.base = base
         self.check = check
     }
@@ -55,12 +64,12 @@ private final class ReservingFile: File {
     }
 
     func write(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(FileError) {
-        try reserve(UInt64(buffer.count))
+        if checksWrites { try reserve(UInt64(buffer.count)) }
         try base.write(buffer, at: offset)
     }
 
     func write(_ pieces: [Bytes], at offset: UInt64) throws(FileError) {
-        try reserve(UInt64(pieces.reduce(0) { $0 + $1.count }))
+        if checksWrites { try reserve(UInt64(pieces.reduce(0) { $0 + $1.count })) }
         try base.write(pieces, at: offset)
     }
 

@@ -29,6 +29,13 @@ package struct ShrinkOptions: Sendable {
 
     package init() {}
 
+    /// For a nearly full volume, on which a defragmentation has no room.
+    var forRoom: ShrinkOptions {
+        var options: ShrinkOptions = self
+        (options.freePercent, options.freeBytesMin) = (min(freePercent, 4), min(freeBytesMin, 8 << 20))
+        return options
+    }
+
     /// The number of pages to which a file should shrink; nil if it should keep its size.
     /// - Parameters:
     ///   - unused: the number of free and pending pages.

@@ -8,6 +8,7 @@
 // - `liveCount` is the number of live keys in the subtree.
 
 import EtcdBase
+import Synchronization
 
 // SAFETY of @unchecked Sendable: a node is only changed after `isKnownUniquelyReferenced` has shown that its single owner (the
 // applier's tree) has the only reference. Every view that shares a node has a reference, so the nodes of a view never change.
@@ -29,6 +30,9 @@ final class IndexNode: @unchecked Sendable {
     var children: [IndexNode]
     /// The number of keys in this subtree that exist now.
     var liveCount: Int
+
+    /// Set when an index has replaced this leaf.
+    private let retirement: AtomicLazyReference<RetiredLeaves.Share> = AtomicLazyReference()
 
     /// Creates a leaf.
     init(keys: PackedKeys, histories: [KeyHistory], liveCount: Int) {
@@ -72,8 +76,10 @@ final class IndexNode: @unchecked Sendable {
 
     var isLeaf: Bool { children.isEmpty }
 
-    static func makeUnique(_ node: inout IndexNode) {
-        if !isKnownUniquelyReferenced(&node) { node = IndexNode(copying: node) }
+    static func makeUnique(_ node: inout IndexNode, _ retired: RetiredLeaves) {
+        if isKnownUniquelyReferenced(&node) { return }
+        if node.isLeaf { _ = node.retirement.storeIfNil(RetiredLeaves.Share(retired, bytes: node.leafBytes)) }
+        node = IndexNode(copying: node)
     }
 
     /// The index of the child that contains `key`, or would contain it. Only for inner nodes.

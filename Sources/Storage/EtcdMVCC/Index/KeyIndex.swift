@@ -13,6 +13,7 @@ package struct KeyIndex: Sendable {
     private struct Size {
         var keys: Int = 0
         var bytes: Int = 0
+        let retired: RetiredLeaves = RetiredLeaves()
     }
 
     package init() {}
@@ -21,6 +22,7 @@ package struct KeyIndex: Sendable {
     package var count: Int { size.keys }
     /// What the leaves and their histories have allocated. Inner nodes have a sixtieth of that, and do not count.
     var leafBytes: Int { size.bytes }
+    var retiredBytes: Int { size.retired.bytes }
     package var memoryBytes: Int { size.bytes + revisionEnds.memoryBytes }
 
     /// The number of keys that exist now.
@@ -36,7 +38,7 @@ package struct KeyIndex: Sendable {
 
     /// Calls `change` with the key's history, or with nil if the key is not in the index, and stores the result.
     mutating func update(_ key: UnsafeRawBufferPointer, _ change: (inout KeyHistory?) -> Void) {
-        IndexNode.makeUnique(&root)
+        IndexNode.makeUnique(&root, size.retired)
         let position = Self.update(root, key, &size, change).position
         if let position, let (separator, right) = Self.split(root, after: position, &size) {
             var separators = PackedKeys()
@@ -83,7 +85,7 @@ package struct KeyIndex: Sendable {
             return (grown, index)
         }
         let index = node.childIndex(key)
-        IndexNode.makeUnique(&node.children[index])
+        IndexNode.makeUnique(&node.children[index], size.retired)
         let (grown, position) = update(node.children[index], key, &size, change)
         node.liveCount += grown
         guard let position, let (separator, right) = split(node.children[index], after: position, &size) else { return (grown, nil) }
@@ -201,7 +203,7 @@ extension KeyIndex {
         repeat {
             let leaf = leaf(for: start ?? Bytes())
             if leaf.node.histories.contains(where: { $0.isAffected(byCompactionAt: main) }) {
-                IndexNode.makeUnique(&root)
+                IndexNode.makeUnique(&root, size.retired)
                 if let rest = Self.compact(root, start ?? Bytes(), at: main, &slice, &size, dropped) {
                     start = rest
                     continue
@@ -236,7 +238,7 @@ extension KeyIndex {
     ) -> Bytes? {
         if node.isLeaf { return compactLeaf(node, at: main, &slice, &size, dropped) }
         let index = key.withUnsafeBytes { node.childIndex($0) }
-        IndexNode.makeUnique(&node.children[index])
+        IndexNode.makeUnique(&node.children[index], size.retired)
         let rest = compact(node.children[index], key, at: main, &slice, &size, dropped)
         let child = node.children[index]
         let (first, others) = (max(0, index - 1), max(0, node.children.count - index - 2))

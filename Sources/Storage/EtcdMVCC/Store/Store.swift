@@ -58,6 +58,8 @@ package struct Store: ~Copyable {
 
     /// The main revision of the current transaction's changes.
     package var indexBytes: Int { index.memoryBytes }
+    /// The parts of the index that only old views still need.
+    package var retiredBytes: Int { index.retiredBytes }
 
     private var nextRevision: Int64 { currentRevision + 1 }
 

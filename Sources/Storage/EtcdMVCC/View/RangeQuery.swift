@@ -183,7 +183,8 @@ extension StoreView {
             !request.hasRevisionFilter
         else { return nil }
         let limit = request.limit > 0 ? Int(clamping: request.limit) : Int.max
-        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: cost.allowance.expectedBytes > 0 ? cost.allowance.bytes : 0))
+        var encoder = RangeResponseEncoder(
+            header: nil, into: begin(head, capacity: cost.allowance.expectedBytes > 0 ? cost.allowance.bytes : 0))
         var (shown, isCutOff, isKnown) = (0, false, true)
         index.forEach(request.range) { key, history in
             guard cost.countKey() else { return false }
@@ -229,7 +230,8 @@ extension StoreView {
             if selection.memoryBytes > cost.allowance.bytes { throw .exceedsMemory(bytes: selection.memoryBytes) }
         }
         let pairs = selection.finish()
-        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: selection.bytes + pairs.count * Self.revisionFieldBytes))
+        var encoder = RangeResponseEncoder(
+            header: nil, into: begin(head, capacity: selection.bytes + pairs.count * Self.revisionFieldBytes))
         for pair in pairs { encoder.append(pair) }
         return finish(&encoder, pairs.count, more: selection.count > pairs.count, count: count)
     }

@@ -33,6 +33,20 @@ package struct StoreView: Sendable {
     /// The number of keys in `range` that exist now, computed without visiting each key.
     package func liveCount(_ range: KeyRange) -> Int { index.liveCount(in: range) }
 
+    /// About the memory that deleting a range needs until its tombstones are in the file. They are a single revision, so that the change,
+    /// the row and the database's pages of all keys exist at once.
+    /// - Returns: 0 for a small range.
+    package func deletionBytes(_ range: KeyRange) -> Int {
+        let count: Int = liveCount(range)
+        guard count > ReadCost.smallKeysMax else { return 0 }
+        var (sampled, keyBytes): (Int, Int) = (0, 0)
+        index.forEach(range, skipsDead: true) { key, _ in
+            (sampled, keyBytes) = (sampled + 1, keyBytes + key.count)
+            return sampled < 100
+        }
+        return count * (270 + 4 * keyBytes / max(1, sampled))
+    }
+
     /// Whether the current row of a key can be read without waiting for the disk. Also true if there is no such key.
     package func isInMemory(_ key: Bytes) -> Bool {
         guard let revision = index.history(of: key)?.revision(at: currentRevision) else { return true }

@@ -1,0 +1,46 @@
+// What a member's volumes can still hold, and the finding about it.
+
+package struct VolumeRoom: Sendable, Equatable {
+    /// For the writes between two measurements, for the pages above changed rows, and for Raft's snapshot files.
+    package static let reservedBytes: Int = 8 << 20
+    /// With less room than this, a put of the default maximal size does not fit.
+    package static let fullBytes: Int = 5 << 20
+
+    /// What growing writes may still take; negative if the reserve is in use.
+    package let bytes: Int
+    /// Whether the volume will be full long before the quota is reached.
+    package let isFilling: Bool
+    private let detail: String
+
+    /// - Parameters:
+    ///   - freeBytes: on the volume of the database.
+    ///   - logFreeBytes: on that of the WAL; nil if it is the same one.
+    ///   - needsSegment: whether the WAL will soon need a segment that is not allocated.
+    ///   - quotaBytes: 0 if there is none.
+    package init(
+        freeBytes: Int, logFreeBytes: Int?, databaseBytes: Int, logBytes: Int, segmentBytes: Int, needsSegment: Bool, quotaBytes: Int
+    ) {
+        let segment: Int = needsSegment ? segmentBytes : 0
+        let logRoom: Int = logFreeBytes.flatMap { needsSegment ? $0 - segment - Self.reservedBytes : nil } ?? .max
+        bytes = min(freeBytes - Self.reservedBytes - (logFreeBytes == nil ? segment : 0), logRoom)
+        // Writes need a new segment from time to time, before an old one is purged.
+        let cycle: Int = segmentBytes + Self.reservedBytes
+        let spare: Int = freeBytes - (logFreeBytes == nil ? cycle : Self.reservedBytes)
+        let fillsBeforeQuota: Bool = quotaBytes == 0 || spare < quotaBytes - databaseBytes
+        isFilling = bytes < Self.fullBytes || logFreeBytes ?? freeBytes < cycle || fillsBeforeQuota && spare < databaseBytes / 4
+        let log: String = logFreeBytes.map { ", \($0 >> 20) MiB free for the WAL" } ?? ""
+        detail = "\(freeBytes >> 20) MiB free\(log); database \(databaseBytes >> 20) MiB, WAL \(logBytes >> 20) MiB"
+    }
+
+    package var isFull: Bool { bytes < Self.fullBytes }
+
+    /// - Parameter refusesWrites: whether too few voters have room.
+    package func finding(refusesWrites: Bool, revision: Int64) -> Finding? {
+        guard isFilling else { return nil }
+        let circumstances: Circumstances = Circumstances(revision: revision)
+        if refusesWrites, isFull {
+            return Finding(.volumeFull, cause: "its volume is full, so writes that need room are refused", detail: detail, circumstances)
+        }
+        return Finding(.volumeFilling, cause: "its volume is nearly full", detail: detail, circumstances)
+    }
+}

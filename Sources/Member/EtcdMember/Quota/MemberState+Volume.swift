@@ -1,0 +1,46 @@
+// What a member does when volumes are nearly full.
+
+import EtcdBackend
+import EtcdBase
+import EtcdCondition
+import EtcdMembership
+import EtcdMessages
+import EtcdReplica
+import EtcdStateMachine
+
+extension MemberState {
+    var volumeFinding: Finding? { volume.own?.finding(refusesWrites: volume.isFull, revision: latestRevision) }
+
+    var waitsForVolume: Bool {
+        volume.holdsWrites(appendedBytes: replica.appendedBytes, uncommittedBytes: replica.apply.state.backend.uncommittedBytes)
+    }
+
+    func judgeVolumes() {
+        let voters: [MemberID] = membership.voters.map(\.id)
+        let rooms: [Int?] = voters.filter { !vitals.cluster.lost.contains($0) }.map {
+            $0 == settings.services.memberID ? volume.own?.bytes : vitals.cluster.reached[$0]?.roomBytes
+        }
+        volume.update(rooms: rooms, quorum: voters.count / 2 + 1)
+    }
+
+    /// - Parameter hasOldSegments: whether the WAL has segments that a snapshot could let go.
+    func volumeMeasured(_ room: VolumeRoom?, hasOldSegments: Bool) {
+        volume.own = room
+        replica.isVolumeFull = room?.isFull == true
+        judgeVolumes()
+        if room?.isFilling == true, hasOldSegments { replica.releaseOldSegments() }
+    }
+
+    /// - Parameter unfinishedBytes: the requests that this member has admitted.
+    func lacksVolume(for kind: RaftRequestKind, _ request: Bytes, demand: SpaceDemand?, unfinishedBytes: Int) -> Bool {
+        guard !volume.fits(max(unfinishedBytes, request.count)) else { return false }
+        let demand: SpaceDemand = demand ?? SpaceDemand(kind, request)
+        return demand.bytes > 0 && !demand.freesSpace
+    }
+}
+
+extension EtcdError {
+    static let noVolume: EtcdError = EtcdError(
+        code: .resourceExhausted,
+        message: "etcdserver: too few members have room on their volumes; enlarge the volumes, or delete keys and compact")
+}

@@ -1,0 +1,82 @@
+// Measures the member's volumes several times a second, and purges the WAL while they are nearly full. It has a thread of its own,
+// because a file system may hang.
+
+import EtcdBBolt
+import EtcdCondition
+import EtcdDataDirectory
+import EtcdFileIO
+import EtcdMember
+import EtcdReplica
+import EtcdServerConfiguration
+import EtcdServerLog
+import EtcdThreads
+import EtcdWAL
+import NIOCore
+import Synchronization
+
+final class VolumeGauge: Sendable {
+    static let interval: TimeAmount = .milliseconds(250)
+
+    /// Gets the room, and whether the WAL has more segments than it keeps on a nearly full volume.
+    typealias Receiver = @Sendable (VolumeRoom?, _ hasOldSegments: Bool) -> Void
+
+    private let configuration: ServerConfiguration
+    private let logger: ServerLogger
+    private let meter: DiskMeter
+    private let measured: Receiver
+    private let isAtWork: Flag = Flag()
+    private let thread: WorkerThreads<@Sendable () -> Void> = WorkerThreads(name: "etcd-volume", count: 1, isUrgent: true) { $0() }
+
+    init(_ configuration: ServerConfiguration, _ logger: ServerLogger, _ meter: DiskMeter, measured: @escaping Receiver) {
+        (self.configuration, self.logger, self.meter, self.measured) = (configuration, logger, meter, measured)
+    }
+
+    deinit { thread.stop() }
+
+    /// Never blocks.
+    func step(databaseBytes: UInt64) {
+        guard isAtWork.take() else { return }
+        thread.post { [self] in
+            measure(databaseBytes: databaseBytes)
+            isAtWork.clear()
+        }
+    }
+
+    private func measure(databaseBytes: UInt64) {
+        let (files, layout): (POSIXFileSystem, DataDirectory) = (POSIXFileSystem(), configuration.layout)
+        guard let disk = DiskSpace(layout.snapshots) else { return measured(nil, false) }
+        let segmentBytes: Int = Int(WriteAheadLog.Options().segmentSizeBytes)
+        let segments: Int = ((try? files.list(layout.wal)) ?? []).count { $0.hasSuffix(".wal") }
+        let isShared: Bool = DiskSpace.isShared(layout.snapshots, layout.wal)
+        let room: VolumeRoom = VolumeRoom(
+            freeBytes: Int(clamping: disk.usable), logFreeBytes: isShared ? nil : Int(clamping: DiskSpace(layout.wal)?.usable ?? .max),
+            databaseBytes: Int(clamping: databaseBytes), logBytes: segments * segmentBytes, segmentBytes: segmentBytes,
+            needsSegment: meter.needsSegment.load(ordering: .relaxed),
+            quotaBytes: Int(clamping: configuration.storage.effectiveQuotaBytes ?? 0))
+        // A backup may still be reading the segment before the last one. With `--max-wals=0`, the operator wants all segments.
+        let kept: Int = room.isFull && !configuration.backup.isEnabled || configuration.raft.maxWALs == 1 ? 1 : 2
+        let hasOldSegments: Bool = configuration.raft.maxWALs > 0 && segments > kept
+        measured(room, hasOldSegments)
+        guard room.isFilling, hasOldSegments else { return }
+        // The housekeeper reports errors.
+        let purged: [String]? = Housekeeper.purging.withLock { _ in
+            try? MemberDirectory(layout, files).purge(.segments, kept: (0, kept), applied: 0)
+        }
+        for name in purged ?? [] { logger.info("purged", [.string("path", "\(layout.wal)/\(name)")]) }
+    }
+}
+
+extension MemberHost {
+    func startVolumeGauge() {
+        let host: NIOLoopBound<MemberHost> = NIOLoopBound(self, eventLoop: eventLoop)
+        let gauge = VolumeGauge(configuration, logger, threads.diskMeter) { [eventLoop] room, hasOldSegments in
+            eventLoop.execute { host.value.post(.volumeMeasured(room, hasOldSegments: hasOldSegments)) }
+        }
+        gauge.step(databaseBytes: statistics.sizeBytes)
+        schedule.every(VolumeGauge.interval) { gauge.step(databaseBytes: self.statistics.sizeBytes) }
+        schedule.every(.seconds(2)) { [self] in
+            guard state.volume.own?.isFilling == true, !statistics.isShrinking, !schedule.isScheduled(.shrinkingPause) else { return }
+            threads.post([CommitRequest.shrinkForRoom])
+        }
+    }
+}
