@@ -160,6 +160,7 @@ def main() -> None:
         Part("leader-kills", 1, some_tests("Tests/Interop/test_leader_loss.py -m long")),
         Part("namespace", 1, some_tests("Tests/Interop/data/test_kubernetes.py")),
         Part("sick-disks", 2, some_tests("Tests/Interop/condition/test_sick_disks.py")),
+        Part("memory-limits", 2, some_tests("Tests/Interop/condition/test_memory_limits.py -m long")),
         Part("damage-sequences", 2, damage_sequences),
     ]
     searches = [

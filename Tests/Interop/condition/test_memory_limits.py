@@ -1,0 +1,76 @@
+"""A member stays within its limit of memory: it slows down or refuses, and is never killed."""
+
+import itertools
+import os
+import random
+import subprocess
+
+import pytest
+
+import harness
+from confined import rounds
+from confined.groups import MIB, ConfinedCluster, needs_groups
+from harness import b64
+
+CTL = os.environ.get("CTL_UNDER_TEST", "")
+pytestmark = [needs_groups, pytest.mark.skipif(not CTL, reason="CTL_UNDER_TEST names no etcdctl to test")]
+SEEDS = [int(seed) for seed in os.environ.get("ETCD_MEMORY_SEEDS", "").split()] or range(1, 31)
+
+
+def ctl(member, *words, stdin=None):
+    command = [CTL, f"--endpoints={member.endpoint}", "--command-timeout=60s", *words]
+    return subprocess.run(command, capture_output=True, text=True, input=stdin, check=False)
+
+
+def metric(member, name):
+    page = subprocess.run(["curl", "-s", f"http://{member.endpoint}/metrics"], capture_output=True, text=True, check=True).stdout
+    return next(float(line.split()[-1]) for line in page.splitlines() if line.startswith(name + " "))
+
+
+def test_followers_fall_behind_and_join(tmp_path):
+    with ConfinedCluster(tmp_path, 128) as cluster:
+        cluster.lead(cluster.members[0])
+        rounds.play(cluster, [("large_puts", "killed_behind", 1), ("large_puts", "joining", 2)])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", SEEDS)
+def test_drawn_workloads_and_faults(tmp_path, seed):
+    with ConfinedCluster(tmp_path, random.Random(seed).choice([128, 256, 512])) as cluster:
+        rounds.play(cluster, rounds.draw(seed, 6))
+
+
+def test_a_list_is_refused_only_if_it_could_never_fit(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        for number in range(150):
+            member.put(f"/data/{number:03}", "v" * 1_000_000)
+        for refused in [ctl(member, "get", "--prefix", "/data/"), ctl(member, "txn", stdin="\nget --prefix /data/\n\n\n")]:
+            assert refused.returncode == 1 and "ResourceExhausted" in refused.stderr and "etcdctl get --stream" in refused.stderr
+        assert len(ctl(member, "get", "--stream", "--prefix", "/data/").stdout) > 150_000_000
+        lists = [[CTL, f"--endpoints={member.endpoint}", "--command-timeout=60s", "get", "--prefix", "/data/", "--limit=80"]] * 3
+        assert [one.wait() for one in [subprocess.Popen(words, stdout=subprocess.DEVNULL) for words in lists]] == [0, 0, 0]
+        assert metric(member, 'etcd_server_memory_refusals_total{kind="read"}') == 2
+
+
+def test_a_growing_store_warns_refuses_starts_and_follows_a_new_limit(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        has_warned = False
+        for number in itertools.count():
+            status, body = member.request("/v3/kv/txn", rounds.new_keys(number))
+            if status != 200:
+                break
+            if number % 50 == 0 and not has_warned:
+                has_warned = metric(member, 'etcd_server_finding{code="memory-filling"}') == 1
+        assert has_warned and "memory limit" in body["message"]
+        assert "memory-full" in ctl(member, "check", "cluster").stdout
+        for end in [member.kill, member.stop]:
+            end()
+            member.start()
+        for more in itertools.count(number):
+            if member.request("/v3/kv/txn", rounds.new_keys(more))[0] != 200:
+                break
+        member.limit(256)
+        harness.wait_for(lambda: member.post("/v3/kv/put", {"key": b64("new")})[0] == 200)
+        assert metric(member, "etcd_server_memory_limit_bytes") == 256 * MIB
