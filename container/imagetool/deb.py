@@ -14,7 +14,8 @@ SOURCES = recipe.CONTAINER / "debian"
 REVISION = "1"
 # The epoch makes this version newer than packages that carry etcd's number. The file's name has etcd's number, as the images do.
 VERSION = f"1:{recipe.DPKG_VERSION}-{REVISION}"
-OPERATOR_PAGES = ["CONTAINER.md", "MIGRATION.md", "OPERATIONS.md", "PARITY.md", "UPGRADING.md", "Operations/*.md", "Reference/*.md"]
+OPERATOR_PAGES = [
+    "CONTAINER.md", "MIGRATION.md", "OPERATIONS.md", "PARITY.md", "UPGRADING.md", "Concepts/*.md", "Operations/*.md", "Reference/*.md"]
 MAINTAINER = os.environ.get("DEB_MAINTAINER", "swift-etcd maintainers <maintainers@swift-etcd.invalid>")
 
 CONTROL = """\
