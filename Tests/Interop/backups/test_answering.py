@@ -167,3 +167,18 @@ def test_recorded_files_with_tags_in_their_names_restore(tmp_path):
     done = tool("etcdutl", "backup", "verify", tmp_path / "bucket", key)
     assert done.returncode == 0 and "WARN" not in done.stdout, done.stdout
     assert restored_keys(tmp_path, f"--from={tmp_path / 'bucket'}", key) == {b"k": b"v"}
+
+
+def test_prune_keeps_the_only_history_that_is_not_abandoned(tmp_path):
+    backup = tmp_path / "backup"
+    for value in ("right", "wrong"):
+        with writer(tmp_path) as member:
+            wait_for(lambda: age(member) < math.inf)
+            member.put("k", value)
+            member.stop()
+        shutil.rmtree(member.directory)
+    right, wrong = histories(backup)
+    assert tool("etcdutl", "backup", "abandon", backup, f"--history={wrong}").returncode == 0
+    assert "apart from abandoned ones" in tool("etcdutl", "backup", "prune", backup, f"--history={right}").stderr
+    assert tool("etcdutl", "backup", "prune", backup, f"--history={wrong}").returncode == 0
+    assert restored_keys(tmp_path, f"--from={backup}") == {b"k": b"right"}

@@ -120,12 +120,16 @@ enum BackupCommands {
         if history.snapshots.isEmpty { return }
         var catalog: BackupCatalog = catalog
         var hasEmptyOne: Bool = false
-        for other in histories.reversed() where other.name != history.name {
+        // A restore passes over an abandoned history.
+        let others: [BackupHistory] = histories.filter { $0.name != history.name && (history.isAbandoned || !$0.isAbandoned) }
+        for other in others.reversed() {
             guard let found = try? BackupRestore.checkedPlan(for: .newest, in: other, directory, &catalog) else { continue }
             if !history.mayHaveWrites && (other.isUsed || !history.isUsed) || found.plan.mark?.revision ?? 0 > 1 { return }
             hasEmptyOne = true
         }
-        throw failure("history \(history.name) is the only one that can be restored" + (hasEmptyOne ? " and has a client's write" : ""))
+        let exception: String = others.count < histories.count - 1 ? ", apart from abandoned ones" : ""
+        throw failure(
+            "history \(history.name) is the only one that can be restored" + (hasEmptyOne ? " and has a client's write" : "") + exception)
     }
 
     /// Runs `work` with a new catalog if it fails while a member prunes the backup.
