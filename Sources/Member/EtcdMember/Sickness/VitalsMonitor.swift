@@ -87,13 +87,16 @@ struct VitalsMonitor {
         // A process that was paused knows nothing about the time between.
         if let last = exchange(&tickedAt, with: now), now - last > timeout { (links, commits) = ([:], []) }
         let medians = (cluster.own.sync, cluster.own.lateness)
+        let hadSlowDatabase: Bool = cluster.own.hasSlowDatabase
         cluster = ClusterVitals(own: state)
         (cluster.own.sync, cluster.own.lateness) = medians
         cluster.own.hasSlowDatabase = databaseWaitedAt.map { now - $0 < timeout * Self.databaseMemory } ?? false
         for member in others { judgeLink(to: member, now) }
         measureRoundTrips(now)
         if links.count > others.count { links = links.filter { others.contains($0.key) } }
-        if let reportedAt, now - reportedAt < timeout / 2 { return nil }
+        // An equally slow member would count as stalled half an election timeout later, so this news does not wait for the next report.
+        let hasNews: Bool = cluster.own.hasSlowDatabase && !hadSlowDatabase
+        if let reportedAt, now - reportedAt < timeout / 2 { return hasNews ? cluster.own : nil }
         reportedAt = now
         (cluster.own.sync, cluster.own.lateness) = (syncs.median, lateness.median)
         commits = commits.suffix(2 * Self.lag) + [cluster.reached.values.reduce(commit) { max($0, $1.applied) }]
