@@ -15,7 +15,7 @@ package struct MemoryRoom: Sendable {
         let detail: String = (parts + [("limit", limitBytes)]).map { "\($0.name) \($0.bytes >> 20) MiB" }.joined(separator: ", ")
         let cause: String =
             switch refusal {
-            case nil: "its keys, leases and watchers near the size at which its memory limit stops writes"
+            case nil: "its keys, leases and watchers will soon fill its memory limit"
             case .newKeys: "it refuses new keys without a lease, because its memory limit leaves no room for them"
             case .puts: "it refuses all puts and new leases, because its memory limit leaves no room for them"
             }
