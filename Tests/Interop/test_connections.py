@@ -102,10 +102,11 @@ def test_memory_of_compacted_entries_is_freed(tmp_path):
         value = "v" * 700_000
         for _ in range(390):
             member.put("large", value)
-        assert resident(member) > 200 << 20
+        # The newest 128 MiB of the entries are in memory.
+        assert resident(member) > 128 << 20
         for number in range(600):
             member.put("small", str(number))
-        harness.wait_for(lambda: resident(member) < 120 << 20, seconds=40)
+        harness.wait_for(lambda: resident(member) < 80 << 20, seconds=40)
 
 
 def test_aborted_requests_leave_no_memory(member):

@@ -104,6 +104,13 @@ def test_acknowledged_writes_survive_a_full_disk(tmp_path):
             for number in range(2000):
                 revision = member.put(f"k{number}", "x" * 100_000)
                 acknowledged[f"k{number}"] = (revision, "x" * 100_000)
+        # The member has refused that put in time, but another program can still take the rest, and roles are never refused.
+        with pytest.raises(OSError), open(disk.mount / "other", "wb", buffering=0) as other:
+            while True:
+                other.write(bytes(4096))
+        with pytest.raises(OSError):
+            for number in range(2000):
+                member.post("/v3/auth/role/add", {"name": f"{number}" + "x" * 30_000})
         member.process.wait(60)
         assert "no space left on device" in member.log_tail()
         shutil.rmtree(disk.mount / "lost+found", ignore_errors=True)

@@ -252,6 +252,6 @@ PROMTOOL = shutil.which("promtool") or shutil.which(MONITORING.parents[1] / ".bu
 @pytest.mark.skipif(not PROMTOOL, reason="there is no promtool; `make interop-tools` installs it")
 def test_alerts_are_valid():
     checked = subprocess.run([PROMTOOL, "check", "rules", str(MONITORING / "alerts.yaml")], capture_output=True, text=True)
-    assert checked.returncode == 0 and "31 rules found" in checked.stdout, checked.stdout + checked.stderr
+    assert checked.returncode == 0 and "35 rules found" in checked.stdout, checked.stdout + checked.stderr
     tested = subprocess.run([PROMTOOL, "test", "rules", "alerts_test.yaml"], cwd=Path(__file__).parent, capture_output=True, text=True)
     assert tested.returncode == 0, tested.stdout + tested.stderr

@@ -14,15 +14,17 @@ package struct VolumeRoom: Sendable, Equatable {
 
     /// - Parameters:
     ///   - freeBytes: on the volume of the database.
+    ///   - totalBytes: the size of that volume. A tiny one has a smaller reserve, so that it is below those of logs and backups.
     ///   - logFreeBytes: on that of the WAL; nil if it is the same one.
     ///   - needsSegment: whether the WAL will soon need a segment that is not allocated.
     ///   - quotaBytes: 0 if there is none.
     package init(
-        freeBytes: Int, logFreeBytes: Int?, databaseBytes: Int, logBytes: Int, segmentBytes: Int, needsSegment: Bool, quotaBytes: Int
+        freeBytes: Int, totalBytes: Int, logFreeBytes: Int?, databaseBytes: Int, logBytes: Int, segmentBytes: Int, needsSegment: Bool,
+        quotaBytes: Int
     ) {
         let segment: Int = needsSegment ? segmentBytes : 0
         let logRoom: Int = logFreeBytes.flatMap { needsSegment ? $0 - segment - Self.reservedBytes : nil } ?? .max
-        bytes = min(freeBytes - Self.reservedBytes - (logFreeBytes == nil ? segment : 0), logRoom)
+        bytes = min(freeBytes - min(Self.reservedBytes, totalBytes / 50) - (logFreeBytes == nil ? segment : 0), logRoom)
         // Writes need a new segment from time to time, before an old one is purged.
         let cycle: Int = segmentBytes + Self.reservedBytes
         let spare: Int = freeBytes - (logFreeBytes == nil ? cycle : Self.reservedBytes)

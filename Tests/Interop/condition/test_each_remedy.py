@@ -33,6 +33,8 @@ TESTS = {
     "setPasswords": "test_a_password_with_another_hash_ends_when_it_is_set_again",
     "compareLeases": "test_a_difference_in_leases_is_only_a_finding_and_ends_with_them",
     "freeSpace": "test_the_commands_for_a_full_database_end_the_alarm",
+    "freeMemory": "test_the_advised_compaction_frees_the_memory_of_old_revisions",
+    "freeVolume": "test_a_compaction_frees_volumes_that_clients_have_filled",
     "readLog": "test_a_lost_database_comes_back_when_the_other_voters_are_repaired",
     "mendBackup": "test_the_finding_says_why_a_backup_fails",
     "mendDisk": "test_a_member_with_a_stalled_log_serves_and_stores_nothing_ahead_of_it",

@@ -3,6 +3,7 @@
 import itertools
 import os
 import random
+import re
 import subprocess
 
 import pytest
@@ -11,6 +12,7 @@ import harness
 from confined import rounds
 from confined.groups import MIB, ConfinedCluster, needs_groups
 from harness import b64
+from support.members import findings, finish, paste
 
 CTL = os.environ.get("CTL_UNDER_TEST", "")
 pytestmark = [needs_groups, pytest.mark.skipif(not CTL, reason="CTL_UNDER_TEST names no etcdctl to test")]
@@ -23,7 +25,7 @@ def ctl(member, *words, stdin=None):
 
 
 def metric(member, name):
-    page = subprocess.run(["curl", "-s", f"http://{member.endpoint}/metrics"], capture_output=True, text=True, check=True).stdout
+    page = member.get("/metrics")[1]["text"]
     return next(float(line.split()[-1]) for line in page.splitlines() if line.startswith(name + " "))
 
 
@@ -62,7 +64,7 @@ def test_a_growing_store_warns_refuses_starts_and_follows_a_new_limit(tmp_path):
             if status != 200:
                 break
             if number % 50 == 0 and not has_warned:
-                has_warned = metric(member, 'etcd_server_finding{code="memory-filling"}') == 1
+                has_warned = "memory-filling" in findings(member)
         assert has_warned and "memory limit" in body["message"]
         assert "memory-full" in ctl(member, "check", "cluster").stdout
         for end in [member.kill, member.stop]:
@@ -74,3 +76,13 @@ def test_a_growing_store_warns_refuses_starts_and_follows_a_new_limit(tmp_path):
         member.limit(256)
         harness.wait_for(lambda: member.post("/v3/kv/put", {"key": b64("new")})[0] == 200)
         assert metric(member, "etcd_server_memory_limit_bytes") == 256 * MIB
+
+
+def test_the_advised_compaction_frees_the_memory_of_old_revisions(tmp_path):
+    with harness.Member(tmp_path / "data", extra=["--memory-limit=32MiB"]) as member:
+        same_keys = rounds.new_keys(0)
+        while member.request("/v3/kv/txn", same_keys)[0] == 200:
+            pass
+        assert "memory-full" in findings(member)
+        finish(paste(re.search("etcdctl compaction .*", ctl(member, "check", "cluster").stdout)[0], member))
+        assert member.request("/v3/kv/txn", same_keys)[0] == 200 and not findings(member)

@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -13,6 +14,7 @@ import pytest
 import harness
 from cluster import Cluster
 from harness import b64
+from support.members import finish, paste
 
 CTL = os.environ.get("CTL_UNDER_TEST", "")
 pytestmark = pytest.mark.skipif(not CTL or os.geteuid() != 0, reason="needs CTL_UNDER_TEST, and root for small disks")
@@ -36,6 +38,10 @@ def on_volumes(folder, size, mebibytes=300):
 def findings(member):
     report = subprocess.run([CTL, f"--endpoints={member.endpoint}", "check", "cluster"], capture_output=True, text=True, check=False)
     return report.stdout
+
+
+def advised(member):
+    return next(iter(re.findall("etcdctl compaction .*", findings(member))), None)
 
 
 def fill(cluster):
@@ -62,7 +68,7 @@ def test_a_compaction_frees_volumes_that_clients_have_filled(tmp_path, size):
         assert "volume-full" in findings(first)
         first.kill()
         first.start()
-        cluster.ctl("compaction", "--physical", cluster.status(first)["header"]["revision"])
+        finish(paste(harness.wait_for(lambda: advised(first)), first))
         harness.wait_for(lambda: "volume-" not in findings(first))
         harness.wait_for(lambda: first.request("/v3/kv/put", PUT)[0] == 200)
         assert not cluster.ctl("alarm", "list").stdout

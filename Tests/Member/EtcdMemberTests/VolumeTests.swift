@@ -9,7 +9,7 @@ import Testing
 struct VolumeTests {
     private func room(free: Int, logFree: Int? = nil, database: Int = 100, needsSegment: Bool = false, quota: Int = 2000) -> VolumeRoom {
         VolumeRoom(
-            freeBytes: free << 20, logFreeBytes: logFree.map { $0 << 20 }, databaseBytes: database << 20, logBytes: 0,
+            freeBytes: free << 20, totalBytes: 1 << 32, logFreeBytes: logFree.map { $0 << 20 }, databaseBytes: database << 20, logBytes: 0,
             segmentBytes: 64 << 20, needsSegment: needsSegment, quotaBytes: quota << 20)
     }
 

@@ -49,7 +49,8 @@ final class VolumeGauge: Sendable {
         let segments: Int = ((try? files.list(layout.wal)) ?? []).count { $0.hasSuffix(".wal") }
         let isShared: Bool = DiskSpace.isShared(layout.snapshots, layout.wal)
         let room: VolumeRoom = VolumeRoom(
-            freeBytes: Int(clamping: disk.usable), logFreeBytes: isShared ? nil : Int(clamping: DiskSpace(layout.wal)?.usable ?? .max),
+            freeBytes: Int(clamping: disk.usable), totalBytes: Int(clamping: disk.total),
+            logFreeBytes: isShared ? nil : Int(clamping: DiskSpace(layout.wal)?.usable ?? .max),
             databaseBytes: Int(clamping: databaseBytes), logBytes: segments * segmentBytes, segmentBytes: segmentBytes,
             needsSegment: meter.needsSegment.load(ordering: .relaxed),
             quotaBytes: Int(clamping: configuration.storage.effectiveQuotaBytes ?? 0))
