@@ -40,7 +40,9 @@ extension Series {
             },
             Series("members with little memory keep their queues within the bounds, and commit again after faults", littleMemory),
             Series("calls outlast the loss of a leader, and firewalls neither depose it for a minority nor end a lease early") { findings in
-                for scenario: Scenario in [.killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority, .overlappingReads] {
+                for scenario: Scenario in [
+                    .killedLeader, .frozenLeader, .rejectedMinority, .rejectedMajority, .overlappingReads, .lateRenewal,
+                ] {
                     for seed in UInt64(1)...30 { findings.run(scenario.settings(seed: seed), "\(scenario), seed \(seed)") }
                 }
             },

@@ -13,8 +13,8 @@ indirect enum ProposalContinuation {
     /// A member is removed or gets new URLs.
     case memberChanged(any ResponseWriter)
     case promotion(Promotion)
-    /// A lease was renewed for `ttl` seconds, and the entry removes its checkpoint.
-    case renewal(Renewal, ttl: Int64)
+    /// The leader of `term` has renewed a lease for `ttl` seconds, and the entry removes its checkpoint.
+    case renewal(Renewal, ttl: Int64, term: Term)
     case downgrade(clusterVersion: SemanticVersion, any ResponseWriter)
     case unlock(any ResponseWriter)
     case keyQueueLease(KeyQueueOperation, KeyQueueOperation.Entry, LeaseID)
@@ -52,7 +52,7 @@ extension MemberServices {
         case .memberAdded(let added, let writer): cluster.added(added, writer, outcome)
         case .memberChanged(let writer): cluster.changed(writer, outcome)
         case .promotion(let promotion): cluster.promoted(promotion, outcome)
-        case .renewal(let renewal, let ttl): leases.finish(renewal, outcome.map { _ in ttl })
+        case .renewal(let renewal, let ttl, let term): leases.checkpointRemoved(for: renewal, in: term, outcome.map { _ in ttl })
         case .downgrade(let version, let writer): maintenance.respond(toDowngradeFrom: version, writer, outcome)
         case .unlock(let writer): locks.unlocked(writer, outcome)
         case .keyQueueLease(let operation, let entry, let lease): operation.granted(lease, for: entry, outcome)

@@ -115,7 +115,14 @@ extension LeaseService {
         recorder.metrics.keepAlives += 1
         guard result.hasCheckpoint else { return finish(renewal, .success(result.ttl)) }
         let request = LeaseCheckpointRequest(checkpoints: [LeaseCheckpoint(id: renewal.lease, remainingTTL: 0)])
-        proposer.proposeInternally(.leaseCheckpoint(request), then: .renewal(renewal, ttl: result.ttl))
+        proposer.proposeInternally(.leaseCheckpoint(request), then: .renewal(renewal, ttl: result.ttl, term: member.raftStatus.term))
+    }
+
+    /// A later leader may have appended the entry, after it has taken the lease's time from the old checkpoint. That leader must then
+    /// renew the lease, too.
+    func checkpointRemoved(for renewal: Renewal, in term: Term, _ outcome: Result<Int64, EtcdError>) {
+        if case .success = outcome, member.raftStatus.term != term { return finish(renewal, .failure(.notPrimary)) }
+        finish(renewal, outcome)
     }
 
     /// - Parameter outcome: the time to live in seconds; `.notPrimary` if this member's lessor is not the primary, or not yet.

@@ -62,6 +62,17 @@ extension Scripts {
         try wait("the next leader has ended the lease") { members.contains { $0.isLeader && $0.state?.lessor.contains(lease) == false } }
     }
 
+    func renewDuringTransfer(from leader: SimulatedMember) throws(Violation) {
+        let lease: LeaseID = try grantLease(seconds: 4, at: leader)
+        try wait("the lease has a short checkpoint") { (1...2).contains(leader.state?.lessor.leases[lease]?.checkpointedTTL ?? 0) }
+        let successor: SimulatedMember = members[(leader.slot + 1) % members.count]
+        world.network.clog(leader.slot, successor.slot, until: now + .milliseconds(30))
+        leader.post(.transferLeadership(to: successor.id))
+        world.scheduleIteration(leader)
+        try requireSuccess(of: [try begin(.renew(lease), at: leader)], at: leader)
+        try wait("the next leader has ended the lease") { successor.isLeader && successor.state?.lessor.contains(lease) == false }
+    }
+
     func overlapReads(beginningAt first: SimulatedMember) throws(Violation) {
         // A stall could let the first answer arrive before the last request is sent.
         world.network.hasStalls = false

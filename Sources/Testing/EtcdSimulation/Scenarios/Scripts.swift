@@ -45,6 +45,8 @@ package enum Scenario: String, Sendable, CaseIterable {
     case rejectedMajority
     /// A distant follower has several read indexes in flight, with writes between them, while leadership moves. No read fails.
     case overlappingReads
+    /// A lease with a short checkpoint is renewed while leadership moves. It lasts for the promised time.
+    case lateRenewal
     /// The leader's syncs are just too quick to count as a stall. Renewals wait for none, unless the lease is revoked.
     case slowLeaderDisk
     /// The disks of a majority hang. No member is ready meanwhile, and no lease expires.
@@ -123,6 +125,7 @@ final class Scripts: WorldPart {
         case .rejectedMinority: try rejectMinority(at: leader)
         case .rejectedMajority: try rejectMajority(at: leader)
         case .overlappingReads: try overlapReads(beginningAt: leader)
+        case .lateRenewal: try renewDuringTransfer(from: leader)
         case .slowLeaderDisk: try slowDownDisk(of: leader)
         case .hungMajority: try hangMajority(beside: leader)
         case .hungFormerLeader: try hangDisk(ofFormer: leader)
