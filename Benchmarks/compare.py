@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 import backups
+import confinement
 import full_load
 import large_store
 import machine
@@ -40,6 +41,7 @@ GROUPS = {
     "more full load": full_load.MORE_CASES,
     "large stores": large_store.CASES,
     "sizing": sizing.CASES | replicas.CASES,
+    "limits of memory": confinement.CASES,
     "backups and recovery": backups.CASES | recovery.CASES,
     "the pause of writes when the leader": pauses.CASES,
     # These come last, because the process stays in their network namespace.
@@ -73,7 +75,7 @@ def make_parser() -> argparse.ArgumentParser:
     sizes.add_argument("--rounds", type=int)
     sizes.add_argument("--seconds", type=float, help="of each program in a round")
     sizes.add_argument("--gigabytes", type=float, help="of the store")
-    sizes.add_argument("--count", type=int, help="of nodes, keys, clients or watchers")
+    sizes.add_argument("--count", type=int, help="of nodes, keys, clients, watchers or MiB")
     return parser
 
 

@@ -82,6 +82,7 @@ class Member:
     flags: list[str]
     group: int | None = None
     environment: dict[str, str] = field(default_factory=dict)
+    cgroup: Path | None = None
     process: subprocess.Popen[bytes] = field(init=False)
 
     @property
@@ -100,9 +101,10 @@ class Member:
 
     def start(self, *flags: str) -> None:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")} | self.environment
+        entry = ["sh", "-c", 'echo 0 > "$0/cgroup.procs" && exec "$@"', str(self.cgroup)] if self.cgroup else []
         # Go etcd writes a line for each call of a load that is ended, at any log level.
         with self.data.with_suffix(".log").open("ab") as log:
-            self.process = subprocess.Popen([self.program, *self.flags, *flags], env=environment, stderr=log, group=self.group)
+            self.process = subprocess.Popen([*entry, self.program, *self.flags, *flags], env=environment, stderr=log, group=self.group)
 
     def start_cold(self) -> float:
         """Starts with none of its files in the page cache. Returns the seconds until it serves."""
@@ -144,8 +146,8 @@ class Member:
     def connect(self, seconds: float = 60, source: str = "127.0.0.1") -> contextlib.closing[http.client.HTTPConnection]:
         return contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=seconds, source_address=(source, 0)))
 
-    def call(self, path: str, **body: object) -> Any:
-        with self.connect(PATIENCE_SECONDS) as connection:
+    def call(self, path: str, seconds: float = PATIENCE_SECONDS, /, **body: object) -> Any:
+        with self.connect(seconds) as connection:
             return post(connection, path, **body)
 
     def status(self) -> Any:
