@@ -18,6 +18,8 @@ extension Limits {
     package static let storeNewKeysPercent: Int = 70
     /// At this percentage, all puts and new leases are refused.
     package static let storePutsPercent: Int = 85
+    /// A response of the JSON gateway counts this many times in the memory limit, because its JSON is made beside it.
+    package static let jsonResponseCopies: Int = 3
     /// Writes wait while old views of the key index, such as that of a hash, keep more than this part of what the store leaves.
     package static let indexCopyDivisor: Int = 3
     /// What one watcher counts for these percentages.

@@ -33,6 +33,8 @@ package protocol ResponseWriter: AnyObject {
     var isBacklogFull: Bool { get }
     /// Whether a large read may begin for the client. The callers share the memory for the responses.
     var hasReadMemory: Bool { get }
+    /// How many times its size a response needs in memory, until it is sent.
+    var responseCopies: Int { get }
     /// Whether a watch may send the client further events. The callers share the memory for unread events.
     var hasEventMemory: Bool { get }
     /// Counts the response to a large read while the read runs, or the unread bytes of a streamed range.
@@ -59,6 +61,7 @@ extension ResponseWriter {
     package var connectionID: ObjectIdentifier { ObjectIdentifier(self) }
     package var isBacklogFull: Bool { false }
     package var hasReadMemory: Bool { true }
+    package var responseCopies: Int { 1 }
     package var hasEventMemory: Bool { true }
     package func recordLargeRead(_ change: Int) {}
     package func recordResponse(_ change: Int) {}

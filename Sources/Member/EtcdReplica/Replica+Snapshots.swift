@@ -102,7 +102,7 @@ extension Replica {
     /// Loads the state from the received database, which has replaced the old one.
     /// - Parameter keys: the keys in the received database.
     package mutating func installed(
-        _ snapshot: Snapshot, _ result: CommitResult, _ keys: Result<StoredKeys, MVCCError>
+        _ snapshot: Snapshot, _ result: CommitResult, _ keys: Result<StoredKeys?, MVCCError>
     ) throws(StateLoadError) {
         guard installing.first?.metadata.index == snapshot.metadata.index else { return }
         installing.removeFirst()

@@ -106,6 +106,8 @@ package struct Replica: ~Copyable {
     package var origin: ClusterOrigin?
 
     package var copies: IndexCopies = IndexCopies()
+    /// The memory for the key index of a received database, as long as the old index exists.
+    package var spareIndexBytes: Int = .max
     package var isVolumeFull: Bool = false
     var backlog: LogBacklog = LogBacklog()
     var reads: LogReads
@@ -187,7 +189,7 @@ package struct Replica: ~Copyable {
             case .snapshotRecorded(let snapshot, let responses):
                 snapshotIndex = max(snapshotIndex, snapshot.metadata.index)
                 appended(responses)
-                outbox.commit.append(.install(snapshot))
+                outbox.commit.append(.install(snapshot, indexBytesMax: spareIndexBytes))
             }
         }
     }

@@ -70,6 +70,7 @@ final class MemberHost {
         self.eventLoop = eventLoop
         self.configuration = configuration
         self.logger = logger
+        replica.apply.giveBackMemory = { FreeMemory.giveBackAll() }
         iterations = MemberIterations(
             Member(
                 MemberSettings(configuration, identity, authenticator), replica, statistics: statistics,

@@ -221,6 +221,9 @@ package struct SimulationSettings: Sendable {
         return settings
     }
 
+    /// Whether a member must free its key index before it reads that of a received database.
+    var lacksSecondIndex: Bool { (hasLittleMemory || seed > 1_000_000) && seed % 3 == 0 }
+
     /// The settings for searches over many seeds: the seed determines the cluster's size, the length of the run, and the
     /// frequency and kind of faults.
     package static func varied(seed: UInt64) -> SimulationSettings {

@@ -42,6 +42,24 @@ def test_drawn_workloads_and_faults(tmp_path, seed):
         rounds.play(cluster, rounds.draw(seed, 6))
 
 
+@pytest.mark.parametrize("mebibytes", [128, *(pytest.param(size, marks=pytest.mark.long) for size in [256, 512])])
+def test_a_snapshot_reaches_a_member_whose_key_index_takes_half_its_limit(tmp_path, mebibytes):
+    with ConfinedCluster(tmp_path, mebibytes, extra=["--snapshot-count=10", "--snapshot-catchup-entries=10"]) as cluster:
+        leader, _, behind = cluster.members
+        cluster.lead(leader)
+        for number in itertools.count():
+            assert leader.request("/v3/kv/txn", rounds.new_keys(number))[0] == 200
+            if number % 20 == 0 and metric(leader, 'etcd_server_memory_store_bytes{part="index"}') > mebibytes * MIB / 2:
+                break
+        cluster.wait_equal()
+        behind.stop()
+        for number in range(200):
+            leader.put("/load/again", str(number))
+        behind.start()
+        cluster.wait_equal()
+        assert metric(behind, "etcd_snap_db_save_total_duration_seconds_count") == 1
+
+
 def test_a_list_is_refused_only_if_it_could_never_fit(tmp_path):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster:
         member, = cluster.members
@@ -53,6 +71,8 @@ def test_a_list_is_refused_only_if_it_could_never_fit(tmp_path):
         lists = [[CTL, f"--endpoints={member.endpoint}", "--command-timeout=60s", "get", "--prefix", "/data/", "--limit=80"]] * 3
         assert [one.wait() for one in [subprocess.Popen(words, stdout=subprocess.DEVNULL) for words in lists]] == [0, 0, 0]
         assert metric(member, 'etcd_server_memory_refusals_total{kind="read"}') == 2
+        for limit, status in [(25, 200), (80, 429)]:
+            assert member.post("/v3/kv/range", {"key": b64("/data/"), "range_end": b64("/data0"), "limit": limit})[0] == status
 
 
 def test_a_growing_store_warns_refuses_starts_and_follows_a_new_limit(tmp_path):

@@ -66,13 +66,13 @@ struct BackendWriterTests {
             committer: try Committer(path: "snap/db", fileSystem: disk, options: options), path: "snap/db", fileSystem: disk,
             options: options, keyIndexFile: KeyIndexFile(disk, path: "snap/keys"))
         let snapshot = Snapshot(metadata: SnapshotMetadata(confState: ConfState(voters: [1]), index: 10, term: 1))
-        let replies = try writer.receive([.install(snapshot)])
+        let replies = try writer.receive([.install(snapshot, indexBytesMax: .max)])
         guard case .installed(_, let result, let keys)? = replies.first else {
             Issue.record("no reply")
             return
         }
         var restored = Store()
-        _ = try restored.restore(result.reader, keys.get())
+        _ = try restored.restore(result.reader, #require(try keys.get()))
         let isEqual = restored.hasSameKeys(as: store)
         #expect(isEqual)
         // The checksums of the old database are replaced.

@@ -6,22 +6,23 @@ import EtcdMVCC
 
 extension AdmissionControl {
     /// For a read whose size is not known.
-    var firstAllowance: ResponseAllowance {
-        ResponseAllowance(bytes: responseBytesMax.map { min(memory.responses.limit.total, $0 / Limits.largeCalls) } ?? .max)
+    func firstAllowance(for writer: any ResponseWriter) -> ResponseAllowance {
+        ResponseAllowance(
+            bytes: responseBytesMax.map { min(memory.responses.limit.total, $0 / Limits.largeCalls / writer.responseCopies) } ?? .max)
     }
 
     /// - Parameter neededBytes: what the last attempt has found; a sorted or filtered read may need more.
     /// - Returns: nil if the response could never fit.
-    func allowance(after last: ResponseAllowance, neededBytes: Int) -> ResponseAllowance? {
-        let most: Int = responseBytesMax ?? .max
+    func allowance(after last: ResponseAllowance, neededBytes: Int, for writer: any ResponseWriter) -> ResponseAllowance? {
+        let most: Int = (responseBytesMax ?? .max) / writer.responseCopies
         guard neededBytes <= most else { return nil }
         // The store changes between two attempts.
         return ResponseAllowance(bytes: min(most, max(neededBytes + neededBytes / 16, 2 * last.bytes)), expectedBytes: neededBytes)
     }
 
     /// - Parameter bytes: 0 if the size is not known.
-    func hasRoom(forResponse bytes: Int) -> Bool {
+    func hasRoom(forResponse bytes: Int, of writer: any ResponseWriter) -> Bool {
         guard let most = responseBytesMax, memory.responses.bytes > 0 else { return true }
-        return memory.responses.bytes + max(bytes, firstAllowance.bytes) <= most
+        return memory.responses.bytes + max(bytes, firstAllowance(for: writer).bytes) * writer.responseCopies <= most
     }
 }

@@ -244,7 +244,9 @@ final class AdmissionControl {
         size == .small ? smallReads.enter() : mayRead(writer, responseBytes) && largeReads.enter()
     }
 
-    private func mayRead(_ writer: any ResponseWriter, _ bytes: Int) -> Bool { writer.hasReadMemory && hasRoom(forResponse: bytes) }
+    private func mayRead(_ writer: any ResponseWriter, _ bytes: Int) -> Bool {
+        writer.hasReadMemory && hasRoom(forResponse: bytes, of: writer)
+    }
 
     /// Begins a large read-only transaction.
     /// - Returns: the caller, for `txnEnded`; nil if the transaction has to wait.

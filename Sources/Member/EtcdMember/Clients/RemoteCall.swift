@@ -130,9 +130,10 @@ final class RemoteCall: ResponseWriter {
     var connectionID: ObjectIdentifier { ObjectIdentifier(connection) }
     var isBacklogFull: Bool { connection.isFull(for: accounts) }
     var hasReadMemory: Bool { accounts.responses.hasRoom }
+    var responseCopies: Int { metadata.isGateway ? Limits.jsonResponseCopies : 1 }
     /// A call that waits for a lock gets no events itself.
     var hasEventMemory: Bool { !calls.isEventMemoryFull || !rpc.isEndless || accounts.events.hasRoom }
-    func recordLargeRead(_ change: Int) { record(ResponseBytes(expected: change)) }
+    func recordLargeRead(_ change: Int) { record(ResponseBytes(expected: change * responseCopies)) }
     func recordResponse(_ change: Int) { record(ResponseBytes(unread: change)) }
     private func record(_ change: ResponseBytes) { if change.sum != 0 { connection.add(change, to: accounts) } }
     func waitForBacklog() { connection.wait(self) }

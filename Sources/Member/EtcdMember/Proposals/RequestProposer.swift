@@ -251,9 +251,13 @@ final class RequestProposer {
     /// Completes the response to an applied request. Another thread does its large reads.
     private func finish(_ call: ProposalTracker.Pending, _ reply: Reply, _ unfinished: UnfinishedResponse) {
         var head: MessageHead?
-        if case .client = call.recipient { head = member.responseHead }
+        var bytesMax: Int = admission.responseBytesMax ?? .max
+        if case .client(let writer) = call.recipient {
+            head = member.responseHead
+            bytesMax /= writer.responseCopies
+        }
         jobs.run(
-            .response(unfinished, revision: reply.revision ?? 0, head, bytesMax: admission.responseBytesMax ?? .max),
+            .response(unfinished, revision: reply.revision ?? 0, head, bytesMax: bytesMax),
             for: call.recipient.caller,
             then: .response(call, revision: reply.revision))
     }

@@ -79,6 +79,7 @@ extension MemberServices {
         member.replica.resize(pools)
         admission.resize(requestBytes: pools.requests, readBytes: budget.pools(storeBytes: member.storeBytes).reads)
         admission.responseBytesMax = budget.responseBytesMax(storeBytes: member.storeBytes)
+        member.replica.spareIndexBytes = budget.threshold(of: .refusesNewKeys).map { $0 - member.storeBytes } ?? .max
         member.replica.copies.bytesMax = admission.responseBytesMax.map { $0 / Limits.indexCopyDivisor }
     }
 }

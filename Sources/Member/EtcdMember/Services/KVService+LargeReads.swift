@@ -69,7 +69,7 @@ extension KVService {
                 read.writer, requestBytes: read.request.memoryBytes, responseBytes: measured, until: .read(size),
                 then: .rangeJob(read, size))
         }
-        let (view, allowance) = (member.view, read.allowance ?? admission.firstAllowance)
+        let (view, allowance) = (member.view, read.allowance ?? admission.firstAllowance(for: read.writer))
         let bytes = size == .large ? max(measured, min(expectedBytes(read.request, view), allowance.bytes)) : 0
         read.writer.recordLargeRead(bytes)
         jobs.run(
@@ -87,7 +87,8 @@ extension KVService {
         if size == .small, case .failure(.costExceeded) = outcome { return runRange(read, .large) }
         if case .failure(.exceedsMemory(let bytes)) = outcome {
             var read = read
-            read.allowance = admission.allowance(after: read.allowance ?? admission.firstAllowance, neededBytes: bytes)
+            let last: ResponseAllowance = read.allowance ?? admission.firstAllowance(for: read.writer)
+            read.allowance = admission.allowance(after: last, neededBytes: bytes, for: read.writer)
             if read.allowance != nil {
                 read.writer.recordLargeRead(-expectedBytes)
                 return runRange(read, .large)

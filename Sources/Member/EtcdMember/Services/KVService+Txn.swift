@@ -74,7 +74,7 @@ extension KVService {
             let context = member.context
             let head = member.head.at(context.term)
             var txn = ReadOnlyTxn(call.request, on: context.view, isLarge: call.isLarge)
-            txn.allowance = call.allowance ?? admission.firstAllowance
+            txn.allowance = call.allowance ?? admission.firstAllowance(for: writer)
             if !call.isLarge, let response = try txn.smallResponse(waitsForDisk: false, head: head) {
                 admission.budget.read(keys: response.pairCounts.reduce(0, +), bytes: response.message.count)
                 return finish(call.request, response, call.times, writer)
@@ -125,7 +125,8 @@ extension KVService {
             }
             run(txn, head, stamp, for: call)
         case .failure(let error):
-            guard let bytes = txn.neededBytes, let allowance = admission.allowance(after: txn.allowance, neededBytes: bytes) else {
+            guard let bytes = txn.neededBytes, let allowance = admission.allowance(after: txn.allowance, neededBytes: bytes, for: writer)
+            else {
                 if txn.neededBytes != nil { member.memory.refusedReads += 1 }
                 writer.finish(error)
                 break

@@ -5,6 +5,7 @@ package import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
 import EtcdCondition
+import EtcdLease
 package import EtcdMVCC
 package import EtcdMessages
 package import EtcdRaftMessages
@@ -101,6 +102,8 @@ package struct Applier: ~Copyable {
     private let localPrefix: UInt64
     /// The host's clock, for metrics only. Without a clock, all durations are 0.
     package var clock: (@Sendable () -> Instant)?
+    /// Returns freed memory to the system. The allocator would keep it for the thread that has allocated it.
+    package var giveBackMemory: @Sendable () -> Void = {}
     /// When the applier began to apply the last run of entries.
     package private(set) var begunApplying = Instant(nanoseconds: 0)
     /// When the last entry was applied.
@@ -267,9 +270,10 @@ package struct Applier: ~Copyable {
     ///
     /// - Parameter snapshot: the snapshot as Raft received it. Its configuration determines the members of the cluster.
     package mutating func replace(
-        _ result: CommitResult, _ keys: Result<StoredKeys, MVCCError>, _ snapshot: Snapshot, isLast: Bool
+        _ result: CommitResult, _ keys: Result<StoredKeys?, MVCCError>, _ snapshot: Snapshot, isLast: Bool
     ) throws(StateLoadError) {
-        var successor = try state.successor(result.reader, keys)
+        let loaded = keys.flatMap { $0.map(Result.success) ?? swapKeys(for: result.reader) }
+        var successor = try state.successor(result.reader, loaded)
         let history = MembershipHistory(configuration: snapshot.metadata.confState, tree: snapshot.data)
         if let correction = try successor.correctMembership(by: history, at: snapshot.metadata.index) {
             outbox.events.append(.membershipCorrected(correction))
@@ -288,6 +292,14 @@ package struct Applier: ~Copyable {
         unreportedCompactions = []
         for (token, _) in flushWaiters { outbox.flushed.append((token, result.reader)) }
         flushWaiters = []
+    }
+
+    /// Frees the old key index, and then reads the new one. That blocks the member, so nothing sees a state without keys.
+    private mutating func swapKeys(for reader: ReadTransaction) -> Result<StoredKeys, MVCCError> {
+        state.store = Store()
+        state.lessor = Lessor(minimumTTL: state.lessor.minimumTTL)
+        giveBackMemory()
+        return Result { () throws(MVCCError) in try StoredKeys(reader) }
     }
 
     package mutating func committed(_ result: CommitResult) {

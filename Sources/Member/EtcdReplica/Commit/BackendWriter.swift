@@ -17,10 +17,11 @@ package enum CommitRequest: Sendable {
     /// Return a reader of the database with all batches so far, for a snapshot. The number is returned with the reader.
     case pin(UInt64)
     /// Replace the database with the one that was received for this snapshot.
-    case install(Snapshot)
+    /// - Parameter indexBytesMax: the memory for a second key index, beside that of the member's state.
+    case install(Snapshot, indexBytesMax: Int)
     /// Check another member's copy, and replace the damaged database with it.
     /// - Parameter doubtsKeyIndex: whether the stored key index may have the damage, too.
-    case repair(RepairCopy, keepsOldFile: Bool, doubtsKeyIndex: Bool)
+    case repair(RepairCopy, keepsOldFile: Bool, doubtsKeyIndex: Bool, indexBytesMax: Int)
     /// Remember over a restart that a majority has other data, or with nil that this has ended.
     case noteCorruption(MemberCorruption?, keepsChecksums: Bool)
     /// Remove a copy that is not needed.
@@ -67,10 +68,11 @@ package enum CommitReply: Sendable {
     case keptDatabase(String)
     case defragmentationFailed(UInt64, BBoltError)
     case pinned(UInt64, CommitResult)
-    /// The reply to `install`, with the keys in the new database or the reason why they cannot be read.
-    case installed(Snapshot, CommitResult, Result<StoredKeys, MVCCError>)
+    /// The reply to `install`, with the keys in the new database or the reason why they cannot be read. Here and in
+    /// `repaired`, the keys are nil if they need more than `indexBytesMax`.
+    case installed(Snapshot, CommitResult, Result<StoredKeys?, MVCCError>)
     /// - Parameter oldFile: where the old database is kept; nil if it was removed.
-    case repaired(RepairCopy, CommitResult, StoredKeys, oldFile: String?)
+    case repaired(RepairCopy, CommitResult, StoredKeys?, oldFile: String?)
     /// The copy cannot be read, and is removed. The result is that of the old database.
     case copyRefused(RepairCopy, CommitResult, reason: String)
     /// A commit has met a damaged page. Nothing more is written until the database is replaced.
@@ -126,18 +128,19 @@ package struct BackendWriter: ~Copyable {
             case .pin(let token):
                 try commit(&batches, &replies, reached)
                 if !isUnwritable { replies.append(.pinned(token, committer.result())) }
-            case .install(let snapshot):
+            case .install(let snapshot, let indexBytesMax):
                 // Batches that are not written yet are dropped, because they belong to the state that is being replaced.
                 batches = []
                 if let kept = try adopt(snapshot.metadata.index) { replies.append(.keptDatabase(kept)) }
                 let result = try committer.commit([])
-                let keys = Result { () throws(MVCCError) in try StoredKeys(result.reader) }
-                beginKeyIndex(keys, result)
+                let keys = Result { () throws(MVCCError) in try StoredKeys.read(result.reader, bytesMax: indexBytesMax) }
+                beginKeyIndex(try? keys.get(), result)
                 replies.append(.installed(snapshot, result, keys))
-            case .repair(let copy, let keepsOldFile, let doubtsKeyIndex):
+            case .repair(let copy, let keepsOldFile, let doubtsKeyIndex, let indexBytesMax):
                 // The member goes on with the old database if the copy is refused.
                 try commit(&batches, &replies, reached)
-                replies.append(try repair(with: copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: doubtsKeyIndex))
+                replies.append(
+                    try repair(with: copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: doubtsKeyIndex, indexBytesMax: indexBytesMax))
             case .noteCorruption(let corruption, let keepsChecksums):
                 repairFiles.note(corruption)
                 if !keepsChecksums { keyIndexFile.discard() }
@@ -202,10 +205,12 @@ package struct BackendWriter: ~Copyable {
 
     private var repairFiles: RepairFiles { RepairFiles(fileSystem, snapshotDirectory: parentDirectory(of: path)) }
 
-    private mutating func repair(with copy: RepairCopy, keepsOldFile: Bool, doubtsKeyIndex: Bool) throws(BBoltError) -> CommitReply {
-        let keys: StoredKeys
+    private mutating func repair(
+        with copy: RepairCopy, keepsOldFile: Bool, doubtsKeyIndex: Bool, indexBytesMax: Int
+    ) throws(BBoltError) -> CommitReply {
+        let keys: StoredKeys?
         do {
-            keys = try readKeys(of: copy)
+            keys = try readKeys(of: copy, bytesMax: indexBytesMax)
         } catch {
             repairFiles.discard(copy)
             return .copyRefused(copy, committer.result(), reason: "\(error)")
@@ -224,12 +229,12 @@ package struct BackendWriter: ~Copyable {
         }
         try reopen()
         let result = committer.result()
-        beginKeyIndex(.success(keys), result)
+        beginKeyIndex(keys, result)
         return .repaired(copy, result, keys, oldFile: oldFile)
     }
 
     /// Reads all rows of a copy. This is a separate function, so that no mapping keeps the file locked when it returns.
-    private func readKeys(of copy: RepairCopy) throws -> StoredKeys {
+    private func readKeys(of copy: RepairCopy, bytesMax: Int) throws -> StoredKeys? {
         try ReceivedDatabase.check(repairFiles.received(copy), fileSystem)
         var options = options
         options.locksMemory = false
@@ -239,15 +244,15 @@ package struct BackendWriter: ~Copyable {
         let keys = Result {
             let index = try StoredMeta(reader).consistentIndex
             guard index == copy.index else { throw BootstrapError("it has applied up to index \(index), and not \(copy.index)") }
-            return try StoredKeys(reader)
+            return try StoredKeys.read(reader, bytesMax: bytesMax)
         }
         copied.close()
         return try keys.get()
     }
 
-    /// Writes the key index of a received database. After an error, `DatabaseUpkeep` tries again and reports it.
-    private func beginKeyIndex(_ keys: Result<StoredKeys, MVCCError>, _ result: CommitResult) {
-        if let keys = try? keys.get() { try? keyIndexFile.begin(keys, result) }
+    /// Writes the key index of a received database. Without keys, or after an error, `DatabaseUpkeep` writes it later.
+    private func beginKeyIndex(_ keys: StoredKeys?, _ result: CommitResult) {
+        if let keys { try? keyIndexFile.begin(keys, result) }
     }
 
     /// - Returns: the path of the old database, if it is kept.

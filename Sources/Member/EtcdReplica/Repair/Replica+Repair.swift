@@ -99,13 +99,14 @@ extension Replica {
         repair.installing = changes
         // If this member was outvoted, its file may be the last sound one.
         let keepsOldFile = condition.corruption != nil
-        outbox.commit.append(.repair(copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: condition.damage == nil))
+        outbox.commit.append(
+            .repair(copy, keepsOldFile: keepsOldFile, doubtsKeyIndex: condition.damage == nil, indexBytesMax: spareIndexBytes))
         return .begun
     }
 
     /// Loads the state from the copy, which has replaced the database.
     /// - Returns: false if a leader's snapshot is about to replace it again.
-    package mutating func repaired(_ copy: RepairCopy, _ result: CommitResult, _ keys: StoredKeys) throws(StateLoadError) -> Bool {
+    package mutating func repaired(_ copy: RepairCopy, _ result: CommitResult, _ keys: StoredKeys?) throws(StateLoadError) -> Bool {
         guard let changes = repair.installing.take(), installing.isEmpty else { return false }
         try apply.replace(result, .success(keys), copy.snapshot, isLast: true)
         for change in changes { confState = consensus.configurationChanged(change) }

@@ -5,11 +5,10 @@
 import EtcdBase
 
 struct RestoreChunk {
-    /// The default number of rows in a chunk. It is so large that several rows of a chunk belong to each leaf of a large index.
-    /// With keys of usual length a chunk takes some tens of megabytes.
+    /// The default limit on the rows in a chunk. It is so large that several rows of a chunk belong to each leaf of a large index.
     static let rowsMaxDefault = 1 << 18
-    /// The maximal size of all keys in a chunk, in bytes. It limits the memory if keys are long.
-    static let keyBytesMax = 32 << 20
+    /// Within these sizes, a chunk has an eighth of the index's, so that loading needs little more memory than its result.
+    private static let sizes: ClosedRange<Int> = (2 << 20)...(32 << 20)
 
     private struct Row {
         var start: Int
@@ -21,6 +20,7 @@ struct RestoreChunk {
     }
 
     private let rowsMax: Int
+    private var bytesMax: Int = RestoreChunk.sizes.lowerBound
     private var keys: [UInt8] = []
     private var rows: [Row] = []
 
@@ -28,7 +28,7 @@ struct RestoreChunk {
         self.rowsMax = rowsMax
     }
 
-    var isFull: Bool { rows.count >= rowsMax || keys.count >= Self.keyBytesMax }
+    var isFull: Bool { rows.count >= rowsMax || keys.count + rows.count * MemoryLayout<Row>.stride >= bytesMax }
 
     mutating func append(_ row: IndexRow) {
         rows.append(
@@ -59,6 +59,7 @@ struct RestoreChunk {
                 }
             }
         }
+        bytesMax = min(max(index.memoryBytes / 8, Self.sizes.lowerBound), Self.sizes.upperBound)
         keys.removeAll(keepingCapacity: true)
         rows.removeAll(keepingCapacity: true)
     }

@@ -22,6 +22,17 @@ package struct StoredKeys: Sendable {
         try self.init(reader, rowsPerChunk: RestoreChunk.rowsMaxDefault, unconfirmed: unconfirmed)
     }
 
+    /// Nil if the key index would take more than `bytesMax`. All rows are then checked nevertheless.
+    package static func read(_ reader: ReadTransaction, bytesMax: Int) throws(MVCCError) -> StoredKeys? {
+        do throws(MVCCError) {
+            return try StoredKeys(reader, rowsPerChunk: RestoreChunk.rowsMaxDefault, bytesMax: bytesMax)
+        } catch {
+            guard case .exceedsMemory = error else { throw error }
+            _ = try StoredKeys(reader, in: KeyRange(key: [1], end: [1])) { _ in }
+            return nil
+        }
+    }
+
     /// Only some of the keys, for a store that is only read. All rows are checked.
     /// - Parameter didRead: counts the bytes of the rows.
     package init(_ reader: ReadTransaction, in range: KeyRange, didRead: (Int) -> Void) throws(MVCCError) {
@@ -40,10 +51,11 @@ package struct StoredKeys: Sendable {
         self.index = index
     }
 
-    init(_ reader: ReadTransaction, rowsPerChunk: Int, unconfirmed: [ClosedRange<Int64>]? = nil) throws(MVCCError) {
+    init(_ reader: ReadTransaction, rowsPerChunk: Int, unconfirmed: [ClosedRange<Int64>]? = nil, bytesMax: Int = .max) throws(MVCCError) {
         var loader = RowLoader(rowsPerChunk: rowsPerChunk)
-        try loader.addRows(of: reader, after: nil, to: &index)
+        try loader.addRows(of: reader, after: nil, to: &index, bytesMax: bytesMax)
         leases = loader.finish(&index)
+        if index.memoryBytes > bytesMax { throw .exceedsMemory(bytes: index.memoryBytes) }
         newest = loader.newest
         let meta = try onBackend { () throws(BBoltError) in try StoredMeta(reader) }
         // A database without keys may still have users.
@@ -124,12 +136,16 @@ struct RowLoader {
     }
 
     /// Adds rows of the database, and makes their checksums.
-    /// - Parameter revision: only rows with a higher main revision are added; nil for all rows.
-    mutating func addRows(of reader: ReadTransaction, after revision: Int64?, to index: inout KeyIndex) throws(MVCCError) {
+    /// - Parameters:
+    ///   - revision: only rows with a higher main revision are added; nil for all rows.
+    ///   - bytesMax: no further rows are added to an index of more than this size.
+    mutating func addRows(
+        of reader: ReadTransaction, after revision: Int64?, to index: inout KeyIndex, bytesMax: Int = .max
+    ) throws(MVCCError) {
         try reader.forEachRow(after: revision) { (mark, value) throws(MVCCError) in
             guard let row = IndexRow(mark, value: value) else { throw .corruptRow(mark.revision) }
             add(row, to: &index)
-            return true
+            return index.memoryBytes <= bytesMax
         }
     }
 

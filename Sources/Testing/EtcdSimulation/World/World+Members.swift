@@ -184,6 +184,7 @@ extension World {
         let settings = memberSettings(member, bootstrapped.clusterID)
         bootstrapped.split { replica, log, commit in
             member.running = Member(settings, consume replica, statistics: statistics, clock: { Instant(nanoseconds: 0) })
+            if self.settings.lacksSecondIndex { member.state?.replica.spareIndexBytes = 0 }
             member.log = consume log
             member.commit = consume commit
         }
