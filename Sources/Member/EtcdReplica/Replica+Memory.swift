@@ -14,7 +14,7 @@ extension Replica {
 
     /// Whether changes of the key index have to wait until old views of it are gone.
     package var awaitsViews: Bool { copies.areTooMany(bytes: apply.state.store.retiredBytes) }
-    package var wantsViewsGone: Bool { copies.areMany(bytes: apply.state.store.retiredBytes) }
+    package var wantsViewsGone: Bool { apply.isReplaced || copies.areMany(bytes: apply.state.store.retiredBytes) }
 
     package var unsavedBytes: Int { backlog.unsavedBytes }
     /// The size of all entries since the start.

@@ -78,6 +78,16 @@ extension StateMachine {
         return { write in index.encode(lease: { lessor.lease(of: Bytes(copying: $0)) }, write: write) }
     }
 
+    /// Whether something else keeps the key index in memory. An unfinished entry has a view of its own, which hides the others.
+    package mutating func hasViews() -> Bool { !isWriting && store.hasViews() }
+
+    /// Frees the keys and leases. Only `successor` may follow.
+    package mutating func dropKeys() {
+        store = Store()
+        lessor = Lessor(minimumTTL: lessor.minimumTTL)
+        progress = EntryProgress()
+    }
+
     /// Loads the state in a leader's snapshot, for the same member.
     /// - Parameter keys: the keys in the snapshot.
     package func successor(

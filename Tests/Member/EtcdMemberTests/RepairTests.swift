@@ -120,6 +120,22 @@ struct RepairTests {
         #expect(try value(host) == "later" && host.state?.appliedIndex == applied + 2 && host.services?.databaseProblem == nil)
     }
 
+    @Test("a copy whose key index does not fit beside the old one waits for views of that, up to a minute", arguments: [true, false])
+    func secondIndex(isDropped: Bool) throws {
+        let (host, twin) = (try member(), try member())
+        try damage(host)
+        let request = try #require(try offer(host))
+        host.state?.replica.spareIndexBytes = 0
+        var view = host.state?.view
+        try host.run([.messages([try receive(request, from: twin, host)])])
+        try host.run([.tick(connections: [:])])
+        #expect(host.services?.databaseProblem != nil && view?.contains("k") == true)
+        if isDropped { view = nil } else { host.time += 61_000_000_000 }
+        try host.run([.tick(connections: [:])])
+        #expect(try value(host) == "sound-value" && host.services?.databaseProblem == nil)
+        withExtendedLifetime(view) {}
+    }
+
     @Test("Raft gets a change of the members that only the copy has applied")
     func configuration() throws {
         let (host, twin) = (try member(), try member())

@@ -92,7 +92,7 @@ final class DatabaseCheck {
 
     func partChecked(_ outcome: Result<StoreCheck, MVCCError>, hostToken: UInt64, pause: @escaping @Sendable () -> Void, replacements: Int)
     {
-        guard replacements == self.replacements else { return }
+        guard replacements == self.replacements, !member.replica.apply.isReplaced else { return }
         switch outcome {
         case .success(let check) where check.isFinished: member.respond(toHost: hostToken, .finished(problem: nil))
         case .success(let check): run(after: check, hostToken: hostToken, pause: pause)

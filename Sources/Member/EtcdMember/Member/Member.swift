@@ -124,7 +124,7 @@ package struct Member: ~Copyable {
         case .clients(let loop, let events): clientCalls[loop].receive(events)
         case .logged(let replies): state.replica.logReplied(replies)
         case .blocked(let since): state.replica.apply.state.lessor.pause(since: since)
-        case .committed(let replies): for reply in replies { committed(reply) }
+        case .committed(let replies): receive(replies)
         case .finished(let token, let result, let nanoseconds): services.jobDone(token, result, nanoseconds: nanoseconds)
         case .messages(let messages):
             for message in messages {
@@ -158,6 +158,7 @@ package struct Member: ~Copyable {
             tickLeadership()
             if state.memory.budget.isLimited { services.fitPools() }
             services.expire(now: state.now)
+            receive([])
         case .seal: state.sealBatch()
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
             state.unixOffset = unixOffset
@@ -181,7 +182,7 @@ package struct Member: ~Copyable {
         }
     }
 
-    private mutating func committed(_ reply: CommitReply) {
+    mutating func committed(_ reply: CommitReply) {
         switch reply {
         case .committed(let result), .writtenBack(let result):
             state.statistics = result.statistics

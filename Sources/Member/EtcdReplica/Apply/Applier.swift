@@ -5,7 +5,6 @@ package import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
 import EtcdCondition
-import EtcdLease
 package import EtcdMVCC
 package import EtcdMessages
 package import EtcdRaftMessages
@@ -296,8 +295,7 @@ package struct Applier: ~Copyable {
 
     /// Frees the old key index, and then reads the new one. That blocks the member, so nothing sees a state without keys.
     private mutating func swapKeys(for reader: ReadTransaction) -> Result<StoredKeys, MVCCError> {
-        state.store = Store()
-        state.lessor = Lessor(minimumTTL: state.lessor.minimumTTL)
+        state.dropKeys()
         giveBackMemory()
         return Result { () throws(MVCCError) in try StoredKeys(reader) }
     }

@@ -13,7 +13,7 @@ package struct KeyIndex: Sendable {
     private struct Size {
         var keys: Int = 0
         var bytes: Int = 0
-        let retired: RetiredLeaves = RetiredLeaves()
+        var retired: RetiredLeaves = RetiredLeaves()
     }
 
     package init() {}
@@ -24,6 +24,9 @@ package struct KeyIndex: Sendable {
     var leafBytes: Int { size.bytes }
     var retiredBytes: Int { size.retired.bytes }
     package var memoryBytes: Int { size.bytes + revisionEnds.memoryBytes }
+
+    /// All copies share the counter, also older ones that have another root.
+    mutating func hasCopies() -> Bool { !isKnownUniquelyReferenced(&size.retired) }
 
     /// The number of keys that exist now.
     package var liveCount: Int { root.liveCount }

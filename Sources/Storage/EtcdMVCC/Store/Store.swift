@@ -56,11 +56,13 @@ package struct Store: ~Copyable {
 
     // MARK: Transactions
 
-    /// The main revision of the current transaction's changes.
+    package mutating func hasViews() -> Bool { index.hasCopies() }
+
     package var indexBytes: Int { index.memoryBytes }
     /// The parts of the index that only old views still need.
     package var retiredBytes: Int { index.retiredBytes }
 
+    /// The main revision of the current transaction's changes.
     private var nextRevision: Int64 { currentRevision + 1 }
 
     /// - Parameter changesMax: an upper bound on the number of changes, if there will be many. The list of changes then
