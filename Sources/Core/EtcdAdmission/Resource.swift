@@ -1,11 +1,13 @@
 // Everything that calls wait for or are refused by. `dev/references.py` puts the comments on the page about overload.
 
 package enum Resource: Int, Sendable, CaseIterable {
-    /// Reads of connections, TLS handshakes and compressed messages wait for an event loop.
+    /// Incoming requests, TLS handshakes and compressed messages wait for one of the threads that serve connections. The member needs more
+    /// CPU cores, or less load.
     case eventLoop
     /// Large JSON of the gateway waits to be converted.
     case json
-    /// Calls are refused because their client has sent many requests only in part, or sends on without reading its responses.
+    /// Calls are refused because too much of their client's input waits in memory. The client has begun many requests without finishing
+    /// them, or keeps sending requests without reading the responses.
     case incompleteRequests
     /// Calls exceed `requests-per-second` or `megabytes-per-second` of their client's rule in `--client-limits`.
     case clientRates
@@ -17,7 +19,8 @@ package enum Resource: Int, Sendable, CaseIterable {
     case clientLeases
     /// Requests wait for the thread that runs Raft. The member needs a faster processor, or less load.
     case processor
-    /// Calls are refused because unfinished ones use too much memory. Another queue shows what these wait for.
+    /// Calls are refused because the calls in progress use too much memory. To see what delays those calls, look for the queue with the
+    /// highest number under `WAITING`.
     case requestMemory
     /// Calls wait until their client has read the responses on their connection.
     case responseMemory
@@ -25,9 +28,11 @@ package enum Resource: Int, Sendable, CaseIterable {
     case eventMemory
     /// Calls are refused because too many of them wait for memory or for a thread.
     case parkedCalls
-    /// Calls are refused because too many of them wait until their token is known.
+    /// Calls are refused because too many calls wait for a check of their authentication token. Either the token's signature is being
+    /// verified, or the token is so new that this member has not heard of the login yet.
     case unverifiedCalls
-    /// Writes without a permission are refused because too many of them wait for the newest changes of users and roles.
+    /// Before a member denies a write, it waits for the newest changes of users and roles, which might permit the write. If too many such
+    /// writes wait, further ones get `too many requests`. Look for a client that lacks a permission.
     case refusedWrites
     /// Passwords wait to be checked. Too many for one user are refused. Clients should keep their tokens.
     case passwords
@@ -41,17 +46,19 @@ package enum Resource: Int, Sendable, CaseIterable {
     case smallReads
     /// Large ranges wait for a thread, or for their client's share of `--read-memory-budget`. Read in pages, with a limit.
     case largeReads
-    /// Large read-only transactions wait for the same, or for their client's previous one.
+    /// Large read-only transactions wait for a thread, for their client's share of `--read-memory-budget`, or for the same client's
+    /// previous large transaction.
     case largeTransactions
-    /// Streamed ranges wait for a thread.
+    /// Reads whose result is sent in pieces, as with `etcdctl get --stream`, wait for a thread.
     case streamPieces
     /// Writes with very large responses wait for each other.
     case largeWrites
     /// Hashes of the whole store wait for each other.
     case hashes
-    /// Renewals of leases and other questions to the leader wait for a connection to it.
+    /// Requests that only the leader can answer, such as lease renewals, wait for a connection to the leader.
     case forwarding
-    /// Watches wait to be notified, or for a scan of the history. Those with long keys are refused when all keys use too much memory.
+    /// Watches wait to be notified, or for a scan of the history. A new watch on a long key is refused if the watched keys together use too
+    /// much memory.
     case watches
     /// A defragmentation is refused because running snapshots hold too many old database files.
     case oldDatabases
