@@ -644,8 +644,10 @@ def test_grpc_accepts_tokens_in_either_metadata_key(secured):
         read = channel.unary_unary("/etcdserverpb.KV/Range")
         for metadata in ([("token", token)], [("authorization", token)], [("authorization", "Bearer " + token)]):
             assert fields(read(field(1, b"a"), timeout=10, metadata=metadata))
+        # As in Go, the first of two counts.
+        assert fields(read(field(1, b"a"), timeout=10, metadata=[("authorization", "bad.3"), ("token", token), ("token", "bad.3")]))
         with pytest.raises(grpc.RpcError) as error:
-            read(field(1, b"a"), timeout=10, metadata=[("token", "bad.3")])
+            read(field(1, b"a"), timeout=10, metadata=[("token", "bad.3"), ("token", token)])
         assert error.value.code() == grpc.StatusCode.UNAUTHENTICATED
         # The token names an entry that does not exist, as after a restore. It is refused before the request timeout of 7 s.
         with pytest.raises(grpc.RpcError) as error:

@@ -50,17 +50,10 @@ final class GRPCApplication: HTTP2ServerApplication {
         }
         guard let rpc = RPC(path: stream.head.path) else { return refuse(stream) }
         var metadata = CallMetadata(certificateName: origin.certificateName)
-        var clientVersion: String?
-        for (name, value) in stream.head.fields {
-            switch name {
-            case "token": metadata.token = CallMetadata.token(inField: value)
-            case "authorization":
-                if metadata.token == nil { metadata.token = CallMetadata.token(inField: value) }
-            case "hasleader": metadata.requiresLeader = value == "true"
-            case "client-api-version": clientVersion = value
-            default: break
-            }
-        }
+        // Of repeated fields the first counts, as in Go etcd.
+        metadata.token = (stream.head["token"] ?? stream.head["authorization"]).map(CallMetadata.token(inField:))
+        metadata.requiresLeader = stream.head["hasleader"] == "true"
+        let clientVersion: String? = stream.head["client-api-version"]
         metadata.namesClientVersion = clientVersion != nil
         let route = Route(
             head: stream.head, rpc: rpc, metadata: metadata, client: clientListener.statistics.client(version: clientVersion),

@@ -33,7 +33,7 @@ struct Caller: Sendable {
     var isAnonymous: Bool { credentials.isEmpty }
 
     /// Whether the client wants an error while the cluster has no leader, instead of waiting.
-    var requiresLeader: Bool { metadata.contains { $0.0 == "hasleader" && $0.1 == "true" } }
+    var requiresLeader: Bool { metadata.first { $0.0 == "hasleader" }?.1 == "true" }
 
     /// The time left until the client's deadline, at least zero; nil if there is no deadline.
     var remaining: Duration? {
