@@ -42,11 +42,12 @@ extension [CheckFinding] {
     /// - Parameter format: the value of `--write-out`; `simple`, `json` and `table` are supported.
     package func text(format: String) throws(CommandExit) -> String {
         switch format {
-        case "simple": map(\.line).joined()
-        case "json": String(decoding: json.encoded, as: UTF8.self) + "\n"
+        case "simple": map(\.line).joined().replacingDisplayControls(except: "\n")
+        case "json": json.terminalLine
         case "table":
             TextTable.drawing(
-                ["result", "check", "finding", "repair"], map { [$0.outcome.rawValue, $0.check, $0.message, $0.repair] })
+                ["result", "check", "finding", "repair"], map { [$0.outcome.rawValue, $0.check, $0.message, $0.repair] }
+            ).replacingDisplayControls(except: "\n")
         default: throw CommandExit(4, "\(format) not supported as output format")
         }
     }

@@ -1,5 +1,6 @@
 // What `check cluster` advises for a member that does not tell its status.
 
+import EtcdCommandLineKit
 import EtcdCondition
 import EtcdMessages
 import SwiftProtobuf
@@ -38,6 +39,20 @@ struct ClusterFindingsTests {
         let findings = ClusterDiagnosis(ObservedCluster(reports: reports))
         #expect(findings.entries.map(\.report.code) == ["no-leader"] && findings.entries.map(\.members) == [["m2"]])
         #expect(findings.criticalCount == 1)
+    }
+
+    @Test("a name cannot turn the text around it")
+    func displayControls() throws {
+        var report = MemberReport(.with { ($0.id, $0.name) = (1, "a\u{202E}\u{2066}\u{9B}b") })
+        report.failure = "connection refused"
+        let findings = ClusterDiagnosis(ObservedCluster(reports: [report]))
+        let checks: [CheckFinding] = [.failed("members", report.name, repair: "")]
+        for text in try [findings.text([]), findings.json([]).terminalLine]
+            + ["simple", "json", "table"].map({ try checks.text(format: $0) })
+        {
+            #expect(text.contains("a\u{FFFD}\u{FFFD}\u{FFFD}b") || text.contains(#"a\u202e\u2066\u009bb"#))
+            #expect(!text.unicodeScalars.contains("\u{202E}"))
+        }
     }
 
     @Test("a learner that has never started is neither named after its ID nor given up")

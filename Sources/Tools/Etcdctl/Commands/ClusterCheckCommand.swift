@@ -34,7 +34,7 @@ enum ClusterCheckCommand {
         let first: [MemberReport] = await inParallel(members(answers)) { await ask($0, context) }
         let reports: [MemberReport] = await inParallel(first) { await read(at: $0, context) }
         if reports.allSatisfy({ $0.failure != nil && $0.page?.isOfMember != true }) {
-            let causes: [String] = reports.map { "\($0.name): \($0.failure ?? "")" }
+            let causes: [String] = reports.map { "\($0.name): \($0.failure ?? "")".replacingDisplayControls() }
             throw CommandExit(ExitCode.badConnection, "no member responds (\(causes.joined(separator: "; ")))")
         }
         let cluster: ObservedCluster = ObservedCluster(
@@ -42,7 +42,7 @@ enum ClusterCheckCommand {
             applied: answers.map(\.appliedIndex).max() ?? 0)
         let findings: ClusterDiagnosis = ClusterDiagnosis(cluster)
         let unchecked: [UncheckedRead] = reports.compactMap { report in report.readRefusal.map { (report.name, $0) } }
-        Terminal.out(format == .json ? String(decoding: findings.json(unchecked).encoded, as: UTF8.self) + "\n" : findings.text(unchecked))
+        Terminal.out(format == .json ? findings.json(unchecked).terminalLine : findings.text(unchecked))
         let (all, critical): (Int, Int) = (findings.entries.count, findings.criticalCount)
         if all > 0 {
             throw CommandExit(critical > 0 ? ExitCode.error : warningsExit, "critical findings: \(critical), warnings: \(all - critical)")

@@ -1,6 +1,7 @@
 // Hands what `check cluster` has observed to the diagnosis, and prints its result.
 
 import EtcdBase
+import EtcdCommandLineKit
 import EtcdCondition
 import EtcdMessages
 
@@ -112,6 +113,4 @@ extension ClusterDiagnosis {
 }
 
 /// Names and causes come from other processes, and must not forge lines or control the terminal.
-func oneLine(_ text: String) -> String {
-    String(String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? "\u{fffd}" : $0 })) + "\n"
-}
+func oneLine(_ text: String) -> String { text.replacingDisplayControls() + "\n" }

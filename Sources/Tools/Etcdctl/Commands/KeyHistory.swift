@@ -212,7 +212,7 @@ extension KeyHistory {
             let calls = unconfirmed.map { JSONValue.object($0.jsonMembers + [.init(key: "code", value: .string($0.code))]) }
             members.append(.init(key: "unconfirmed_calls", value: .array(calls)))
         }
-        return String(decoding: JSONValue.object(members).encoded, as: UTF8.self) + "\n"
+        return JSONValue.object(members).terminalLine
     }
 }
 
