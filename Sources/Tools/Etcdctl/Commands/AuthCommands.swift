@@ -1,5 +1,6 @@
 // The commands auth, user and role.
 
+import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
 import EtcdGoCompatibility
@@ -33,6 +34,31 @@ enum AuthCommands {
         _ text: String
     ) throws {
         context.emit(try context.printer.bytes(message, simple: text, fields: { context.printer.header(header) }))
+    }
+
+    /// If several permissions begin at one key, a member may add the new one beside the old one. It has to, because Go etcd does.
+    private static func warnIfNotLowered(_ granted: Authpb_Permission, _ context: Context) async {
+        let call = context.invocation
+        let role = call.arguments[0]
+        // The role root may do everything, whatever it is granted.
+        guard granted.permType != .readwrite, role != "root" else { return }
+        let permissions: [Authpb_Permission]
+        do throws(ClientError) {
+            permissions = try await context.client.call(.roleGet, .with { $0.role = role }).perm
+        } catch {
+            return Terminal.error(oneLine("Warning: cannot check whether the role keeps an earlier permission (\(error.message))"))
+        }
+        guard permissions.contains(where: { ($0.key, $0.rangeEnd) == (granted.key, granted.rangeEnd) && $0.permType != granted.permType })
+        else { return }
+        func command(_ name: String, _ arguments: [String]) -> String {
+            let flags = ["prefix", "from-key"].filter(call.bool).map { "--" + $0 }
+            let separator = arguments.contains { $0.hasPrefix("-") } ? ["--"] : []
+            return (["  etcdctl role", name] + flags + separator + arguments.map(\.shellWord)).joined(separator: " ") + "\n"
+        }
+        let kept = granted.permType == .read ? "write" : "read"
+        Terminal.error(
+            "Warning: the role keeps its earlier permission for the same keys, so it can still \(kept) them. To replace it, run:\n"
+                + command("revoke-permission", [role] + call.arguments.dropFirst(2)) + command("grant-permission", call.arguments))
     }
 
     // MARK: auth
@@ -377,6 +403,7 @@ enum AuthCommands {
                     }
                 )
                 try printWithHeader(context, response, response.header, "Role \(call.arguments[0]) updated\n")
+                await warnIfNotLowered(granted, context)
             },
             Command("list", "", "Lists the roles", example: "  etcdctl role list") { call in
                 try arguments(call, 0...0, "role list command requires no arguments")
