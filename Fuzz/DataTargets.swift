@@ -23,14 +23,29 @@ import Etcdctl
 }
 
 @Sendable func fuzzExports(_ input: UnsafeRawBufferPointer) {
-    func read(_ pieces: [ArraySlice<UInt8>]) throws -> [KeyValue] {
-        var (reader, pairs) = (ExportReader(), [KeyValue]())
-        for piece in pieces { try reader.read(Array(piece)) { pair, _ in pairs.append(pair) } }
-        try reader.finish()
-        return pairs
+    struct Outcome: Equatable {
+        var pairs: [KeyValue] = []
+        var warnings: [String] = []
     }
-    for bytes in [Array(input), Array("{\"key\":\"a\",\"value\":\"".utf8) + input] {
+    func read(_ pieces: [ArraySlice<UInt8>], _ base64: ExportReader.EncodedFields?) throws -> Outcome {
+        var (reader, outcome) = (ExportReader(base64: base64), Outcome())
+        for piece in pieces { try reader.read(Array(piece)) { pair, _ in outcome.pairs.append(pair) } }
+        try reader.finish()
+        outcome.warnings = reader.warnings
+        return outcome
+    }
+    // The input becomes a part of each form: a hand-made file, a dump of etcdctl or the gateway, and one of Consul.
+    let frames: [(before: String, after: String)] = [
+        ("", ""), (#"{"key":"a","value":""#, ""), (#"{"header":{"revision":"#, #"},"kvs":[]}"#), (#"{"header":{},"kvs":["#, ""),
+        (#"{"kvs":[{"key":"YQ==","lease":"#, "}]}"), (#"{"kvs":[{"key":"YQ=="}],"count":"#, "}"),
+        (#"[{"key":"a","flags":1,"value":""#, #""}]"#), ("Warning: ", "\n{\"kvs\":[]}"),
+    ]
+    let base64: ExportReader.EncodedFields? = [nil, .values, .all][input.count % 3]
+    for frame in frames {
+        let bytes = Array(frame.before.utf8) + input + frame.after.utf8
         let half = bytes.count / 2
-        precondition((try? read([bytes[...]])) == (try? read([bytes[..<half], bytes[half...]])), "the size of the pieces matters")
+        let whole = try? read([bytes[...]], base64)
+        precondition(whole == (try? read([bytes[..<half], bytes[half...]], base64)), "the size of the pieces matters")
+        precondition(whole?.warnings.joined().unicodeScalars.contains(where: \.isDisplayControl) != true, "a control character is shown")
     }
 }

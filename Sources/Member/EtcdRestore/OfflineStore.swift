@@ -79,6 +79,12 @@ package struct OfflineStore: Sendable {
     /// The members that the database lists.
     package func memberIDs() throws -> [MemberID] { try reader.rows(of: .members).compactMap { MemberID($0.key.description, radix: 16) } }
 
+    /// The size of the database, and that of its free pages. Reads the whole file.
+    package func space() throws -> (bytes: UInt64, freeBytes: UInt64) {
+        let freePages = try reader.unusedPages(pause: {}).reduce(0) { $0 + $1.count }
+        return (reader.sizeBytes, UInt64(freePages) * UInt64(reader.pageSize))
+    }
+
     /// Otherwise the whole file would end up in the memory of the process.
     package func dropResidentPages() { reader.dropResidentPages() }
 }

@@ -24,6 +24,11 @@ package final class ProgressLine: Sendable {
         hasReader.store(Terminal.isErrorTerminal && ["simple", "table"].contains(format), ordering: .relaxed)
     }
 
+    /// For a command whose output is data. `kubectl exec -it` saves all that a terminal shows, and the line would spoil the file.
+    package static func disableIfOutputIsTerminal() {
+        if Terminal.isOutputTerminal { hasReader.store(false, ordering: .relaxed) }
+    }
+
     /// Shows the line until `end` is called.
     /// - Parameter text: is called on another thread. It should fit a narrow terminal, because a line that wraps cannot be erased.
     package init(_ text: @escaping @Sendable () -> String) {

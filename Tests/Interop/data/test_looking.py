@@ -3,6 +3,8 @@
 import base64
 import json
 
+from cluster import Cluster, retry
+from harness import wait_for
 from support.keys import OURS, both, compact, delete, kubernetes_object, message, parsed, run, start, write
 from support.terminal import on_terminal
 
@@ -29,11 +31,52 @@ def test_names_and_sizes(tmp_path, kind):
         if kind == "go":
             assert list(live["total"].values()) == [5, 239, None, None] and b"Go etcd" in run(member, "du").stdout
         else:
-            assert live == exact and "100 B    210 B     1  ████░░░░░░░░░░        /b/\n" in run(member, "du").stdout.decode()
+            assert live | {"file": None} == exact | {"file": None}
+            assert "100 B    210 B     1  ████░░░░░░░░░░        /b/\n" in run(member, "du").stdout.decode()
             rows = parsed(member, "top", "prefixes", "--interval=500ms", "--sort=history")["prefixes"]
             assert rows[0]["prefix"] == "/b/" and 210 <= rows[0]["history_bytes"] < 250
         compact(member, write(member, {b"/c": b""}))
         assert b"before 7 are compacted" in run(member, "history", "/b/gone").stderr
+
+
+def test_free_pages_are_shown(tmp_path):
+    with start(tmp_path, "ours", "--auto-shrink-free-percent=0") as member:
+        write(member, {b"%d" % number: b"v" * 100_000 for number in range(10)})
+        assert b"defrag" not in run(member, "du").stdout
+        run(member, "snapshot", "save", tmp_path / "full.db")
+        delete(member, "")
+        compact(member, write(member, {b"a": b""}))
+        wait_for(lambda: write(member, {b"a": b""}) and b"etcdctl defrag" in run(member, "du").stdout)
+        run(member, "snapshot", "save", tmp_path / "s.db")
+        for flags in ([], ["--from", tmp_path / "s.db"]):
+            file = parsed(member, "du", *flags)["file"]
+            assert 1_000_000 < file["free_bytes"] < file["bytes"] and b"etcdctl defrag" in run(member, "du", *flags).stdout
+        assert b"defrag" not in run(None, "du", "--from", tmp_path / "full.db").stdout
+
+
+def test_a_learner_and_a_member_without_quorum_are_read(tmp_path):
+    def read(member):
+        export, names, sizes = (run(member, name, "--consistency=s").stdout for name in ("export", "ls", "du"))
+        assert b'{"count":1}' in export and b"1  /a/" in names and b"/a/b" in sizes
+
+    with Cluster(tmp_path, ("ours", "ours")) as cluster:
+        voter, other = cluster.members
+        learner = cluster.add("ours", learner=True)
+        retry(lambda: cluster.status(learner))
+        write(voter, {b"/a/b": b"1"})
+        wait_for(lambda: run(learner, "get", "/a/b", "--consistency=s").stdout)
+        read(learner)
+        other.kill()
+        wait_for(lambda: "leader" not in cluster.status(voter))
+        read(voter)
+
+
+def test_serializable_reads_stay_with_the_newest_endpoint(member, tmp_path):
+    """A second cluster stands for a member that is cut off at an older revision."""
+    write(member, {b"%d" % number: b"" for number in range(100)})
+    (tmp_path / "behind").mkdir()
+    with start(tmp_path / "behind") as behind:
+        assert run(behind, "export", "--consistency=s", f"--endpoints={member.endpoint}").stdout == run(member, "export").stdout
 
 
 def test_history_is_read_only_if_no_endpoint_may_be_go(member):
@@ -60,6 +103,7 @@ def test_differences_and_mistakes(member, tmp_path):
         (["ls", "/a", "--match=b*"], 128, "no key can fit"), (["get", "a", "--match=*"], 128, "--prefix"),
         (["get", "b", "--raw"], 1, "no such key"), (["get", "a", "z", "--raw"], 1, "several"),
         (["get", "a", "--show-secrets"], 128, "--decode"), (["import"], 128, "either"), (["import", "-", "--rev=2"], 128, "--from"),
+        (["ls", "--consistency=x"], 4, "consistency"), (["du", "--consistency=s", "--from", snapshot], 128, "for a cluster"),
     ]:
         got = run(member, *words, code=code)
         assert cause in got.stderr.decode() and got.stdout == b"", words

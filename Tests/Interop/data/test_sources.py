@@ -31,7 +31,9 @@ def files(path):
 def answers(member, *flags):
     """Without flags, `get` takes the way of Go's etcdctl."""
     reads = [parsed(member, "get", *words, *flags) | {"header": None} for words in READS]
-    return reads + [run(member, *words, "-w", "json", *flags).stdout for words in (["ls", "/a/"], ["du"], ["export"])]
+    # Each source has a database file of its own.
+    sizes = parsed(member, "du", *flags) | {"file": None}
+    return [*reads, sizes] + [run(member, *words, "-w", "json", *flags).stdout for words in (["ls", "/a/"], ["export"])]
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -43,7 +45,7 @@ def test_every_source_answers_as_the_member_did(tmp_path, seed):
         compact(member, fill(member, generator) - 5)
         earlier = f"--rev={fill(member, generator) - 7}"
         live = [answers(member), answers(member, earlier)]
-        assert live[0] != live[1] and json.loads(live[0][-2])["total"]["old_revisions"] > 20
+        assert live[0] != live[1] and live[0][-3]["total"]["old_revisions"] > 20
         for form in ("simple", "json", "fields", "protobuf"):
             words = ["get", "--prefix", "/", "--limit=9", "-w", form]
             assert run(member, *words, "--match=*").stdout == run(member, *words).stdout

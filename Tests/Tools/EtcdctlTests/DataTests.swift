@@ -25,7 +25,16 @@ struct DataTests {
             "pods/a/b": "a", "namespaces/a": "a", "services/specs/a/b": "a", "example.com/carts/a/b": "a", "example.com/carts/a": nil,
             "minions/a": nil, "": nil,
         ]
-        for (key, name) in expected { #expect(KubernetesKeys(prefix: "k.io/").namespace(of: Bytes("/k.io/" + key)) == name) }
+        for (key, name) in expected { #expect(KubernetesKeys(prefixes: ["k.io/", "/"]).namespace(of: Bytes("/k.io/" + key)) == name) }
+    }
+
+    @Test("the prefix that would select an object is found")
+    func otherPrefixes() {
+        let expected: [Bytes: Bytes?] = [
+            "/o.io/routes/a/b": "/o.io/", "/o.io/example.com/carts/a/b": "/o.io/", "/x/y/services/specs/a/b": "/x/y/",
+            "/x/namespaces/a": "/x/", "/pods/a/b": "/", "/o.io/routes/b/a": nil, "x/pods/a/b": nil, "/a/b": nil,
+        ]
+        for (key, root) in expected { #expect(KubernetesKeys.possibleRoot(of: key, in: ["a"]) == root) }
     }
 
     /// Version 1, which every later release has to read.
@@ -125,6 +134,16 @@ struct DataTests {
         #expect(DecodedValue(#"{"a":[1,{}]}"#).lines == ["{", "  \"a\": [", "    1,", "    {}", "  ]", "}"])
     }
 
+    @Test("a script stays text, and a message of texts stays a message")
+    func scripts() {
+        func decoded(_ bytes: Bytes) -> JSONValue? { DecodedValue(object("Pod", message([2: bytes]))).tree["2"] }
+        for script in ["echo a\necho b\n", "x\n", "exit\n", "if a\nthen\nb\n", "\n" + String(repeating: " ", count: 35)] {
+            #expect(decoded(Bytes(script)) == .string(script))
+        }
+        #expect(decoded(message([1: "ten-digits"]))?.line == #"{"1":"ten-digits"}"#)
+        #expect(decoded(message([4: "nine-long", 5: "ten-digits"]))?.line == #"{"4":"nine-long","5":"ten-digits"}"#)
+    }
+
     @Test("deep levels stay folded")
     func depth() {
         let deep = (0..<2000).reduce(Bytes("x")) { inner, _ in message([2: inner]) }
@@ -137,5 +156,27 @@ struct DataTests {
         #expect(LineChanges.between(["\u{E9}"], ["e\u{301}"]).count == 2)
         let long = (0..<3000).map { "\($0)" }
         #expect(LineChanges.between(["x"] + long, long + ["y"]) == ["- x", "  0", "  1", "…", "  2998", "  2999", "+ y"])
+        var panels = (0..<6000).map { "\($0 % 7)" }
+        let before = panels
+        (panels[10], panels[5990]) = ("0", "0")
+        #expect(LineChanges.between(before, panels).filter { "-+".contains($0.prefix(1)) } == ["- 3", "+ 0", "- 5", "+ 0"])
+    }
+
+    @Test("the changes are the fewest possible")
+    func fewestChanges() {
+        let values: [[String]] = (1..<64).map { String($0, radix: 2).dropFirst().map(String.init) }
+        for old in values {
+            for new in values {
+                let lines = LineChanges.between(old, new)
+                #expect(lines.count { "-+".contains($0.prefix(1)) } == new.difference(from: old).count, "\(old) \(new)")
+            }
+        }
+    }
+
+    @Test("the search goes on after more changes than it can hold")
+    func manyChanges() {
+        let old = (0..<100).map { "\($0 % 7)" }
+        let new = old.indices.map { $0 % 10 == 5 ? "\(($0 + 3) % 7)" : old[$0] }
+        #expect(LineChanges.between(old, new, changesMax: 4) == LineChanges.between(old, new))
     }
 }

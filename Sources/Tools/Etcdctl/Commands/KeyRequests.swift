@@ -8,8 +8,10 @@ import FoundationEssentials
 import SwiftProtobuf
 
 enum KeyRequests {
+    static let consistencyFlag: Flag = Flag(
+        "consistency", nil, .string, "l", "l for linearizable, s for serializable", choices: ["l", "s"])
     static let getFlags: [Flag] = [
-        Flag("consistency", nil, .string, "l", "l for linearizable, s for serializable", choices: ["l", "s"]),
+        consistencyFlag,
         Flag("order", nil, .string, "", "ASCEND or DESCEND", choices: ["ASCEND", "DESCEND"]),
         Flag(
             "sort-by",
@@ -48,6 +50,14 @@ enum KeyRequests {
     /// A single zero byte. As the end of a range it means that the range has no end.
     static let zeroByte = Data([0])
 
+    static func isSerializable(_ call: Invocation) throws(CommandExit) -> Bool {
+        switch call.string(consistencyFlag.name) {
+        case "s": true
+        case "l": false
+        case let other: throw CommandExit(ExitCode.badFeature, "unknown consistency flag \(other.quoted)")
+        }
+    }
+
     /// - Parameter words: replace the arguments.
     static func get(_ call: Invocation, words: [String]? = nil) throws(CommandExit) -> Etcdserverpb_RangeRequest {
         let words = words ?? call.arguments
@@ -61,11 +71,7 @@ enum KeyRequests {
             throw badArguments("`--keys-only` and `--count-only` cannot be set at the same time, choose one")
         }
         var request = Etcdserverpb_RangeRequest()
-        switch call.string("consistency") {
-        case "s": request.serializable = true
-        case "l": break
-        case let other: throw CommandExit(ExitCode.badFeature, "unknown consistency flag \(other.quoted)")
-        }
+        request.serializable = try isSerializable(call)
         request.key = Data(word: words[0])
         if words.count > 1 {
             if call.bool("prefix") || call.bool("from-key") {

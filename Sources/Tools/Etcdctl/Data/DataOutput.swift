@@ -13,6 +13,8 @@ final class DataOutput {
         Flag("decode", nil, .bool, "", "show the values of Kubernetes as text, and JSON indented"),
         Flag("show-secrets", nil, .bool, "", "also show the data of Kubernetes' Secrets"),
     ]
+    /// The flags that `open` reads.
+    static let sourceFlags: [Flag] = KeySelection.flags + KeySource.flags + [KeyRequests.consistencyFlag]
     private static let bufferBytes: Int = 64 << 10
 
     let printer: Printer
@@ -48,9 +50,18 @@ final class DataOutput {
     func open(_ call: Invocation) async throws -> (StoreState, KeySelection) {
         let selection = try KeySelection(call, arguments: call.arguments)
         namesFile = call.arguments.contains { (try? POSIXFileSystem().status($0))?.isDirectory == false }
+        _ = try KeyRequests.isSerializable(call)
+        if call.changed.contains("from") { try call.refuse([KeyRequests.consistencyFlag.name], "is for a cluster, and not for --from") }
         let state = try await KeySource(call).open(selection)
+        try await warnOfUnselectedObjects(in: [state], selection)
         begin()
         return (state, selection)
+    }
+
+    func warnOfUnselectedObjects(in states: [StoreState], _ selection: KeySelection) async throws {
+        var warnings: Set<String> = []
+        for state in states { warnings.formUnion(try await UnselectedObjects(selection, in: state).warnings) }
+        for warning in warnings.sorted() { Terminal.error("Warning: \(warning)\n") }
     }
 
     /// Shows the progress from now on.

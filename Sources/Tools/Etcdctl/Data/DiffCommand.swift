@@ -63,6 +63,7 @@ enum DiffCommand {
         if !showsValues { try call.refuse(["show-secrets"], "needs --decode or --values") }
         let selection = try KeySelection(call)
         let (before, after) = try await states(call, selection)
+        try await output.warnOfUnselectedObjects(in: [before, after], selection)
         output.begin()
         if output.printer.format == .json {
             try output.write("{\"from_revision\":\(before.revision),\"to_revision\":\(after.revision),\"keys\":[")

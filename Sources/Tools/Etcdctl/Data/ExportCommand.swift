@@ -19,9 +19,10 @@ enum ExportCommand {
               etcdctl export /app/ > app.jsonl
               etcdctl export --match '/app/*/config' --from /backup --at '10m ago'
             """,
-        flags: KeySelection.flags + KeySource.flags,
+        flags: DataOutput.sourceFlags,
         group: "kv"
     ) { call in
+        ProgressLine.disableIfOutputIsTerminal()
         try await DataOutput.run(call, formats: [.simple, .json]) { output in
             let (state, selection) = try await output.open(call)
             var cursor = StoreState.Cursor(state, selection, needsValues: true)

@@ -23,6 +23,7 @@ struct GetCommand {
     private var rawValue: Bytes?
 
     static func run(_ call: Invocation) async throws {
+        if call.bool("raw") { ProgressLine.disableIfOutputIsTerminal() }
         let all: [Printer.Format] = [.simple, .table, .json] + (call.bool("decode") ? [] : [.fields, .protobuf])
         try await DataOutput.run(call, formats: call.bool("raw") || call.bool("print-value-only") ? [.simple] : all) { output in
             var command = try GetCommand(call, output)
@@ -54,6 +55,7 @@ struct GetCommand {
     private mutating func run() async throws {
         let selection = try KeySelection(call, within: [KeyInterval(KeyRange(key: Bytes(request.key), end: Bytes(request.rangeEnd)))])
         let state = try await KeySource(call).open(selection)
+        try await output.warnOfUnselectedObjects(in: [state], selection)
         output.begin()
         request.revision = state.revision
         if request.rangeEnd.isEmpty || request.sortOrder != .none || request.sortTarget != .key {

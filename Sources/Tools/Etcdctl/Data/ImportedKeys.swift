@@ -18,52 +18,69 @@ struct ImportedKeys {
 
     /// The selected keys.
     private(set) var entries: [Entry] = []
+    private(set) var warnings: [String] = []
+    /// The highest revision that the source is known to have reached.
+    private(set) var revision: Int64 = 0
+    /// Replaces the beginning of each key.
+    var destination: (prefix: Bytes, replacedBytes: Int)?
     private var namespaces: [Bytes: Bytes] = [:]
     private var state: StoreState?
     private var spool: Spool = Spool()
 
     init(_ state: StoreState, _ selection: KeySelection, _ progress: Progress) async throws {
         self.state = state
+        revision = state.reader.latest
         var cursor = StoreState.Cursor(state, selection)
         while let pair = try await cursor.next() {
             entries.append(Entry(creation: pair.createRevision, place: try spool.append(Bytes(pair.key))))
             progress.advance(by: 1)
         }
-        let keys = selection.namespaces.map(selection.kubernetes.key)
+        let keys = selection.namespaces.flatMap(selection.kubernetes.keys)
         for case let pair? in try await state.pairs(keys) { namespaces[Bytes(pair.key)] = Bytes(pair.value) }
+        warnings = try await UnselectedObjects(selection, in: state).warnings
         sortByCreation()
     }
 
-    /// - Parameter path: "-" for standard input.
-    init(path: String, _ selection: KeySelection, _ progress: Progress) throws {
-        let wanted = selection.namespaces.map(selection.kubernetes.key)
+    /// - Parameters:
+    ///   - path: "-" for standard input.
+    ///   - overwrites: whether the keys are to replace those of the cluster.
+    init(path: String, base64: ExportReader.EncodedFields?, overwrites: Bool, _ selection: KeySelection, _ progress: Progress) throws {
+        let wanted = selection.namespaces.flatMap(selection.kubernetes.keys)
         if (try? POSIXFileSystem().status(path))?.isDirectory == true { throw badArguments("\(path) is a directory, which --from reads") }
-        var reader = ExportReader()
+        var reader = ExportReader(base64: base64)
+        var unselected = UnselectedObjects(selection)
         var lines: [(key: Bytes, line: Int)] = []
         do {
             try Terminal.readPieces(of: path == "-" ? nil : path) { piece in
                 try reader.read(piece) { pair, line in
                     progress.advance(by: 1)
                     if wanted.contains(pair.key) { namespaces[pair.key] = pair.value }
-                    guard selection.contains(pair.key) else { return }
+                    guard selection.contains(pair.key) else { return unselected.add(pair.key, pair.value) }
                     lines.append((pair.key, line))
                     entries.append(Entry(creation: pair.createRevision, place: try spool.append(pair.encoded())))
                 }
             }
             try reader.finish()
             try Self.refuseRepeatedKeys(&lines)
+            if overwrites, reader.lacksValues {
+                throw CommandExit(
+                    ExitCode.invalidInput, "no key of the dump has a value, as after \"get --keys-only\", so --overwrite would erase values"
+                )
+            }
         } catch let error as FileError {
             throw failed(error, ExitCode.io)
         } catch {
             throw failed(error).wrapped { "\(path == "-" ? "standard input" : path): \($0). Nothing was written" }
         }
+        revision = reader.revision
+        warnings = reader.warnings + unselected.warnings
         sortByCreation()
     }
 
     private static func refuseRepeatedKeys(_ lines: inout [(key: Bytes, line: Int)]) throws {
         lines.sort { $0.key < $1.key }
         for (first, second) in zip(lines, lines.dropFirst()) where first.key == second.key {
-            throw CommandExit(ExitCode.invalidInput, "line \(second.line): the key \(quoted(first.key)) is also in line \(first.line)")
+            throw invalidInput(second.line, "the key \(quoted(first.key)) is also in line \(first.line)")
         }
     }
 
@@ -72,7 +89,14 @@ struct ImportedKeys {
     /// The value of a Namespace that the selection names.
     func namespace(_ key: Bytes) -> Bytes? { namespaces[key] }
 
+    /// The pair as it is to be written.
     func pair(_ entry: Entry) async throws -> Mvccpb_KeyValue {
+        var pair = try await pairOfSource(entry)
+        if let destination { pair.key = destination.prefix.data + pair.key.dropFirst(destination.replacedBytes) }
+        return pair
+    }
+
+    private func pairOfSource(_ entry: Entry) async throws -> Mvccpb_KeyValue {
         guard let state else { return try Mvccpb_KeyValue(decoding: spool.read(entry.place)) }
         guard let pair = try await state.pairs([spool.read(entry.place)])[0] else {
             throw CommandExit(ExitCode.io, "the source has lost a key")

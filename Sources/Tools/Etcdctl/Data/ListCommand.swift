@@ -18,7 +18,7 @@ enum ListCommand {
               etcdctl ls /registry/pods/ --from /backup
               etcdctl ls /app/ --match '/app/*/config'
             """,
-        flags: KeySelection.flags + KeySource.flags,
+        flags: DataOutput.sourceFlags,
         group: "kv"
     ) { call in
         try await DataOutput.run(call) { output in

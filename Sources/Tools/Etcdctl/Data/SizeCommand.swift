@@ -17,6 +17,7 @@ enum SizeCommand {
         long: """
             Shows the bytes of keys and values by prefix, largest first, and the largest and the most rewritten keys. Old revisions,
             which a compaction removes, are counted apart. A member of Go etcd cannot tell their size, but its snapshot can.
+            du also shows how much of the database file is free.
 
             The numbers are exact, so all selected values are read. "etcdctl top prefixes" estimates them at little cost.
             """,
@@ -24,7 +25,7 @@ enum SizeCommand {
               etcdctl du
               etcdctl du /registry/ --depth 2 --from /backup
             """,
-        flags: KeySelection.flags + KeySource.flags + [
+        flags: DataOutput.sourceFlags + [
             Flag("depth", nil, .uint, "0", "the number of levels below the prefix (default: 1, and 2 without a prefix)"),
             Flag("limit", nil, .uint, "0", "the number of prefixes to show; 0 for all (default: 20, and all in JSON)"),
         ],
@@ -36,6 +37,8 @@ enum SizeCommand {
             var report = SizeReport(selection, depth: depth, revision: state.revision)
             if let store = state.reader as? OfflineStore {
                 try measure(store, &report, output.progress)
+                // The file of a backup was made for this command, and says nothing about a member's.
+                if try KeySource(call).kind != .backup { report.file = try FileSpace.of(store) }
             } else if let cluster = state.reader as? ClusterHistory {
                 try await measure(cluster, &report, output.progress)
             }
@@ -62,7 +65,12 @@ enum SizeCommand {
     private typealias Puts = [Bytes: (count: Int, bytes: Int)]
 
     private static func measure(_ cluster: ClusterHistory, _ report: inout SizeReport, _ progress: Progress) async throws {
+        async let file = FileSpace.of(cluster.client)
         report.obstacle = await obstacle(in: cluster)
+        report.file = await file
+        if report.knowsHistory, await !cluster.canWatch() {
+            report.obstacle = "A learner, or a member without a quorum, cannot tell the size of old revisions"
+        }
         var puts = report.knowsHistory ? try await puts(in: cluster, through: report.revision, progress) : [:]
         var cursor = StoreState.Cursor(cluster.state(at: report.revision), cluster.selection, needsValues: true)
         while let pair = try await cursor.next() {

@@ -36,6 +36,8 @@ struct SizeReport {
     let revision: Int64
     /// Why old revisions are not counted.
     var obstacle: String?
+    /// Nil if it is not known.
+    var file: FileSpace?
     var knowsHistory: Bool { obstacle == nil }
     private var note: String? { obstacle.map { Bytes($0).printable + Self.advice } }
     private let depth: Int
@@ -88,7 +90,7 @@ struct SizeReport {
             "prefixes": .array(largestPrefixes(limit).map { object($0, name: "prefix", count: "keys") }),
             "largest": .array(largest.map { object($0, name: "key", count: "writes") }),
             "most_rewritten": .array(mostRewritten.map { object($0, name: "key", count: "writes") }),
-            "note": note.map(JSONValue.string),
+            "note": note.map(JSONValue.string), "file": file?.json,
         ]
         return JSONValue.object([], fields).line + "\n"
     }
@@ -108,6 +110,7 @@ struct SizeReport {
         }
         var text = "Revision \(revision): \(humanSize(Int64(total.current))) in \(total.count) keys (█)"
         text += note.map { ".\n\($0)\n" } ?? ", and \(humanSize(Int64(total.old))) in \(total.oldRevisions) old revisions (░).\n"
+        text += file?.text ?? ""
         let shown = largestPrefixes(limit)
         text += table(shown, count: "KEYS", name: "PREFIX")
         if shown.count < prefixes.count { text += "--limit=0 shows the other \(prefixes.count - shown.count) prefixes.\n" }

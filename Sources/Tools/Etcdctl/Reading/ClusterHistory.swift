@@ -17,7 +17,10 @@ struct ClusterHistory: KeyReader {
     let header: Etcdserverpb_ResponseHeader
     /// The keys that the command is about. The user may have no permission for others.
     let selection: KeySelection
-    private let isSerializable: Bool
+    /// A read of one key that the user may read.
+    private let probe: Etcdserverpb_RangeRequest
+    /// The member that gets all reads; nil for any.
+    private let endpoint: String?
 
     /// Go etcd needs a minute to cut the events of 100,000 deletions into fragments. So fragments are asked for only after a response
     /// was larger than this.
@@ -26,42 +29,70 @@ struct ClusterHistory: KeyReader {
     private static let timeoutDefault = Duration.seconds(120)
 
     init(_ call: Invocation, _ selection: KeySelection) async throws {
-        // Refusals are expected, because they are the only way to learn a member's limits. So they are not logged.
-        client = try await connect(call, logger: Settings.isOn("debug", call) ? "etcd-client" : nil).client
+        try await self.init(try await Self.client(for: call), call, selection, probing: selection.intervals[0].start)
+    }
+
+    /// - Parameter key: any that the user may read.
+    init(_ client: Client, _ call: Invocation, _ selection: KeySelection, probing key: Bytes) async throws {
+        self.client = client
         var limited = client.configuration
         limited.responseBytesMax = min(limited.responseBytesMax, Self.wholeResponseBytesMax)
         limitedClient = try Client(limited)
         timeout = Settings.isSet("command-timeout", call) ? Settings.duration("command-timeout", call) : Self.timeoutDefault
-        isSerializable = call.string("consistency") == "s"
-        // This request has the usual time limit, so that the command fails soon if no member can be reached.
-        header = try await client.call(.range, Self.probe(selection, at: 0, isSerializable)).header
+        let isSerializable = call.string("consistency") == "s"
+        let probe = Etcdserverpb_RangeRequest.with { ($0.key, $0.countOnly, $0.serializable) = (key.data, true, isSerializable) }
+        // These requests have the usual time limit, so that the command fails soon if no member can be reached.
+        if isSerializable, client.configuration.endpoints.count > 1 {
+            (endpoint, header) = try await Self.newestMember(probe, client)
+        } else {
+            (endpoint, header) = (nil, try await client.call(.range, probe).header)
+        }
+        self.probe = probe
         self.selection = selection
+    }
+
+    static func client(for call: Invocation) async throws -> Client {
+        // Refusals are expected, because they are the only way to learn a member's limits. So they are not logged.
+        try await connect(call, logger: Settings.isOn("debug", call) ? "etcd-client" : nil).client
+    }
+
+    /// Serializable reads stay with one member, because the others may never reach its revision.
+    private static func newestMember(_ probe: Etcdserverpb_RangeRequest, _ client: Client) async throws
+        -> (String?, Etcdserverpb_ResponseHeader)
+    {
+        let endpoints = client.configuration.endpoints
+        let results = await inParallel(endpoints) { endpoint -> Result<Etcdserverpb_ResponseHeader, ClientError> in
+            do throws(ClientError) {
+                return .success(try await client.call(.range, probe, at: endpoint).header)
+            } catch {
+                return .failure(error)
+            }
+        }
+        let revisions: [Int64] = results.map { (try? $0.get().revision) ?? -1 }
+        let best = revisions.indices.max { revisions[$0] < revisions[$1] } ?? 0
+        return (endpoints[best], try results[best].get())
     }
 
     // MARK: States
 
-    private static func probe(_ selection: KeySelection, at revision: Int64, _ isSerializable: Bool) -> Etcdserverpb_RangeRequest {
-        .with { ($0.key, $0.revision, $0.countOnly, $0.serializable) = (selection.intervals[0].start.data, revision, true, isSerializable) }
-    }
-
-    func currentRevision() async throws -> Int64 {
-        try await client.call(.range, Self.probe(selection, at: 0, isSerializable), timeout: timeout).header.revision
-    }
+    func currentRevision() async throws -> Int64 { try await range(probe, with: client).header.revision }
 
     func isCompacted(_ revision: Int64) async throws -> Bool {
-        do throws(ClientError) {
-            _ = try await client.call(.range, Self.probe(selection, at: revision, isSerializable), timeout: timeout)
+        var request = probe
+        request.revision = revision
+        do {
+            _ = try await range(request, with: client)
             return false
-        } catch {
-            guard error.matches(.compacted) else { throw error }
+        } catch let error as ClientError where error.matches(.compacted) {
             return true
         }
     }
 
     private func range(_ request: Etcdserverpb_RangeRequest, with client: Client) async throws -> Etcdserverpb_RangeResponse {
         var request = request
-        request.serializable = isSerializable
-        return try await client.call(.range, request, timeout: timeout)
+        request.serializable = probe.serializable
+        guard let endpoint else { return try await client.call(.range, request, timeout: timeout) }
+        return try await client.call(.range, request, at: endpoint, timeout: timeout)
     }
 
     func page(_ request: Etcdserverpb_RangeRequest) async throws -> Etcdserverpb_RangeResponse? {
@@ -89,6 +120,14 @@ struct ClusterHistory: KeyReader {
     }
 
     // MARK: Events
+
+    /// Like a linearizable read, a watch is refused by a learner, and waits for a leader.
+    func canWatch() async -> Bool {
+        guard probe.serializable else { return true }
+        var request = probe
+        request.serializable = false
+        return (try? await client.call(.range, request, timeout: MemberQueries.statusTimeout)) != nil
+    }
 
     /// Passes the events of the revisions from `first` to `last` to `add`, as far as they are not compacted, one interval after
     /// the other.

@@ -37,6 +37,34 @@ struct KeyInterval: Sendable, Equatable {
     }
 }
 
+extension [KeyInterval] {
+    /// The same keys, in intervals that are in order and do not overlap.
+    fileprivate var union: [KeyInterval] {
+        var merged: [KeyInterval] = []
+        for next in sorted(by: { $0.start < $1.start }) {
+            if let last = merged.last, last.contains(next.start) {
+                merged[merged.count - 1].end = last.end.flatMap { end in next.end.map { Swift.max(end, $0) } }
+            } else {
+                merged.append(next)
+            }
+        }
+        return merged
+    }
+
+    /// All other keys. Some of the intervals may be empty.
+    fileprivate var complement: [KeyInterval] {
+        var gaps: [KeyInterval] = [.all]
+        for interval in union {
+            gaps[gaps.count - 1].end = interval.start
+            guard let end = interval.end else { break }
+            gaps.append(KeyInterval(KeyRange(key: end, end: [0])))
+        }
+        return gaps
+    }
+
+    fileprivate func intersection(_ others: [KeyInterval]) -> [KeyInterval] { flatMap { others.compactMap($0.intersection) }.union }
+}
+
 /// A whole key, in which `*` stands for any bytes.
 struct KeyPattern: Sendable {
     private let parts: [Bytes]
@@ -65,7 +93,7 @@ struct KeySelection: Sendable {
     static let filterFlags: [Flag] = [
         Flag("match", nil, .stringArray, "", "only keys that fit this pattern, in which * stands for any text; can be repeated"),
         Flag("kubernetes-namespace", nil, .stringArray, "", "only this Namespace and its objects; can be repeated"),
-        Flag("kubernetes-prefix", nil, .string, KubernetesKeys.usualPrefix, "the API server's --etcd-prefix"),
+        Flag("kubernetes-prefix", nil, .stringArray, KubernetesKeys.usualPrefix, "the API server's --etcd-prefix; can be repeated"),
     ]
     static let flags: [Flag] = [prefixFlag] + filterFlags
     static let all: KeySelection = KeySelection(.all)
@@ -76,6 +104,8 @@ struct KeySelection: Sendable {
     private(set) var namespaces: [Bytes] = []
     private(set) var kubernetes: KubernetesKeys = KubernetesKeys()
     private var patterns: [KeyPattern] = []
+    /// What the other conditions would select outside of the roots of `kubernetes`. Empty without `namespaces`.
+    private var otherIntervals: [KeyInterval] = []
 
     init(_ interval: KeyInterval) { intervals = [interval] }
 
@@ -84,21 +114,16 @@ struct KeySelection: Sendable {
         try call.refuseEmpty(Self.filterFlags.map(\.name))
         patterns = call.all("match").map(KeyPattern.init)
         namespaces = call.all("kubernetes-namespace").map { Bytes($0.rawBytes) }
-        kubernetes = KubernetesKeys(prefix: call.string("kubernetes-prefix"))
-        var common = bounds
-        for others in [patterns.map(\.interval), namespaces.isEmpty ? [] : [KeyInterval(prefix: kubernetes.root)]] where !others.isEmpty {
-            common = common.flatMap { others.compactMap($0.intersection) }
+        kubernetes = KubernetesKeys(prefixes: call.all("kubernetes-prefix"))
+        intervals = bounds.union
+        if !patterns.isEmpty { intervals = intervals.intersection(patterns.map(\.interval)) }
+        if !namespaces.isEmpty {
+            let roots = kubernetes.roots.map(KeyInterval.init(prefix:))
+            otherIntervals = intervals.intersection(roots.complement)
+            intervals = intervals.intersection(roots)
         }
-        if common.isEmpty {
+        if intervals.isEmpty {
             throw badArguments("no key can fit the prefix, --match and --kubernetes-namespace together. A pattern describes a whole key")
-        }
-        intervals = []
-        for next in common.sorted(by: { $0.start < $1.start }) {
-            if let last = intervals.last, last.contains(next.start) {
-                intervals[intervals.count - 1].end = last.end.flatMap { end in next.end.map { max(end, $0) } }
-            } else {
-                intervals.append(next)
-            }
         }
     }
 
@@ -117,14 +142,28 @@ struct KeySelection: Sendable {
 
     /// From the first to the last interval.
     var span: KeyRange { KeyRange(key: intervals[0].start, end: intervals[intervals.count - 1].range.end) }
-    /// The keys that a command may need. A Namespace is looked at even if it is not selected.
-    var bounds: KeyRange { namespaces.isEmpty ? span : KeyRange(prefix: kubernetes.root) }
+    /// The keys that a command may need. A Namespace is looked at even if it is not selected, and so are `UnselectedObjects`.
+    var bounds: KeyRange { namespaces.isEmpty ? span : KeyInterval.all.range }
+
+    /// Where `unselectedRoot` can find something; nil if nowhere.
+    var outsideKubernetesPrefixes: KeySelection? {
+        var others = Self.all
+        others.intervals = otherIntervals
+        return otherIntervals.isEmpty ? nil : others
+    }
 
     func contains(_ key: Bytes) -> Bool {
-        guard intervals.contains(where: { $0.contains(key) }) else { return false }
-        guard patterns.isEmpty || patterns.contains(where: { $0.matches(key) }) else { return false }
+        guard intervals.contains(where: { $0.contains(key) }), fitsPatterns(key) else { return false }
         return namespaces.isEmpty || kubernetes.namespace(of: key).map(namespaces.contains) == true
     }
+
+    /// The further `--kubernetes-prefix` that would select a key; nil if there is none.
+    func unselectedRoot(of key: Bytes) -> Bytes? {
+        guard otherIntervals.contains(where: { $0.contains(key) }), fitsPatterns(key) else { return nil }
+        return KubernetesKeys.possibleRoot(of: key, in: namespaces)
+    }
+
+    private func fitsPatterns(_ key: Bytes) -> Bool { patterns.isEmpty || patterns.contains { $0.matches(key) } }
 
     /// The length of the shortest of `prefixes` that the key has.
     func prefixLength(of key: Bytes) -> Int { prefixes.lazy.filter(key.starts).map(\.count).min() ?? 0 }

@@ -116,30 +116,38 @@ struct KeyWriter {
     ///   - source: returns the value of a key.
     mutating func checkNamespaces(advice: String, source: (Bytes) async throws -> Bytes?) async throws {
         for name in cluster.selection.namespaces {
-            let key = cluster.selection.kubernetes.key(ofNamespace: name)
-            guard let value = try await source(key) else {
-                throw CommandExit(ExitCode.error, "the source has no key \(quoted(key)). Check the name and --kubernetes-prefix. \(advice)")
+            let keys = cluster.selection.kubernetes.keys(ofNamespace: name)
+            var isFound = false
+            for key in keys {
+                guard let value = try await source(key) else { continue }
+                isFound = true
+                try await checkNamespace(name, key: key, value: value, advice: advice)
             }
-            let isTerminating = DecodedValue(value).isTerminating
-            if isTerminating == true {
-                throw CommandExit(
-                    ExitCode.error, "the Namespace \(quoted(name)) is terminating in the source, so objects may be missing there. \(advice)"
-                )
+            guard isFound else {
+                let names = keys.map { quoted($0) }.joined(separator: " or ")
+                throw CommandExit(ExitCode.error, "the source has no key \(names). Check the name and --kubernetes-prefix. \(advice)")
             }
-            if isTerminating == nil { report.warn("the Namespace \(quoted(name)) cannot be decoded, so it may be terminating") }
-            if let present = try await cluster.state(at: 0).pairs([key])[0], DecodedValue(Bytes(present.value)).isTerminating == true {
-                throw CommandExit(
-                    ExitCode.error,
-                    "the Namespace \(quoted(name)) is still terminating in the cluster, so its objects would be deleted again. "
-                        + "Let kube-controller-manager run until it is gone")
-            }
+        }
+    }
+
+    private mutating func checkNamespace(_ name: Bytes, key: Bytes, value: Bytes, advice: String) async throws {
+        let isTerminating = DecodedValue(value).isTerminating
+        if isTerminating == true {
+            throw CommandExit(
+                ExitCode.error, "the Namespace \(quoted(name)) is terminating in the source, so objects may be missing there. \(advice)")
+        }
+        if isTerminating == nil { report.warn("the Namespace \(quoted(name)) cannot be decoded, so it may be terminating") }
+        if let present = try await cluster.state(at: 0).pairs([key])[0], DecodedValue(Bytes(present.value)).isTerminating == true {
+            throw CommandExit(
+                ExitCode.error,
+                "the Namespace \(quoted(name)) is still terminating in the cluster, so its objects would be deleted again. "
+                    + "Let kube-controller-manager run until it is gone")
         }
     }
 
     private mutating func warnOfKubernetes(_ step: KeyStep) {
         let keys = cluster.selection.kubernetes
-        guard case .put(let value, _) = step.action else { return }
-        guard step.key.starts(with: keys.root) || value.starts(with: DecodedValue.protobufMagic.array) else { return }
+        guard case .put(let value, _) = step.action, keys.isObject(step.key, Bytes(value)) else { return }
         report.warn(
             "Kubernetes' garbage collector deletes objects whose owner is not back yet, and controllers replace missing ones. "
                 + "Pause kube-controller-manager while these keys are written. With kubeadm, move kube-controller-manager.yaml out of "

@@ -125,6 +125,7 @@ enum UndoCommand {
     ) async throws {
         let (first, last, selection) = (revisions.lowerBound, revisions.upperBound, writer.cluster.selection)
         let states = try await UndoStates(around: revisions, writer.cluster, hasTime: hasTime, call)
+        for warning in try await UnselectedObjects(selection, in: states.before).warnings { writer.report.warn(warning) }
         try await writer.checkNamespaces(
             advice: "Use --since with the revision that has begun the deletion: \"etcdctl history\" of the Namespace's key shows it"
         ) { try await states.before.pairs([$0])[0].map { Bytes($0.value) } }

@@ -14,7 +14,7 @@ package enum DecodedValue: Equatable {
     case other(Bytes)
 
     static let protobufMagic: Bytes = "k8s\0"
-    private static let encryptedMagic: Bytes = "k8s:enc:"
+    static let encryptedMagic: Bytes = "k8s:enc:"
     private static let cborMagic: Bytes = [0xD9, 0xD9, 0xF7]
     private static let secretInJSON: KeyPattern = KeyPattern(#"*"kind":"Secret"*"#)
 
@@ -63,6 +63,14 @@ package enum DecodedValue: Equatable {
     }
 
     var mayBeSecret: Bool { if case .opaque = self { true } else { object?.isSecret == true } }
+
+    var isOfKubernetes: Bool {
+        switch self {
+        case .protobuf, .opaque: true
+        case .json(let object): object["metadata"]?.members != nil
+        case .other: false
+        }
+    }
 
     /// Whether the deletion of the object has begun; nil if it cannot be decoded.
     var isTerminating: Bool? { object?["metadata"].map { $0["deletionTimestamp"] ?? .null != .null } }
@@ -171,10 +179,17 @@ private indirect enum Shape: Sendable {
                 break
             }
             return .string("\(WallTime(unixNanoseconds: Int64(seconds) * 1_000_000_000))")
-        // Nearly every message has a control character as a tag or a length, and many words would pass for a message.
-        default: if let line = bytes.text(allowing: []) { return .string(line) }
+        // Nearly every message has a control character as a tag or a length, and many texts would pass for a message.
+        default: if let text = bytes.text(allowing: Bytes.whiteSpace), !Self.isMessageOfTexts(bytes) { return .string(text) }
         }
         return Self.members(bytes, names, depth: depth).map { .object($0) } ?? Self.scalar(bytes)
+    }
+
+    /// Tells a message from a script, if its only control characters are white space: a line feed is also the tag of field 1, or the length
+    /// 10. Such a message has one near its start, and has only texts, which Kubernetes writes in the order of their numbers.
+    private static func isMessageOfTexts(_ bytes: Bytes) -> Bool {
+        guard bytes.prefix(3).array.contains(where: { $0 < UInt8(ascii: " ") }), let fields = WireField.all(in: bytes) else { return false }
+        return fields.allSatisfy { $0.bytes != nil } && zip(fields, fields.dropFirst()).allSatisfy { $0.number <= $1.number }
     }
 
     private static func scalar(_ bytes: Bytes) -> JSONValue {
