@@ -1,6 +1,6 @@
 // Reads the `ETCD_` and `AWS_` variables of a file that systemd's `EnvironmentFile=` or a shell gives to a member.
 
-package struct EnvironmentFile: Sendable, Equatable {
+package struct EnvironmentFile: Sendable {
     private static let prefix: String = "ETCD_"
 
     package private(set) var variables: [String: String] = [:]
@@ -9,6 +9,9 @@ package struct EnvironmentFile: Sendable, Equatable {
     package private(set) var unknownBucketVariables: [String] = []
     /// The values with flags, such as that of Debian's `DAEMON_ARGS`, by name.
     package private(set) var commandLines: [String: String] = [:]
+
+    /// The variables with a comment after the value. For systemd, `#` begins a comment only at the start of a line.
+    package private(set) var commentedValues: [(name: String, line: Int)] = []
 
     /// Nil if the file is none of this kind: it neither begins with an assignment, nor has only comments that name variables.
     /// - Parameter isExpected: whether an empty file is one, too.
@@ -19,10 +22,10 @@ package struct EnvironmentFile: Sendable, Equatable {
         Self.skipComments(&rest)
         var first: Substring = rest
         guard rest.isEmpty ? isExpected || text.contains(Self.prefix) : Self.takeName(&first) != nil else { return nil }
+        var (start, line): (String.Index, Int) = (text.startIndex, 1)
         while !rest.isEmpty {
-            let start = rest.startIndex
-            // Only an error counts the lines.
-            var line: Int { text[..<start].count { $0 == "\n" } + 1 }
+            line += text.utf8[start..<rest.startIndex].count { $0 == UInt8(ascii: "\n") }
+            start = rest.startIndex
             guard let name = Self.takeName(&rest) else { throw ConfigurationError("line \(line) is not of the form NAME=value") }
             guard let (value, isExpanded) = Self.takeValue(&rest) else { throw ConfigurationError("line \(line) lacks its closing quote") }
             if ["Environment", "EnvironmentFile", "ExecStart"].contains(name) {
@@ -37,6 +40,7 @@ package struct EnvironmentFile: Sendable, Equatable {
             } else if name.hasPrefix("AWS_") {
                 if isExpanded { unknownBucketVariables.append(name) } else { bucketVariables[name] = value }
             }
+            if rest.first == "#", name.hasPrefix(Self.prefix) || name.hasPrefix("AWS_") { commentedValues.append((name, line)) }
             Self.skipComments(&rest)
         }
     }

@@ -1,5 +1,6 @@
 // Reads how a static pod, such as kubeadm's, starts its member, and where the container's paths lie on the host.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdGoCompatibility
 
@@ -10,10 +11,13 @@ package struct PodManifest: Sendable {
     /// The host's path is nil for other volumes than `hostPath`.
     private var mounts: [(names: [Substring], hostPath: String?)] = []
     private let workingDirectory: String
+    private var bytesLeft: Int = Limits.settingsFileBytes
 
     /// Nil if the file is no object of Kubernetes.
     package init?(_ content: [UInt8]) throws(ConfigurationError) {
-        guard let pod = try? YAMLValue(parsing: content), let kind = pod.text("kind"), pod.text("apiVersion") != nil else { return nil }
+        guard let pod = try? YAMLValue(parsing: content, bytesMax: Limits.settingsFileBytes), let kind = pod.text("kind"),
+            pod.text("apiVersion") != nil
+        else { return nil }
         guard kind == "Pod" else { throw ConfigurationError("it is a \(kind.quoted), and only a static Pod names the files of one member") }
         let all = pod["spec"].items("containers")
         let containers = all.filter { all.count == 1 || $0.text("name") == "etcd" || Self.isEtcd($0.words.first) }
@@ -22,11 +26,14 @@ package struct PodManifest: Sendable {
         }
         workingDirectory = container.text("workingDir") ?? ""
         try readSettings(container)
+        let volumes: [String?: YAMLValue] = Dictionary(pod["spec"].items("volumes").map { ($0.text("name"), $0) }) { first, _ in first }
         for mount in container.items("volumeMounts") {
-            let volume = pod["spec"].items("volumes").first { $0.text("name") == mount.text("name") }
+            let volume: YAMLValue? = volumes[mount.text("name")]
             let root = mount.text("subPathExpr") == nil ? volume?["hostPath"].text("path")?.trimmingFinalSlashes : nil
             let below = mount.text("subPath").map { "/" + $0 } ?? ""
-            mounts.append((Self.names(mount.text("mountPath") ?? ""), root.map { $0 + below }))
+            let inside: String = try counted(mount.text("mountPath") ?? "")
+            let outside: String? = if let root { try counted(root + below) } else { nil }
+            mounts.append((Self.names(inside), outside))
         }
     }
 
@@ -38,6 +45,7 @@ package struct PodManifest: Sendable {
         for variable in container.items("env") {
             let name = variable.text("name") ?? ""
             let value = if case .null = variable["valueFrom"] { try? expand(variable.text("value") ?? "") } else { String?.none }
+            if bytesLeft < 0 { throw Self.tooLarge }
             if value == nil, name.hasPrefix("ETCD_") { throw Self.unknown(name) }
             variables[name] = value
         }
@@ -55,21 +63,34 @@ package struct PodManifest: Sendable {
     }
 
     /// Replaces `$(NAME)` and `$$`, as the kubelet does.
-    private func expand(_ text: String) throws(ConfigurationError) -> String {
-        var expanded = ""
-        var rest = text[...]
-        while let character = rest.popFirst() {
-            if character == "$", rest.first == "(", let end = rest.firstIndex(of: ")") {
-                let name = String(rest[..<end].dropFirst())
+    private mutating func expand(_ text: String) throws(ConfigurationError) -> String {
+        let (dollar, opening, closing): (UInt8, UInt8, UInt8) = (UInt8(ascii: "$"), UInt8(ascii: "("), UInt8(ascii: ")"))
+        var rest: ArraySlice<UInt8> = Array(try counted(text).utf8)[...]
+        let lastClosing: Int = rest.lastIndex(of: closing) ?? 0
+        var expanded: [UInt8] = []
+        while let byte = rest.popFirst() {
+            if byte == dollar, rest.first == opening, rest.startIndex < lastClosing, let end = rest.firstIndex(of: closing) {
+                let name = String(decoding: rest[..<end].dropFirst(), as: UTF8.self)
                 guard let value = variables[name] else { throw Self.unknown(name) }
-                expanded += value
+                expanded += try counted(value).utf8
                 rest = rest[end...].dropFirst()
             } else {
-                if character == "$", rest.first == "$" { rest.removeFirst() }
-                expanded.append(character)
+                if byte == dollar, rest.first == dollar { rest.removeFirst() }
+                expanded.append(byte)
             }
         }
-        return expanded
+        return String(decoding: expanded, as: UTF8.self)
+    }
+
+    /// Each variable can double the one before it, and an alias can repeat any text.
+    private mutating func counted(_ text: String) throws(ConfigurationError) -> String {
+        bytesLeft -= text.utf8.count
+        guard bytesLeft >= 0 else { throw Self.tooLarge }
+        return text
+    }
+
+    private static var tooLarge: ConfigurationError {
+        ConfigurationError("its variables, arguments and paths expand to more than \(Limits.settingsFileBytes) bytes")
     }
 
     /// - Parameter path: one in the container.

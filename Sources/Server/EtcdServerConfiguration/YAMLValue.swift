@@ -54,10 +54,8 @@ indirect enum YAMLValue {
     /// values.
     static let valuesMaximum = 100_000
 
-    init(parsing content: [UInt8]) throws(YAMLProblem) {
-        guard content.count <= Self.sizeBytesMaximum else {
-            throw YAMLProblem(sentence: "file is larger than \(Self.sizeBytesMaximum) bytes")
-        }
+    init(parsing content: [UInt8], bytesMax: Int = sizeBytesMaximum) throws(YAMLProblem) {
+        guard content.count <= bytesMax else { throw YAMLProblem(sentence: "file is larger than \(bytesMax) bytes") }
         let content = try TextEncoding.utf8(content)
         try Self.checkNesting(content)
         guard let root = try YAMLNode.document(content) else {

@@ -4,6 +4,7 @@
 package import EtcdBase
 import EtcdCondition
 import EtcdFileIO
+import EtcdGoCompatibility
 import EtcdMembership
 
 /// The end of a log. As in Raft's elections, the terms of the last entries are compared first, and their indexes second. Therefore
@@ -175,7 +176,7 @@ package struct RecoveryPlan {
 
     private func name(_ id: MemberID) -> String {
         let name = members.first { $0.id == id }?.name ?? ""
-        return name.isEmpty ? hexadecimal(id) : "\(name) (\(hexadecimal(id)))"
+        return name.isEmpty ? hexadecimal(id) : "\(name.quotedIfUnprintable) (\(hexadecimal(id)))"
     }
 
     package var text: String {
@@ -220,4 +221,9 @@ package struct RecoveryPlan {
             "mayLoseWrites": .bool(mayLoseWrites), "laterEntriesInBackup": .unsigned(laterEntriesInBackup),
         ])
     }
+}
+
+extension String {
+    /// A member chooses its own name, which must not control the operator's terminal.
+    package var quotedIfUnprintable: String { quoted.utf8.dropFirst().dropLast().elementsEqual(utf8) ? self : quoted }
 }

@@ -27,6 +27,8 @@ struct SettingsFile {
     private(set) var settings: ServerConfiguration = .init()
     /// The `AWS_` variables.
     private(set) var bucketVariables: [String: String] = [:]
+    /// This file, and the configuration file that it names.
+    private(set) var paths: [String]
     private let path: String
     private let call: Invocation
     private let content: [UInt8]
@@ -34,6 +36,7 @@ struct SettingsFile {
 
     init(_ path: String, _ call: Invocation) throws {
         self.path = path
+        paths = [path]
         self.call = call
         content = try POSIXFileSystem().read(path, bytesMax: Limits.settingsFileBytes)
         do {
@@ -50,9 +53,16 @@ struct SettingsFile {
     }
 
     private mutating func parse(_ arguments: [String], _ variables: [String: String], hostPath: (String) throws -> String = { $0 }) throws {
+        var opened: [String] = []
+        func readFile(_ name: String) throws -> [UInt8] {
+            if name == path { return content }
+            let file: String = try hostPath(name)
+            opened.append(file)
+            return try POSIXFileSystem().read(file)
+        }
         let outcome = ServerConfiguration.parse(
-            arguments: ["etcd"] + arguments, environment: variables,
-            readFile: { $0 == path ? content : try POSIXFileSystem().read(hostPath($0)) }, defaultHost: DefaultHost.detect)
+            arguments: ["etcd"] + arguments, environment: variables, readFile: readFile, defaultHost: DefaultHost.detect)
+        paths += opened
         if case .failure(let problem) = outcome { throw failure("a member cannot start with \(path): \(problem.message)") }
         guard case .run(let parsed, let lines) = outcome else { throw failure("a member does not start with \(path)") }
         settings = parsed
@@ -73,6 +83,12 @@ struct SettingsFile {
     // MARK: A file of variables
 
     private mutating func read(_ file: EnvironmentFile) throws {
+        for (name, line) in file.commentedValues {
+            ConsoleLog.warn(
+                "line \(line) has a comment after its value. This command ignores the comment, as a shell does, but systemd takes it for a "
+                    + "part of the value. Move the comment to a line of its own before you start the member",
+                ["path": .text(path), "setting": .text(name)])
+        }
         var variables = file.variables
         for (name, text) in file.commandLines.sorted(by: <) { try replaceSettings(in: text, of: "\(name) in \(path)", &variables) }
         if variables["ETCD_CONFIG_FILE", default: ""].isEmpty {
