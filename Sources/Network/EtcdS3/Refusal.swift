@@ -33,7 +33,8 @@ struct Refusal: Sendable {
         .init(.passing, "BadDigest XAmzContentSHA256Mismatch ConditionalRequestConflict KMS.KMSInternalException"),
         .init(.object, archived, [], "the object is archived"),
         .init(
-            .object, "KMS.DisabledException KMS.KMSInvalidStateException KMS.NotFoundException", [],
+            .object,
+            "KMS.DisabledException KMS.KMSInvalidStateException KMS.NotFoundException kms:KeyNotFound CloudKmsDisabledKey", [],
             "enable the object's KMS key, or cancel its deletion; new objects take that of --backup-sse-kms-key-id"),
         .init(
             .object, "RetentionPolicyNotMet ObjectUnderActiveHold ObjectLocked ObjectLockedByBucketPolicy", [409, 412],

@@ -64,6 +64,7 @@ final class S3Client: Sendable {
         /// How long the last answer has taken, by the method and the root of its call.
         var delays: [[String?]: Duration] = [:]
         var ignoresEncryption: Bool = false
+        var witnesses: Witnesses = Witnesses()
     }
 
     let url: BucketURL
@@ -144,9 +145,21 @@ final class S3Client: Sendable {
     }
 
     private struct Setback {
+        enum Outlook {
+            case mayPass
+            /// The response was cut, but brought a good part of the range.
+            case advances
+            case mended
+            /// Only reads get another attempt then, which shows whether the object is to blame.
+            case lasts
+        }
+
+        /// That of its transfer.
+        let position: Int
         let error: BucketError
-        /// False if its cause is mended.
-        var needsPause: Bool = true
+        /// What the error is if the bucket serves other objects. It lacks the advice about the whole bucket.
+        let verdict: BucketError
+        var outlook: Outlook = .mayPass
         var retryAfter: Duration?
     }
 
@@ -160,24 +173,57 @@ final class S3Client: Sendable {
         var patience = Patience(chosen: session.settings.attemptsMax, isMidway: first.isMidway, usual: usual)
         // Each of the region, the clock and the credentials may need a correction.
         var corrections = 3
+        // The failed attempts in a row after which the bucket has served another object.
+        var rounds: Int = 0
         while true {
             if isStopped.load(ordering: .acquiring) { throw failure(of: first, "the member stops") }
             let begun = host.instant
             let setbacks = try attempt(&transfers, session, &patience)
             let time = host.instant - begun
-            guard let setback = setbacks.first(where: \.needsPause) ?? setbacks.first else {
+            if setbacks.isEmpty {
                 lessons.withLock { $0.delays[kind] = time }
                 return transfers.map(\.answer)
             }
-            if setback.needsPause || corrections == 0 {
-                guard let pause = patience.failed(after: time, asked: setbacks.compactMap(\.retryAfter).max()) else { throw setback.error }
-                if max(pause, time) >= Self.noticeableDelay { warn("a request to the bucket is repeated", setback.error) }
-                host.pause(upTo: pause)
-            } else {
+            let passing: Setback? = setbacks.first { $0.outlook == .mayPass || $0.outlook == .advances }
+            let mended: Setback? = setbacks.first { $0.outlook == .mended }
+            if passing == nil, mended != nil, corrections > 0 {
                 corrections -= 1
+                session = try currentSession(replacing: nil)
+                continue
             }
+            let setback: Setback = passing ?? mended ?? setbacks[0]
+            let isLasting: Bool = setback.outlook == .lasts
+            let pause: Duration? = isLasting ? .zero : patience.failed(after: time, asked: setbacks.compactMap(\.retryAfter).max())
+            let isStuck: Bool = first.range != nil && !setbacks.contains { $0.outlook == .advances }
+            rounds = isStuck && servesOthers(than: setbacks.map { calls[$0.position].name }, session) ? rounds + 1 : 0
+            let needed: Int = isLasting || pause == nil ? Witnesses.roundsMin : lessons.withLock { $0.witnesses.roundsNeeded(now: begun) }
+            if rounds >= needed {
+                lessons.withLock { $0.witnesses.noteVerdict(now: host.instant) }
+                for setback in setbacks { transfers[setback.position].answer = .failure(setback.verdict) }
+                return transfers.map(\.answer)
+            }
+            if isStuck, rounds == 0, let lasting = setbacks.first(where: { $0.outlook == .lasts }) { throw lasting.error }
+            guard let pause else { throw setback.error }
+            if max(pause, time) >= Self.noticeableDelay { warn("a request to the bucket is repeated", setback.error) }
+            host.pause(upTo: pause)
             session = try currentSession(replacing: nil)
         }
+    }
+
+    /// - Parameter name: of an object that exists, and is not empty.
+    func addWitness(_ name: String) {
+        // Other objects may be stored in another way, such as without the KMS key that is unreachable.
+        if BackupFileName(name) != nil { lessons.withLock { $0.witnesses.add(name) } }
+    }
+
+    /// Whether the bucket serves another object right now.
+    private func servesOthers(than suspects: [String?], _ session: Session) -> Bool {
+        let names: [String] = lessons.withLock { $0.witnesses.others(than: suspects) }
+        if names.isEmpty || isStopped.load(ordering: .acquiring) { return false }
+        var probes: [Transfer] = names.map { Transfer(call: S3Call(method: "GET", name: $0, range: 0..<1)) }
+        var patience: Patience = Patience(attemptsMax: 1, usual: nil)
+        _ = try? attempt(&probes, session, &patience)
+        return probes.contains { (try? $0.answer.get()) != nil }
     }
 
     /// - Returns: a setback for each transfer that needs another attempt.
@@ -194,6 +240,11 @@ final class S3Client: Sendable {
         var setbacks: [Setback] = []
         for (position, result) in zip(open, results) {
             let call = transfers[position].call
+            func setback(_ cause: String, _ outlook: Setback.Outlook, advice: String = "", scope: BucketError.Scope = .passing) -> Setback {
+                let error: BucketError = failure(of: call, at: server, advice.isEmpty ? cause : "\(cause); \(advice)", scope: scope)
+                let verdict: BucketError = failure(of: call, at: server, cause + "; the bucket serves other objects", scope: .object)
+                return Setback(position: position, error: error, verdict: verdict, outlook: outlook)
+            }
             switch Self.outcome(of: call, result) {
             case .reply(var reply):
                 let received = transfers[position].received
@@ -203,19 +254,23 @@ final class S3Client: Sendable {
             case .part(let bytes):
                 transfers[position].received += bytes.array
                 transfers[position].call.range = call.range?.dropFirst(bytes.count)
-                if bytes.count >= Self.progressBytesMin { patience.advanced() }
-                setbacks.append(Setback(error: failure(of: call, at: server, "the response was cut off")))
-            case .broken(let cause): setbacks.append(Setback(error: failure(of: call, at: server, cause)))
+                let advances: Bool = bytes.count >= Self.progressBytesMin
+                if advances { patience.advanced() }
+                setbacks.append(setback("the response was cut off", advances ? .advances : .mayPass))
+            case .broken(let cause): setbacks.append(setback(cause, .mayPass))
             case .complaint(let complaint):
                 let text = complaint.text(without: [session.credentials.secret, session.credentials.token ?? ""])
-                let advice = complaint.advice(for: call, in: url)
-                let error = failure(of: call, at: server, advice.isEmpty ? text : "\(text); \(advice)", scope: complaint.refusal.scope)
+                var found: Setback = setback(text, .lasts, advice: complaint.advice(for: call, in: url), scope: complaint.refusal.scope)
+                found.retryAfter = complaint.retryAfter
                 let cure = complaint.cure(signedRegion: region, now: signedAt)
                 if try apply(cure, to: session, signedAt: signedAt) {
-                    setbacks.append(Setback(error: error, needsPause: cure == .wait, retryAfter: complaint.retryAfter))
+                    found.outlook = cure == .wait ? .mayPass : .mended
+                    setbacks.append(found)
+                } else if found.error.isRefusal {
+                    transfers[position].answer = .failure(found.error)
                 } else {
-                    guard error.isRefusal else { throw error }
-                    transfers[position].answer = .failure(error)
+                    guard call.range != nil else { throw found.error }
+                    setbacks.append(found)
                 }
             }
         }

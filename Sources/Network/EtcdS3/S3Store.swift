@@ -57,6 +57,9 @@ package final class S3Store: ObjectStore {
         // Of the tokens and the pages so far. The server chooses their sizes.
         var hashes: (tokens: Set<Int>, pages: Set<Int>) = ([], [])
         var emptyPages = 0
+        // The newest files are the least likely to be archived, or to have a retired key.
+        var newest: [StoredObject] = []
+        defer { for object in newest { client.addWitness(object.name) } }
         while true {
             let reply = try client.send(call)
             let objects = try objects(in: reply, to: call)
@@ -71,6 +74,7 @@ package final class S3Store: ObjectStore {
             } else {
                 emptyPages += 1
             }
+            newest = Self.newestFiles(among: newest + listing.objects)
             page(listing)
             if listing.isComplete || hashes.pages.count >= pagesMax && objectCount > 0 { return }
             guard let token = reply?.document?["NextContinuationToken"]?.text, hashes.tokens.insert(token.hashValue).inserted else {
@@ -84,6 +88,12 @@ package final class S3Store: ObjectStore {
             }
             (call.query["continuation-token"], call.query["start-after"]) = (token, nil)
         }
+    }
+
+    /// Two, because one may be the bad one.
+    private static func newestFiles(among objects: [StoredObject]) -> [StoredObject] {
+        let ordered: [StoredObject] = objects.reversed().sorted { $0.age ?? .zero < $1.age ?? .zero }
+        return Array(ordered.lazy.filter { $0.sizeBytes > 0 && BackupFileName($0.name) != nil }.prefix(2))
     }
 
     private func objects(in reply: S3Reply?, to call: S3Call) throws(BucketError) -> [StoredObject] {
@@ -100,6 +110,7 @@ package final class S3Store: ObjectStore {
 
     package func read(_ ranges: [ObjectRange]) throws(BucketError) -> [ObjectPart] {
         let answers = try client.send(ranges.map { S3Call(method: "GET", name: $0.name, range: $0.bytes, absence: "NoSuchKey") })
+        if let served = answers.lastIndex(where: { (try? $0.get()) != nil }) { client.addWitness(ranges[served].name) }
         return answers.map { $0.map { $0?.response.body } }
     }
 
@@ -110,6 +121,7 @@ package final class S3Store: ObjectStore {
     package func write(_ name: String, sizeBytes: UInt64, content: (Range<UInt64>) throws -> Bytes) throws {
         if sizeBytes <= ObjectRange.bytesMax {
             _ = try client.send(S3Call(method: "PUT", name: name, body: content(0..<sizeBytes)))
+            if sizeBytes > 0 { client.addWitness(name) }
             return
         }
         let opening: S3Call = S3Call(method: "POST", name: name, query: ["uploads": ""], root: "InitiateMultipartUpload")

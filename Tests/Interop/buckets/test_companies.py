@@ -2,12 +2,15 @@
 
 import base64
 import contextlib
+import dataclasses
 import math
 import select
 import socket
 import socketserver
 import threading
 from datetime import UTC, datetime
+
+import pytest
 
 from harness import wait_for
 from support.backups import age, restored_keys
@@ -132,6 +135,33 @@ def test_withheld_objects_matter_only_where_they_are_needed(tmp_path, proxy):
     listing = tool("etcdutl", "backup", "list", URL).stdout
     assert "withholds" in listing and "can be restored" not in listing, listing
     assert f'"{URL}/"' in tool("etcdutl", "backup", "list", f"s3://{BUCKET}").stderr
+
+
+@pytest.mark.parametrize("fault", ["unknown code", "500", "cut"])
+def test_an_old_object_that_keeps_failing_stops_neither_a_restore_nor_uploads(tmp_path, proxy, monkeypatch, fault):
+    def interfere(request):
+        if "range" not in request.headers or request.name not in bad:
+            return proxy.forward(request)
+        responses = {"unknown code": error(404, "kms:Unheard"), "500": error(500, "InternalError")}
+        return responses.get(fault) or dataclasses.replace(proxy.forward(request), cut=0)
+
+    monkeypatch.setenv("AWS_MAX_ATTEMPTS", "2")
+    with writer(tmp_path, "--backup-every=1s", "--backup-keep=0") as member:
+        for text in ("old", "new"):
+            member.put("k", text)
+            upload_snapshots(member, 2)
+        member.stop()
+        names = [key.removeprefix("etcd/") for key in proxy.server.names("etcd/")]
+        bad, proxy.interfere = [min(name for name in names if name.startswith("log-"))], interfere
+        assert restored_keys(tmp_path, f"--from={URL}") == {b"k": b"new"}
+        member.start()
+        member.put("k", "later")
+        upload_snapshots(member, 2)
+        member.stop()
+    assert restored_keys(tmp_path, f"--from={URL}") == {b"k": b"later"}
+    bad = [key.removeprefix("etcd/") for key in proxy.server.names("etcd/")]
+    done = tool("etcdutl", "snapshot", "restore", f"--from={URL}", "--dry-run")
+    assert done.returncode != 0 and f"GET {URL}" in done.stderr and "other objects" not in done.stderr, done.stderr
 
 
 def test_a_member_that_may_not_read_promises_no_restore(tmp_path, proxy):

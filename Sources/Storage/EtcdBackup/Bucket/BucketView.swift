@@ -2,7 +2,7 @@
 //
 // Readers of backups pass over files that they cannot read, and draw conclusions from the rest. But a failed request is neither damage
 // nor absence. So the first one ends the view: each later read or deletion fails with the same error, and so does `requireAnswers`.
-// The refusal of one object is an answer, though, and concerns only those who need that object.
+// One object that the store refuses, or that keeps failing while others are served, concerns only those who need that object.
 
 import EtcdBase
 import EtcdFileIO

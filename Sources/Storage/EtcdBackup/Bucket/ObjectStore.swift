@@ -61,7 +61,7 @@ package struct ObjectRange: Sendable, Hashable {
     static func firstByte(of name: String) -> ObjectRange { ObjectRange(name: name, bytes: 0..<1) }
 }
 
-/// Nil if the bucket says that the object does not exist. The error is a refusal.
+/// Nil if the bucket says that the object does not exist. The error is a refusal, or a failure that lasts while other objects are served.
 package typealias ObjectPart = Result<Bytes?, BucketError>
 
 package protocol ObjectStore: Sendable {
