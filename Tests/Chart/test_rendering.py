@@ -277,6 +277,13 @@ def test_a_restore_that_may_go_back_looks_for_newer_histories(values, flags):
     assert container["envFrom"] == [{"secretRef": {"name": "aws"}}]
 
 
+@pytest.mark.parametrize("values", ["restore.id=1,restore.claim=c,restore.snapshot=a.db", "recovery.id=1,recovery.survivor=0"])
+def test_a_restore_asks_for_the_clock_in_a_way_that_older_images_ignore(values):
+    container = pods(render(f"tls.source=secrets,{values}"))["etcd-restore"]["spec"]["containers"][0]
+    assert [each for each in container["args"] if each.startswith("--bump")] == ["--bump-revision=1000000000"]
+    assert {"name": "ETCDUTL_BUMP_REVISION_BY_CLOCK", "value": "true"} in container["env"]
+
+
 @pytest.mark.parametrize("values, named", [
     ("backup.url=s3://b/e", "backup.url requires backup.enabled"),
     ("backup.enabled=true,backup.url=s3:b/e", "url"),

@@ -306,7 +306,8 @@ def test_recorded_backups_of_version_2_keep_their_histories(tmp_path):
     words = [UTL, "snapshot", "restore", "--from", tmp_path / "backup", "--data-dir"]
     run(*words, tmp_path / "new")
     assert stored_keys(tmp_path / "new") == {b"first": b"1", b"second": b"2"}
-    assert "raised by 2000000000" in run(*words, tmp_path / "old", "--history", old["id"])
+    # The clock gives more than the 1,000,000,000 of the second cluster.
+    assert int(re.search(r"raised by (\d+)", run(*words, tmp_path / "old", "--history", old["id"]))[1]) > 2_000_000_000
     assert stored_keys(tmp_path / "old") == {b"first": b"1"}
     # A restore writes only the second field of the note, which begins with the history that it continues, and its last entry.
     run(*words, tmp_path / "again", "--history", old["id"])

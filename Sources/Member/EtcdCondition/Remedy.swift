@@ -372,7 +372,7 @@ extension Circumstances {
         case .restoreDatabase:
             [
                 "etcdutl snapshot restore"
-                    + argument(paths.database, " --skip-hash-check --bump-revision=1000000000 --mark-compacted" + cluster)
+                    + argument(paths.database, " --skip-hash-check --bump-revision-by-clock" + cluster)
             ]
         }
     }

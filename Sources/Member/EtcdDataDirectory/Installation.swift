@@ -113,6 +113,7 @@ package final class Installation {
 
     private let target: MemberDirectory
     private let kind: Kind
+    private let keptNames: [String]
     private let handOver: Handover
     private let isInPlace: Bool
     private var lock: (any File)?
@@ -135,9 +136,11 @@ package final class Installation {
     package var database: String { isInPlace ? target.unfinishedDatabase : staged.layout.database }
 
     /// Writes nothing yet.
-    package init(_ kind: Kind, in target: MemberDirectory, handOver: @escaping Handover = { _, _ in }) {
+    /// - Parameter keptNames: entries of the data directory that are no data, such as the member's settings.
+    package init(_ kind: Kind, in target: MemberDirectory, keeping keptNames: [String] = [], handOver: @escaping Handover = { _, _ in }) {
         self.target = target
         self.kind = kind
+        self.keptNames = keptNames
         self.handOver = handOver
         isInPlace = kind == .automatic || target.isFixed
     }
@@ -148,6 +151,7 @@ package final class Installation {
             switch name {
             case DataDirectory.stagingName: try target.hasOwnStaging
             case DataDirectory.memberName: try isInPlace && (target.isVacant || target.unfinishedRestore() != nil)
+            case _ where keptNames.contains(name): true
             default: name == "lost+found" || name.hasPrefix(DataDirectory.copyPrefix) || name.hasPrefix(".") || name == namesToLog?.first
             }
         }

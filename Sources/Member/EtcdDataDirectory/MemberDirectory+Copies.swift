@@ -148,7 +148,7 @@ extension MemberDirectory {
 
 extension FileSystem {
     /// The names that lead from `directory` down to `path`, however both are spelled; nil if `path` is not inside.
-    func names(from directory: String, to path: String) -> [String]? {
+    package func names(from directory: String, to path: String) -> [String]? {
         if directory == path || isSameFile(directory, path) { return [] }
         let parent = parentDirectory(of: path)
         guard parent != path, let name = path.split(separator: "/").last, name != ".." else { return nil }

@@ -17,6 +17,8 @@ package struct Restore {
     package var bump: (Int64) -> UInt64 = { _ in 0 }
     /// Names the history that the new cluster continues; nil if that is unknown.
     package var history: HistoryNote?
+    /// The entries of the data directory that may stay there.
+    package var keptNames: [String] = []
     package var databaseOptions: DatabaseOptions = .init()
     package var logOptions: WriteAheadLog.Options = .init()
     private let random: UInt64
@@ -31,7 +33,7 @@ package struct Restore {
     package func stage(
         _ source: RestoreSource, _ kind: Installation.Kind, in directory: DataDirectory, _ host: any RestoreHost, didBegin: () -> Void = {}
     ) throws -> StagedMember {
-        let installation = Installation(kind, in: MemberDirectory(directory, host.disk), handOver: host.handOver)
+        let installation = Installation(kind, in: MemberDirectory(directory, host.disk), keeping: keptNames, handOver: host.handOver)
         try installation.begin()
         didBegin()
         do {
@@ -124,6 +126,8 @@ package struct StagedMember {
     package let origin: Result<ClusterOrigin, any Error>
     fileprivate let restore: Restore
     fileprivate let installation: Installation
+
+    package var bump: Int64 { raisedRevision - state.revision }
 
     package func commit(gate: Gate?, hasForceFlag: Bool) throws {
         do {

@@ -1,4 +1,4 @@
-// By how much a restore from a backup raises the revision, so that no client sees one twice.
+// The fixed numbers by which `--auto-restore` raises the revision, and a command that cannot use the clock: see `RevisionRaise`.
 
 package enum RevisionBump {
     /// This must be more than the old cluster has written since the restored moment.

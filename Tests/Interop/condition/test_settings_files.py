@@ -1,6 +1,7 @@
 """`--config-file` restores the member that will start, or refuses."""
 
 import json
+import re
 import shutil
 import subprocess
 
@@ -120,3 +121,42 @@ def test_a_restore_and_a_recovery_keep_a_link(snapshot, tmp_path, link):
     assert done.returncode == 0 and (member.directory / link).is_symlink() and (tmp_path / "volume/.aside.1").exists(), done.stderr
     with member:
         assert value(member) == "later"
+
+
+def test_a_comment_after_a_value_is_ignored_with_a_warning_that_names_its_line(snapshot, tmp_path):
+    text = f'# Settings\r\nOTHER=1 # harmless\r\nETCD_NAME="a #1"\r\n\r\nETCD_DATA_DIR={tmp_path}/d # on the SSD\r\n'
+    done = restore(snapshot, tmp_path, text)
+    assert done.returncode == 0 and (tmp_path / "d/member").exists(), done.stderr
+    assert re.findall(r"line (\d+) has a comment.*(ETCD_\w+)", done.stderr) == [("5", "ETCD_DATA_DIR")]
+
+
+def test_settings_in_the_data_directory_stay_there(snapshot, tmp_path):
+    member = harness.Member(tmp_path / "data")
+    (member.directory / "member").mkdir(parents=True)
+    (member.directory / "name").write_text("default")
+    (member.directory / "config").write_text("data-dir: /var/lib/etcd\n")
+    text = pod(member.directory, command=["etcd", "--config-file=/var/lib/etcd/config"])
+    assert f"in place: {member.directory}/config, {member.directory}/name" in restore(snapshot, tmp_path, text).stderr
+    (member.directory / "member").rmdir()
+    done = restore(snapshot, tmp_path, text)
+    assert done.returncode == 0 and {path.name for path in member.directory.iterdir()} == {"config", "member", "name"}, done.stderr
+    with member:
+        assert value(member) == RIGHT
+
+
+def test_a_manifest_may_be_large_but_its_variables_have_a_limit(snapshot, tmp_path):
+    def attempt(variables):
+        environment = [{"name": name, "value": text} for name, text in variables]
+        return restore(snapshot, tmp_path, pod(tmp_path / "data", command=["etcd", "--data-dir=/var/lib/etcd"], env=environment))
+
+    done = attempt([("V0", "xx")] + [(f"V{number + 1}", f"$(V{number})$(V{number})") for number in range(23)])
+    assert done.returncode == 1 and "expand to more than" in done.stderr, done.stderr
+    done = attempt([("UNCLOSED", "$(" * 600_000)])
+    assert done.returncode == 0, done.stderr
+
+
+def test_recover_prints_no_control_character_of_a_name(tmp_path):
+    with harness.Member(tmp_path / "data", name="a\x1b[2J\u202e") as member:
+        member.stop()
+    done = tool("etcdutl", "recover", f"--survivors={member.directory}", "--dry-run")
+    assert r'member "a\x1b[2J\u202e"' in done.stdout and done.stdout.replace("\n", "").isprintable(), done.stdout + done.stderr

@@ -96,7 +96,7 @@ def test_a_restore_from_a_file_warns_of_its_backup_also_if_that_is_unreadable(tm
         back_up(member, k="late")
         member.stop()
     output = etcdutl("snapshot", "restore", file, settings(member, URL), f"--data-dir={tmp_path / 'one'}")
-    assert "backup abandon" in output and "--bump-revision=1000000000" in output
+    assert "backup abandon" in output and "are used again" in output and "--bump-revision-by-clock" in output
     proxy.interfere = lambda _: error(403, "AccessDenied")
     assert "backup cannot be read" in etcdutl("snapshot", "restore", file, settings(member, URL), f"--data-dir={tmp_path / 'two'}")
 

@@ -1,10 +1,11 @@
-"""Follows Documentation/Operations/Data.md with a real API server and controller manager, without nodes."""
+"""Follows Data.md and Recovery.md in Documentation/Operations with a real API server and controller manager, without nodes."""
 
 import contextlib
 import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -14,6 +15,7 @@ import pytest
 import harness
 from harness import wait_for
 from support.keys import compact, parsed, run
+from support.operating import tool
 
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAMS = ROOT / ".build-image/chart/node/bin"
@@ -113,3 +115,37 @@ def test_a_deleted_namespace_comes_back_whole(api, member):
         decoded = pair["decoded"]
         is_owned_map = decoded["kind"] == "ConfigMap" and "ownerReferences" in decoded["metadata"]
         assert ("hunter2" in json.dumps(decoded)) == is_owned_map
+
+
+@pytest.mark.long
+def test_the_api_server_shows_what_etcd_has_after_two_restores_of_one_file(api, member):
+    def stored():
+        keys = run(member, "get", "--prefix", "/registry/configmaps/shop/", "--keys-only")
+        return set(re.findall(r"/shop/([\w-]+)", keys.stdout.decode()))
+
+    def shown():
+        # With this version, the answer comes from the API server's cache.
+        listed = kubectl("get --raw=/api/v1/namespaces/shop/configmaps?resourceVersion=0", check=False)
+        return listed and {item["metadata"]["name"] for item in json.loads(listed)["items"]}
+
+    def create(name):
+        wait_for(lambda: kubectl(f"-n shop create configmap {name}", check=False) or name in stored(), 120)
+
+    kubectl("create namespace shop")
+    create("saved")
+    run(member, "snapshot", "save", "saved.db")
+    peer = f"http://127.0.0.1:{member.peer}"
+    Path("settings").write_text(f"data-dir: {member.directory}\ninitial-advertise-peer-urls: {peer}\ninitial-cluster: default={peer}\n")
+    for turn in ("first", "second"):
+        for number in range(20):
+            create(f"lost-before-{turn}-{number}")
+        wait_for(lambda: shown() == stored(), 120)
+        member.kill()
+        shutil.rmtree(member.directory)
+        done = tool("etcdutl", "snapshot", "restore", "--config-file=settings", "--from=saved.db")
+        assert done.returncode == 0, done.stderr
+        member.start()
+        create(f"after-{turn}")
+        assert stored() == {"saved", f"after-{turn}"}
+        wait_for(lambda: shown() == stored(), 120)
+        assert set(kubectl("-n shop get configmaps -o jsonpath={.items[*].metadata.name}").split()) == stored()

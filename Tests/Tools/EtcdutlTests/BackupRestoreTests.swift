@@ -165,8 +165,10 @@ struct BackupRestoreTests {
     func notations(number: String) throws {
         let words = ["snapshot", "restore", "backup.db", "--mark-compacted", "--bump-revision=\(number)"]
         guard case .run(let call) = Parser.parse(Etcdutl.root, words) else { throw CommandExit(1) }
-        #expect(try SnapshotCommands.bump(call) == 1000)
+        #expect(try RevisionFlags.request(call) == .amount(1000))
     }
+
+    private var clockRevision: Int64 { Int64((Date().timeIntervalSince1970 - 1_767_225_600) * 100_000) }
 
     private func restored(_ target: String) throws -> (status: SnapshotStatus, members: [String]) {
         let database = try Database.open("\(folder)/\(target)/member/snap/db", fileSystem: POSIXFileSystem())
@@ -180,10 +182,11 @@ struct BackupRestoreTests {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         try writeBackup()
+        let earliest: Int64 = clockRevision
         try restore("--revision=8", to: "a")
         let (status, members) = try restored("a")
         // The row that raises the revision counts as a key.
-        #expect(status.revision == 1_000_000_008 && status.keyCount == 7 + 1)
+        #expect((earliest...clockRevision).contains(status.revision) && status.keyCount == 7 + 1)
         #expect(members.count == 1 && members[0].contains("\"m1\""))
 
         try restore("--at=1970-01-01T00:00:05.9Z", "--bump-revision=0", to: "b")

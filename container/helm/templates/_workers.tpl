@@ -55,7 +55,7 @@ restore:
           - {{ include "swift-etcd.literal" (empty $restore.snapshot | ternary (print "--from=" $from) (print "/source/" $restore.snapshot)) }}
           {{- end }}
           {{- if or $restore.snapshot (not $restore.id) }}
-          # Watches of older revisions then fail, and miss no change in silence.
+          # Watches of older revisions then fail, and miss no change in silence. Older images take this number, and ignore the variable.
           - --bump-revision=1000000000
           - --mark-compacted
           {{- end }}
@@ -92,6 +92,7 @@ restore:
           - --initial-advertise-peer-urls={{ $url }}
           - --initial-cluster-token=$(TOKEN)
         {{- include "swift-etcd.workerEnv" . | nindent 8 }}
+          - {name: ETCDUTL_BUMP_REVISION_BY_CLOCK, value: "true"}
         {{- if $readsBucket }}
           {{- include "swift-etcd.items" .Values.extraEnv | indent 10 }}
         {{- with $backup.secret }}

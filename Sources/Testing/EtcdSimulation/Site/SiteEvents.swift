@@ -25,6 +25,8 @@ final class SiteEvents {
     private var image: (data: SiteData, machines: [SiteMachine])?
     /// The last production whose machines only lost their power.
     private var lost: SiteCluster?
+    /// The snapshot file of the last restore from one.
+    private var file: SiteData?
 
     init(_ life: SiteLife) throws {
         self.life = life
@@ -48,7 +50,7 @@ final class SiteEvents {
             try restoreByHand()
         case .fileRestore:
             try loseAll(for: 5)
-            production = try life.start("file", successor(of: earlier?.data ?? production.data, HistoryNote()), on: machines())
+            try restoreFile(orElse: earlier?.data ?? production.data)
         case .recovery: try recover(life.roll(0.5) ? production.data : earlier?.data ?? production.data)
         case .drill: try drill()
         case .clone:
@@ -105,9 +107,16 @@ final class SiteEvents {
         try life.start(kind, SiteData(clusterID: life.newNumber(), note: HistoryNote(), states: [SiteState()]), on: machines)
     }
 
-    private func successor(of parent: SiteData, _ note: HistoryNote, from restore: SiteRestore? = nil) -> SiteData {
+    private func raise(_ revision: Int64, known: Int64, fallback: UInt64 = RevisionBump.usual) -> SiteRaise {
+        let isAlone: Bool = !life.restoresEachMember || life.destinations.count == 1
+        let rule = RevisionRaise(.byClock(fallback: fallback), isClusterOfOne: isAlone, knownRevision: known, now: life.operatorsTime)
+        let outcome: RevisionRaise.Outcome = rule.outcome(from: revision)
+        return SiteRaise(amount: outcome.amount, hasWarned: outcome.needsWarning, clockRevision: rule.clockRevision)
+    }
+
+    private func successor(of parent: SiteData, _ note: HistoryNote, from restore: SiteRestore? = nil, bump: UInt64) -> SiteData {
         var state = restore?.state ?? parent.state
-        state.revision += Int64(RevisionBump.amount(from: state.revision, above: restore?.knownRevision ?? 0))
+        state.revision += Int64(bump)
         var data = SiteData(clusterID: life.newNumber(), note: note, states: [state], writes: restore?.writes ?? parent.writes)
         data.givenUp = parent.givenUp
         data.foreseen = life.destinations.map { destination in
@@ -155,7 +164,9 @@ final class SiteEvents {
         let ends = life.destinations.map { (try? $0.open(key).survey().newest.get())?.index ?? 0 }
         let destination = life.destinations[ends.firstIndex(of: ends.max() ?? 0) ?? 0]
         guard let restore = try life.judge.automaticRestore(destination.open(key), destination) else { return try restoreByHand() }
-        production = try life.start("automatic", successor(of: restore.clusters[0].data, restore.note, from: restore), on: machines())
+        let data: SiteData = successor(of: restore.clusters[0].data, restore.note, from: restore, bump: restore.fixedBump)
+        try life.judge.checkRevision(of: data, after: production, nil, reading: destination, key: key)
+        production = try life.start("automatic", data, on: machines())
         production.opensAt = nil
         if life.roll(0.2) {
             try life.pass(life.pick([0, 1, 2]))
@@ -164,31 +175,46 @@ final class SiteEvents {
     }
 
     /// Whoever names a target or a history knows what else the backups have.
-    private func drawRestore() throws -> SiteData? {
+    private func drawRestore() throws -> (data: SiteData, raise: SiteRaise, source: SiteDestination)? {
         let destination = life.pick(life.destinations)
         let reading = try destination.open(key).reading()
         for named in [nil] + reading.histories.shuffled(using: &life.rng) {
             let target = life.drawTarget(reading)
             guard let restore = try life.judge.restore(target, named: named, reading, destination) else { continue }
-            var data = successor(of: restore.clusters[0].data, restore.note, from: restore)
+            let raise: SiteRaise = raise(restore.state.revision, known: restore.knownRevision, fallback: restore.fixedBump)
+            var data = successor(of: restore.clusters[0].data, restore.note, from: restore, bump: raise.amount)
             if target != .newest { data.foreseen = [] }
             if target != .newest || named != nil {
                 data.givenUp.formUnion(SiteJudge.writes(in: try reading.backup.files(), reading.backup))
             }
-            return data
+            return (data, raise, destination)
         }
         return nil
     }
 
     private func restoreByHand() throws {
-        guard let data = try drawRestore() else { return production = try found("empty", on: machines()) }
+        guard let (data, raise, source) = try drawRestore() else { return production = try found("empty", on: machines()) }
+        try life.judge.checkRevision(of: data, after: production, raise, reading: source, key: key)
         production = try life.start("manual", data, on: machines())
         production.opensAt = life.second + 3
     }
 
+    private func restoreFile(orElse newer: SiteData) throws {
+        // These choices draw no numbers, which would change the lives of the seeds with rare forks.
+        let (takesSameFile, hasSettings): (Bool, Bool) = (life.writes.count.isMultiple(of: 2), life.second.isMultiple(of: 2))
+        if takesSameFile, file != nil { life.count(.sameFile) }
+        let saved: SiteData = (takesSameFile ? file : nil) ?? newer
+        file = saved
+        let backup: SiteDestination? = hasSettings ? life.destinations[0] : nil
+        let raise: SiteRaise = raise(saved.state.revision, known: try backup?.open(key).reading().lastRevision ?? 0)
+        let data: SiteData = successor(of: saved, HistoryNote(), bump: raise.amount)
+        try life.judge.checkRevision(of: data, after: production, raise, reading: backup, key: key)
+        production = try life.start("file", data, on: machines())
+    }
+
     private func drill() throws {
         setOutage(false)
-        guard let data = try drawRestore() else { return }
+        guard let data = try drawRestore()?.data else { return }
         let cluster = try life.start("drill", data, on: Array(machines().prefix(1)))
         if life.roll(0.3) { cluster.opensAt = .max }
         try visit(cluster)
@@ -203,7 +229,10 @@ final class SiteEvents {
         {
             throw Violation(checker: "backed-up writes", text: "recover is silent about the newer state of \(newest.clusters[0].name)")
         }
-        production = try life.start("recovered", successor(of: survivor, note), on: machines())
+        let raise: SiteRaise = raise(survivor.state.revision, known: reading.lastRevision)
+        let data: SiteData = successor(of: survivor, note, bump: raise.amount)
+        try life.judge.checkRevision(of: data, after: production, raise, reading: life.destinations[0], key: key)
+        production = try life.start("recovered", data, on: machines())
     }
 
     // MARK: The backup's surroundings

@@ -19,6 +19,14 @@ struct SiteRestore {
     let source: SiteDestination
 
     var writes: [Int] { Array(clusters[0].data.writes.prefix(state.writeCount)) }
+    var fixedBump: UInt64 { RevisionBump.amount(from: state.revision, above: knownRevision) }
+}
+
+/// What a command has done to the revision.
+struct SiteRaise {
+    let amount: UInt64
+    let hasWarned: Bool
+    let clockRevision: Int64
 }
 
 struct SiteJudge {
@@ -129,6 +137,23 @@ struct SiteJudge {
         }
         throw Violation(
             checker: "target", text: "\(restore.clusters[0].name) did not have entry \(restore.index) at \(time), and nothing warns")
+    }
+
+    /// The new cluster must begin above what the clients of the lost one have seen, unless the command has warned.
+    /// - Parameters:
+    ///   - raise: nil for `--auto-restore`.
+    ///   - backup: the one that the restore has read.
+    func checkRevision(of new: SiteData, after lost: SiteCluster, _ raise: SiteRaise?, reading backup: SiteDestination?, key: BackupKey?)
+        throws
+    {
+        let seen: Int64 = lost.data.state.revision
+        if new.state.revision > seen { return life.count(.checkedRevision) }
+        if raise?.hasWarned == true { return life.count(.warnedRevision) }
+        let isInBackup: Bool = try backup?.open(key).reading().histories.contains { $0.clusterID == lost.data.clusterID } ?? false
+        // Only a fixed bump takes a cluster beyond the clock.
+        if !isInBackup, seen >= raise?.clockRevision ?? 0 { return life.count(.unknownRevision) }
+        throw Violation(
+            checker: "revisions", text: "clients of \(lost.name) have seen \(seen), and \(new.state.revision) follows in silence")
     }
 
     func checkForesight(of cluster: SiteCluster) throws {

@@ -79,28 +79,28 @@ enum BackupRestore {
         if case .time(let time) = target, TypedTime.isRelative(call.string("at")), site.settings == nil || site.restoresOthers {
             warnings.append("all members need the same moment: restore the others with --at=\(WallTime(unixNanoseconds: time))")
         }
-        let (revision, known) = (
-            plan.revision ?? plan.mark?.revision ?? 0, max(reading.lastRevision, site.restoresOthers ? 0 : own.lastRevision)
-        )
-        let bump =
-            call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : RevisionBump.amount(from: revision, above: known)
-        if bump < RevisionBump.distance(from: revision, to: known) {
-            warnings.append("with this --bump-revision, revisions up to \(known) are used again, and clients can miss changes")
-        }
+        let revision: Int64 = plan.revision ?? plan.mark?.revision ?? 0
+        let known: Int64 = max(reading.lastRevision, own.lastRevision)
+        // The members' own backups may differ, and all members need the same number.
+        let fallback: UInt64 = RevisionBump.amount(from: revision, above: site.restoresOthers ? reading.lastRevision : known)
+        let raise = RevisionRaise(try RevisionFlags.request(call, fallback: fallback), site, knownRevision: known)
         for warning in warnings { ConsoleLog.warn(warning) }
         own.warnOfOmissions(by: note)
         // Members that differ in their history or their revision must refuse each other, too.
         var state = plan.state
         if let history, histories.count > 1 { state += " history \(history.name)" }
-        if bump != RevisionBump.usual { state += " raised by \(bump)" }
-        let restore = try SnapshotRestore(site, source: plan.snapshot.path, bump: bump, state: state)
+        if raise.request.fixedAmount != RevisionBump.usual { state += " raised by \(raise.request.fixedAmount)" }
+        let restore = try SnapshotRestore(site, source: plan.snapshot.path, state: state)
         if call.bool("dry-run") {
             if let obstacle = restore.obstacle { ConsoleLog.warn("the restore would be refused: \(obstacle)") }
+            raise.warn(from: revision)
+            let bump: UInt64 = raise.outcome(from: revision).amount
             let reached = plan.revision.map { "revision \($0)" } ?? "this state"
             return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
         }
-        let done = try restore.run(.backup(plan, in: directory), history: note)
-        Terminal.out("restored: revision \(done.revision), raised by \(bump)\n" + done.nextSteps)
+        let done = try restore.run(.backup(plan, in: directory), raise, history: note)
+        raise.warn(from: done.revision)
+        Terminal.out("restored: revision \(done.revision), raised by \(done.bump)\n" + done.nextSteps)
     }
 
     private static func warnings(about plan: RestorePlan, in history: BackupHistory, _ reading: BackupReading) -> [String] {
@@ -123,10 +123,11 @@ enum BackupRestore {
     private static func restoreFile(_ site: RestoreSite) throws(CommandExit) {
         let call: Invocation = site.call
         try refuseFlags(call)
-        let bump = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : RevisionBump.usual
+        let request: RevisionRaise.Request = try RevisionFlags.request(call, fallback: RevisionBump.usual)
         // Members that were restored from this file with another revision must refuse each other.
-        let done = try exitOnError { try SnapshotRestore(site, source: call.string("from"), bump: bump, state: " raised by \(bump)").run() }
-        Terminal.out("restored: the revision is raised by \(bump)\n" + done.nextSteps)
+        let state: String = " raised by \(request.fixedAmount)"
+        let done = try exitOnError { try SnapshotRestore(site, source: call.string("from"), state: state).run(request) }
+        Terminal.out("restored: the revision is raised by \(done.bump)\n" + done.nextSteps)
     }
 
     /// - Parameter history: nil if the backup has no log.

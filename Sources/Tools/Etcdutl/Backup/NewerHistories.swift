@@ -13,14 +13,17 @@ enum NewerHistories {
             "own-backup", nil, .string, "", "The new cluster's --backup-to, if the restore is from elsewhere. Its histories count as newer"),
     ]
 
-    static func checkOwnBackup(_ site: RestoreSite) throws(CommandExit) {
+    /// - Returns: its highest revision; 0 without the flag.
+    static func checkOwnBackup(_ site: RestoreSite) throws(CommandExit) -> Int64 {
         let location: String = site.call.string("own-backup")
-        if location.isEmpty { return }
-        try BackupCommands.withBackup(location, site.call, variables: site.bucketVariables) { directory in
+        if location.isEmpty { return 0 }
+        return try BackupCommands.withBackup(location, site.call, variables: site.bucketVariables) { directory in
             let catalog: BackupCatalog = try directory.catalog()
             if let error = catalog.keyError { throw error }
             let histories: [BackupHistory] = directory.histories(in: catalog)
-            guard let remedy = objection(to: histories.newer(than: nil), site.call) else { return }
+            guard let remedy = objection(to: histories.newer(than: nil), site.call) else {
+                return histories.map(\.lastRevision).max() ?? 0
+            }
             throw failure("\(directory.path) has the backups of a cluster. If this restore is left from earlier, clear it. " + remedy)
         }
     }

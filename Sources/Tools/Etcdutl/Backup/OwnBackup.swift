@@ -113,11 +113,4 @@ struct OwnBackup {
                     + "move the member's data away, and run: etcdutl snapshot restore --config-file=\(file) --history=\(history.name)")
         }
     }
-
-    func warnOfRepeatedRevisions(after revision: Int64, bump: UInt64) {
-        guard bump < RevisionBump.distance(from: revision, to: lastRevision) else { return }
-        ConsoleLog.warn(
-            "the member's backup shows that revisions up to \(lastRevision) are used again, so clients can miss changes; "
-                + "--bump-revision=\(RevisionBump.amount(from: revision, above: lastRevision)) --mark-compacted prevents that")
-    }
 }

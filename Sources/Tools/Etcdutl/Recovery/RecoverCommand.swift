@@ -25,10 +25,10 @@ enum RecoverCommand {
                   etcdutl recover --config-file=/etc/default/etcd --dry-run
 
                   # This stopped member, or read replica, becomes a cluster of one. Its old data are set aside.
-                  etcdutl recover --config-file=/etc/default/etcd --bump-revision=1000000000 --mark-compacted
+                  etcdutl recover --config-file=/etc/default/etcd --bump-revision-by-clock
 
                   # The same with the newest log of two survivors.
-                  etcdutl recover --config-file=/etc/default/etcd --survivors=/var/lib/etcd,/mnt/m2.etcd
+                  etcdutl recover --config-file=/etc/default/etcd --survivors=/var/lib/etcd,/mnt/m2.etcd --bump-revision-by-clock
                 """,
             flags: own + SnapshotCommands.newClusterFlags
         ) { given in
@@ -41,7 +41,8 @@ enum RecoverCommand {
     private static func run(_ site: RestoreSite) throws {
         let call: Invocation = site.call
         if site.settings == nil { try require(["survivors"], call) }
-        let (format, bump): (OutputFormat, UInt64) = (try OutputFormat(call), try SnapshotCommands.bump(call))
+        let format: OutputFormat = try OutputFormat(call)
+        let request: RevisionRaise.Request = try RevisionFlags.request(call)
         let own: DataDirectory? = site.settings?.layout
         let directories: [DataDirectory] = (call.changed.contains("survivors") ? call.list("survivors") : [own?.path ?? ""]).map { path in
             own.flatMap { $0.path == path || call.disk.isSameFile($0.path, path) ? $0 : nil } ?? DataDirectory(path)
@@ -53,13 +54,12 @@ enum RecoverCommand {
         var plan = recovery.plan
         plan.laterEntriesInBackup = backup.omissions(by: note).compactMap(\.laterEntries).max() ?? 0
         Terminal.out(try text(plan, format))
-        if plan.mayLoseWrites, bump == 0 {
-            ConsoleLog.warn(
-                "revisions go back if the lost members had later writes, and clients that have seen those then miss changes; "
-                    + "--bump-revision=\(RevisionBump.usual) --mark-compacted prevents that", ["revision": .number(plan.revision)])
-        }
         backup.warnOfOmissions(by: note)
-        backup.warnOfRepeatedRevisions(after: plan.revision, bump: bump)
+        let raise = RevisionRaise(request, site, knownRevision: backup.lastRevision)
+        // Without a loss, the new cluster goes on where the old one ended.
+        if plan.mayLoseWrites || raise.outcome(from: plan.revision).repeatsKnownRevisions || request != .nothing {
+            raise.warn(from: plan.revision)
+        }
         if call.bool("dry-run") { return }
         if let replaced, site.restoresOthers {
             throw failure(
@@ -68,8 +68,8 @@ enum RecoverCommand {
                     + "Copy it to every machine, and name it with --survivors there")
         }
         defer { withExtendedLifetime(recovery) {} }
-        let restore = try SnapshotRestore(site, source: recovery.state.databasePath, bump: bump, state: recovery.tokenSuffix)
-        let done = try restore.run(.survivors(recovery.state), history: note, replaced == nil ? .intoVacancy : .replacing)
+        let restore = try SnapshotRestore(site, source: recovery.state.databasePath, state: recovery.tokenSuffix)
+        let done = try restore.run(.survivors(recovery.state), raise, history: note, replaced == nil ? .intoVacancy : .replacing)
         if case .simple = format { Terminal.out(done.nextSteps) } else { Terminal.error(done.nextSteps) }
     }
 

@@ -7,6 +7,7 @@ import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMembership
+import EtcdRestore
 import EtcdServerConfiguration
 
 struct RestoreSite {
@@ -31,6 +32,10 @@ struct RestoreSite {
     private(set) var settings: ServerConfiguration?
     /// The `AWS_` variables of an environment file.
     private(set) var bucketVariables: [String: String] = [:]
+    /// The files without which the command cannot be repeated.
+    private(set) var settingsPaths: [String] = []
+    /// The highest revision in `--own-backup`.
+    var revisionOfNamedBackup: Int64 = 0
     private var kind: Kind = .explicit
 
     init(_ given: Invocation) throws(CommandExit) {
@@ -39,6 +44,7 @@ struct RestoreSite {
         let file = try exitOnError { try SettingsFile(given.string(Self.flag.name), given) }
         let settings = file.settings
         bucketVariables = file.bucketVariables
+        settingsPaths = file.paths + [settings.backup.keyFile, settings.backup.access.proxyAuthFile].filter { !$0.isEmpty }
         self.settings = settings
         kind = .listed
         complete("name", settings.name)
@@ -138,7 +144,7 @@ struct RestoreSite {
                 + "  Start \(name) with its usual settings.\n" + joining + (opening ?? "")
         case .replica:
             let others: [String] = formerMembers.filter { $0.isLearner && $0.isStarted && $0.name != name }.sorted { $0.name < $1.name }
-                .flatMap { learner in learner.peerURLs.map { "\(learner.name)=\($0)" } }
+                .flatMap { learner in learner.peerURLs.map { "\(learner.name)=\($0)".quotedIfUnprintable } }
             return start + "It is the only voter now. Next:\n"
                 + "  On all machines of the new cluster, remove --read-replica, and use these settings, with a list of these machines:\n"
                 + "    --initial-cluster-state=auto\n    --initial-cluster=\((ownEntries + others).joined(separator: ","))\n"

@@ -1,6 +1,7 @@
 // snapshot status, snapshot restore.
 
 import EtcdBBolt
+import EtcdBackup
 import EtcdCommandLineKit
 import EtcdRestore
 
@@ -57,58 +58,41 @@ enum SnapshotCommands {
     }
 
     /// The flags that describe the new cluster, and this member of it.
-    static let newClusterFlags = [
-        RestoreSite.flag,
-        Flag("data-dir", nil, .string, "", "Path to the output data directory"),
-        Flag("wal-dir", nil, .string, "", "Path to the WAL directory (use --data-dir if none given)"),
-        Flag(
-            "initial-cluster",
-            nil,
-            .string,
-            "default=http://localhost:2380",
-            "Initial cluster configuration for restore bootstrap"
-        ),
-        Flag(
-            "initial-cluster-token",
-            nil,
-            .string,
-            "etcd-cluster",
-            "Initial cluster token for the etcd cluster during restore bootstrap"
-        ),
-        Flag(
-            "initial-advertise-peer-urls",
-            nil,
-            .string,
-            "http://localhost:2380",
-            "List of this member's peer URLs to advertise to the rest of the cluster"
-        ),
-        Flag("name", nil, .string, "default", "Human-readable name for this member"),
-        Flag(
-            "initial-memory-map-size",
-            nil,
-            .uint,
-            "\(SnapshotRestore.mapBytesDefault)",
-            "Address space to reserve for the database in bytes (0: the default)"
-        ),
-        Flag("bump-revision", nil, .uint, "0", "How much to increase the latest revision after restore"),
-        Flag(
-            "mark-compacted",
-            nil,
-            .bool,
-            "",
-            "Mark the latest revision after restore as the point of scheduled compaction "
-                + "(required if --bump-revision > 0, disallowed otherwise)"
-        ),
-    ]
-
-    /// The number by which to raise the revision.
-    static func bump(_ call: Invocation) throws(CommandExit) -> UInt64 {
-        let bump = call.unsigned("bump-revision")
-        guard (bump > 0) == call.bool("mark-compacted") else {
-            throw badArguments("--mark-compacted required if --revision-bump > 0")
-        }
-        return bump
-    }
+    static let newClusterFlags: [Flag] =
+        [
+            RestoreSite.flag,
+            Flag("data-dir", nil, .string, "", "Path to the output data directory"),
+            Flag("wal-dir", nil, .string, "", "Path to the WAL directory (use --data-dir if none given)"),
+            Flag(
+                "initial-cluster",
+                nil,
+                .string,
+                "default=http://localhost:2380",
+                "Initial cluster configuration for restore bootstrap"
+            ),
+            Flag(
+                "initial-cluster-token",
+                nil,
+                .string,
+                "etcd-cluster",
+                "Initial cluster token for the etcd cluster during restore bootstrap"
+            ),
+            Flag(
+                "initial-advertise-peer-urls",
+                nil,
+                .string,
+                "http://localhost:2380",
+                "List of this member's peer URLs to advertise to the rest of the cluster"
+            ),
+            Flag("name", nil, .string, "default", "Human-readable name for this member"),
+            Flag(
+                "initial-memory-map-size",
+                nil,
+                .uint,
+                "\(SnapshotRestore.mapBytesDefault)",
+                "Address space to reserve for the database in bytes (0: the default)"
+            ),
+        ] + RevisionFlags.flags
 
     private static let restore = Command(
         "restore",
@@ -122,7 +106,7 @@ enum SnapshotCommands {
               etcdutl snapshot restore --config-file=/etc/default/etcd --at='10m ago'
 
               # A snapshot file, without the member's settings.
-              etcdutl snapshot restore snapshot.db --data-dir=m1.etcd --name=m1 \\
+              etcdutl snapshot restore snapshot.db --data-dir=m1.etcd --name=m1 --bump-revision-by-clock \\
                 --initial-cluster=m1=http://10.0.0.1:2380 --initial-advertise-peer-urls=http://10.0.0.1:2380
             """,
         flags: newClusterFlags + BackupRestore.flags + NewerHistories.flags + [
@@ -135,15 +119,16 @@ enum SnapshotCommands {
             )
         ]
     ) { given in
-        let site: RestoreSite = try RestoreSite(given)
+        var site: RestoreSite = try RestoreSite(given)
         let call: Invocation = site.call
-        try NewerHistories.checkOwnBackup(site)
+        site.revisionOfNamedBackup = try NewerHistories.checkOwnBackup(site)
         if call.changed.contains("from") { return try BackupRestore.run(site) }
         if site.settings != nil, call.arguments.isEmpty {
             throw badArguments("the member has no --backup-to: name a snapshot file, or --from")
         }
         try BackupRestore.refuseFlags(call)
         guard call.arguments.count == 1 else { throw badArguments("snapshot restore requires exactly one argument") }
-        Terminal.out(try SnapshotRestore(site, source: call.arguments[0], bump: bump(call)).run().nextSteps)
+        let request: RevisionRaise.Request = try RevisionFlags.request(call)
+        Terminal.out(try SnapshotRestore(site, source: call.arguments[0]).run(request).nextSteps)
     }
 }

@@ -22,24 +22,21 @@ struct SnapshotRestore {
     private let source: String
     private let dataDirectory: DataDirectory
     private let mapBytes: UInt64
-    private let bump: UInt64
     private let cluster: NewCluster
     private let site: RestoreSite
 
     /// Parses and checks the flags.
     /// - Parameters:
     ///   - source: the path of a snapshot, or of a member's database.
-    ///   - bump: the number by which to raise the revision.
     ///   - state: names the restored state. Members that are restored to different states get different identifiers, and so refuse
     ///     each other.
-    init(_ site: RestoreSite, source: String, bump: UInt64, state: String = "") throws(CommandExit) {
+    init(_ site: RestoreSite, source: String, state: String = "") throws(CommandExit) {
         // The URL is not repeated, because it can have a password.
         if BucketURL.isURL(source), Self.object(source) == nil {
             throw badArguments("a URL needs --from, and must be a member's --backup-to. Download any other snapshot first")
         }
         let call: Invocation = site.call
         self.site = site
-        self.bump = bump
         self.source = source
         let name = call.string("name")
         let wanted = call.unsigned("initial-memory-map-size")
@@ -74,26 +71,36 @@ struct SnapshotRestore {
 
     /// Why the data directory cannot take the restore; nil if it can.
     var obstacle: String? {
-        do { try Installation(.intoVacancy, in: files).requireVacancy() } catch { return "\(error)" }
+        do { try Installation(.intoVacancy, in: files, keeping: keptNames).requireVacancy() } catch { return "\(error)" }
         return nil
     }
 
     private var files: MemberDirectory { MemberDirectory(dataDirectory, site.call.disk) }
 
+    /// The entries of the data directory that this command and the member need, as with RKE2.
+    private var keptNames: [String] {
+        let disk: any FileSystem = site.call.disk
+        let names: [String] = site.settingsPaths.compactMap { disk.names(from: dataDirectory.path, to: $0)?.first }
+        // RKE2 and k3s keep the member's name beside its settings, and would choose another one without that file.
+        let hasName: Bool = !names.isEmpty && (try? disk.exists(join(dataDirectory.path, "name"))) == true
+        return Set(names + (hasName ? ["name"] : [])).subtracting([DataDirectory.memberName]).sorted()
+    }
+
     /// Restores the file, or the object in a bucket.
-    func run() throws -> Outcome {
+    func run(_ request: RevisionRaise.Request) throws -> Outcome {
         let own = OwnBackup(site)
-        let outcome = try restoreFile()
+        let raise = RevisionRaise(request, site, knownRevision: own.lastRevision)
+        let outcome = try restoreFile(raise)
         own.warnOfOmissions(by: nil)
-        own.warnOfRepeatedRevisions(after: outcome.revision, bump: bump)
+        raise.warn(from: outcome.revision)
         return outcome
     }
 
-    private func restoreFile() throws -> Outcome {
-        guard let (location, name) = Self.object(source) else { return try run(.file(source, check: check)) }
+    private func restoreFile(_ raise: RevisionRaise) throws -> Outcome {
+        guard let (location, name) = Self.object(source) else { return try run(.file(source, check: check), raise) }
         return try BackupCommands.withBackup(location, site.call, variables: site.bucketVariables) { backup in
             guard let file = try backup.files().first(where: { $0.name == name }) else { throw failure("\(backup.path) has no \(name)") }
-            return try run(.snapshot(file, in: backup))
+            return try run(.snapshot(file, in: backup), raise)
         }
     }
 
@@ -105,16 +112,19 @@ struct SnapshotRestore {
             ["path": .text(source)])
     }
 
-    /// The revision of the data, and what the operator has to do now. The text is empty without `--config-file`.
-    typealias Outcome = (revision: Int64, nextSteps: String)
+    /// The revision of the data, by how much it was raised, and what the operator has to do now. The text is empty without `--config-file`.
+    typealias Outcome = (revision: Int64, bump: Int64, nextSteps: String)
 
-    func run(_ data: RestoreSource, history: HistoryNote? = nil, _ kind: Installation.Kind = .intoVacancy) throws -> Outcome {
+    func run(_ data: RestoreSource, _ raise: RevisionRaise, history: HistoryNote? = nil, _ kind: Installation.Kind = .intoVacancy) throws
+        -> Outcome
+    {
         let fields: KeyValuePairs<String, ConsoleLog.Value> = [
             "path": .text(source), "wal-dir": .text(dataDirectory.wal), "data-dir": .text(dataDirectory.path),
             "snap-dir": .text(dataDirectory.snapshots), "initial-memory-map-size": .number(Int64(mapBytes)),
         ]
         var restore = Restore(cluster, random: .random(in: 1...UInt64.max))
-        restore.bump = { _ in bump }
+        restore.bump = { raise.outcome(from: $0).amount }
+        restore.keptNames = keptNames
         restore.history = history
         restore.databaseOptions.reservedMapBytes = Int(mapBytes)
         let staged = try exitOnError {
@@ -125,8 +135,10 @@ struct SnapshotRestore {
             } catch let error as DirectoryError
                 where site.settings != nil && [.notEmpty(dataDirectory.path), .hasLog(dataDirectory.wal)].contains(error)
             {
+                let kept: String = keptNames.map { join(dataDirectory.path, $0) }.joined(separator: ", ")
                 throw failure(
-                    "\(error)\nStop the member, and move the files of its data directory and any --wal-dir away. Keep them for now")
+                    "\(error)\nStop the member, and move the files of its data directory and any --wal-dir away. Keep them for now"
+                        + (kept.isEmpty ? "" : "\nLeave the member's settings in place: \(kept)"))
             }
         }
         if let bar = site.barToJoining, staged.state.hasAuthentication {
@@ -140,7 +152,7 @@ struct SnapshotRestore {
                 "set the old data aside", ["path": .text(copy.member), "snap-dir": .text(copy.snapshots), "wal-dir": .text(copy.wal)])
         }
         ConsoleLog.info("restored snapshot", fields)
-        return (staged.state.revision, site.nextSteps(in: dataDirectory, formerMembers: staged.state.members))
+        return (staged.state.revision, staged.bump, site.nextSteps(in: dataDirectory, formerMembers: staged.state.members))
     }
 
     /// - Returns: nil unless `source` is the URL of a full snapshot in a bucket.
@@ -163,11 +175,11 @@ struct SnapshotRestore {
                     "added-peer-is-learner": .flag(false),
                 ])
         }
-        if bump > 0 {
+        if staged.bump > 0 {
             let raised = ConsoleLog.Value.number(staged.raisedRevision)
             ConsoleLog.info(
                 "bumping latest revision",
-                ["latest-revision": .number(staged.state.revision), "bump-amount": .number(Int64(bump)), "new-latest-revision": raised])
+                ["latest-revision": .number(staged.state.revision), "bump-amount": .number(staged.bump), "new-latest-revision": raised])
             ConsoleLog.info("marking revision compacted", ["revision": raised])
         }
         switch staged.origin {
