@@ -242,3 +242,35 @@ func fuzzKeyIndex(_ input: UnsafeRawBufferPointer) {
         preconditionFailure("the database is not damaged, but: \(error)")
     }
 }
+
+/// A store with a tree of two levels, overflow pages, and free pages with old rows.
+private let wellFormedStore: [UInt8] = {
+    let disk = SimulatedDisk(seed: 1)
+    do {
+        var committer = try Committer(path: "/db", fileSystem: disk, options: databaseOptions)
+        var (backend, store) = (try Backend(reader: committer.beginRead()), Store())
+        for index in 0..<60 {
+            store.begin()
+            store.put(Bytes("k\(index % 20)"), value: Bytes([UInt8](repeating: 7, count: index == 50 ? 3000 : 30)), lease: 0, to: &backend)
+            _ = store.end()
+            guard index % 20 == 19, let batch = backend.seal() else { continue }
+            let result = try committer.commit([batch])
+            backend.committed(through: result.through, reader: result.reader)
+        }
+        committer.close()
+    } catch {
+        preconditionFailure("\(error)")
+    }
+    return file(disk, "/db")
+}()
+
+@Sendable func fuzzRescue(_ input: UnsafeRawBufferPointer) {
+    var choices = Choices(input)
+    let bytes = choices.byte() & 7 == 0 ? choices.remaining() : edited(wellFormedStore, by: &choices)
+    guard let file = try? disk(with: bytes, at: "/db").open("/db", .read),
+        let salvage = try? PageSalvage(file)
+    else { preconditionFailure("damage ends the rescue") }
+    let rescue = KeyRescue(salvage, keys: KeyRange(key: [0], end: [0]))
+    precondition(rescue.rows.reduce(0) { $0 + $1.place.count } <= 2 * bytes.count, "the rows are far more than the file")
+    precondition(rescue.rows.allSatisfy { $0.place.upperBound <= bytes.count }, "a row lies outside the file")
+}

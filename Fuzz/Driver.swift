@@ -15,7 +15,7 @@ private let targets: [String: Target] = [
     "backup-logs": fuzzBackupLogs, "sealed-backups": fuzzSealedBackups, "posted-snapshots": fuzzPostedSnapshots, "times": fuzzTimes,
     "metrics-pages": fuzzMetricsPages, "key-index": fuzzKeyIndex, "access-logs": fuzzAccessLogs, "client-limits": fuzzClientLimits,
     "xml": fuzzXML, "aws-files": fuzzAWSFiles, "environment-files": fuzzEnvironmentFiles, "archives": fuzzArchives,
-    "decoded-values": fuzzDecodedValues, "exports": fuzzExports,
+    "decoded-values": fuzzDecodedValues, "exports": fuzzExports, "rescue": fuzzRescue,
 ]
 
 private let chosen: Target = {

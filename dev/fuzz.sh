@@ -10,7 +10,7 @@ mode=""
 case "${1:-}" in --build | --list | --skip-build) mode=$1; shift ;; esac
 seconds="${1:-60}"
 [ $# -gt 0 ] && shift
-targets="${*:-protobuf peer-streams wal snap bbolt http2 configuration gateway-json service-records tokens revocation-lists command-line client-frames trace-context backup-logs sealed-backups posted-snapshots times metrics-pages key-index access-logs client-limits xml aws-files environment-files archives decoded-values exports}"
+targets="${*:-protobuf peer-streams wal snap bbolt http2 configuration gateway-json service-records tokens revocation-lists command-line client-frames trace-context backup-logs sealed-backups posted-snapshots times metrics-pages key-index access-logs client-limits xml aws-files environment-files archives decoded-values exports rescue}"
 [ "$mode" != --list ] || { echo "$targets"; exit; }
 [ "$mode" = --skip-build ] ||
     SWIFT_ETCD_FUZZ=1 ${SWIFT:-swift} build -c release --scratch-path .build/fuzz --sanitize fuzzer --product EtcdFuzz

@@ -15,6 +15,8 @@ package struct OfflineStore: Sendable {
     package let view: StoreView
     /// The entries at the end of the log that are left out, because the member did not know whether they are committed.
     package private(set) var uncertainEntries: Int = 0
+    /// Nil unless the keys were rescued from a damaged file.
+    package internal(set) var doubts: RescueDoubts?
     /// Its lock keeps a member from starting.
     private let file: SharedDatabase
     private let reader: ReadTransaction
@@ -44,8 +46,8 @@ package struct OfflineStore: Sendable {
     }
 
     /// Reads the database of a stopped member, and applies its committed log in memory.
-    package init(_ directory: DataDirectory, _ host: any RestoreHost) throws {
-        let member = try Survivor(directory, host)
+    package init(_ directory: DataDirectory, readsPreviousCommit: Bool = false, _ host: any RestoreHost) throws {
+        let member = try Survivor(directory, readsPreviousCommit: readsPreviousCommit, host)
         let summary = member.summary
         guard let (file, path, _) = member.database, summary.databaseDamage == nil else {
             throw RestoreError("its database is damaged: \(summary.databaseDamage ?? "")")

@@ -68,11 +68,12 @@ package final class SharedDatabase: Sendable {
     package let database: Database
     private let lock: SharedLock?
 
-    package init(_ path: String, _ host: any RestoreHost) throws(BBoltError) {
+    package init(_ path: String, readsPreviousCommit: Bool = false, _ host: any RestoreHost) throws(BBoltError) {
         lock = try host.lockShared(path)
         if (try? host.disk.status(path))?.sizeBytes ?? .max < Self.sizeMin { throw .noValidMeta(path: path, reason: "invalid database") }
         var options = DatabaseOptions()
         options.readOnly = true
+        options.readsPreviousCommit = readsPreviousCommit
         database = try Database.open(path, fileSystem: host.disk, options: options)
     }
 

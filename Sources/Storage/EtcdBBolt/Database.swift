@@ -11,6 +11,8 @@ import Synchronization
 /// Options for opening or creating a bbolt file.
 package struct DatabaseOptions: Sendable {
     package var readOnly = false
+    /// With `readOnly`: shows the state before the last commit.
+    package var readsPreviousCommit: Bool = false
     /// Writes the list of free pages with each commit. etcd does not do that, and finds the free pages by reading the tree
     /// when it opens the file.
     package var storesFreelist = false
@@ -158,7 +160,7 @@ package final class Database: Sendable {
             try initialize(file, options)
             size = try onFile { () throws(FileError) in try file.size() }
         }
-        let meta = try MetaPages.current(file, path, size)
+        let meta = try MetaPages.current(file, path, size, isPrevious: options.readOnly && options.readsPreviousCommit)
         guard size >= meta.highWater * UInt64(meta.pageSize) else {
             throw .noValidMeta(path: path, reason: "the file has \(size) bytes, its pages need \(meta.highWater * UInt64(meta.pageSize))")
         }

@@ -23,7 +23,8 @@ package enum Etcdutl {
         ]
         root.commands = [
             BackupCommands.command, BBoltCommands.command, CheckCommand.command, completion, DefragCommand.command, HashKVCommand.command,
-            MigrateCommand.command, RecoverCommand.command, RepairKeysCommand.command, SnapshotCommands.command, version,
+            MigrateCommand.command, RecoverCommand.command, RepairKeysCommand.command, RevertCommitCommand.command,
+            SnapshotCommands.command, version,
             WALCommands.command, CertificateCommands.command,
         ]
         root.commands.sort { $0.name < $1.name }

@@ -207,6 +207,9 @@ package final class KeyIndexFile: Sendable {
     /// Opens the file of an earlier process. Returns nil if there is none, or its first block is damaged.
     func open() -> KeyIndexReader? { (try? fileSystem.open(path, .read)).flatMap(KeyIndexReader.init) }
 
+    /// Empty if the file is missing or damaged.
+    package func checksums() -> StoredChecksums { open()?.checksums ?? [:] }
+
     func removeUnfinished() {
         for unfinished in [temporaryPaths.running, temporaryPaths.last] where (try? fileSystem.exists(unfinished)) == true {
             try? fileSystem.remove(unfinished)

@@ -56,6 +56,14 @@ final class KeyIndexReader {
         return position.read(file, isJournal: false).flatMap(Store.compactRevision(inIndex:)).map { (first.applied, $0) }
     }
 
+    var checksums: StoredChecksums {
+        guard hasChecksums else { return [:] }
+        var position = start
+        return Store.checksums(
+            inIndex: { position.read(file, isJournal: false) },
+            journal: { position.read(file, isJournal: true).flatMap(JournalBlock.init(encoded:))?.rows })
+    }
+
     /// Fills an empty store from the file, and from newer rows of the database.
     /// - Parameters:
     ///   - log: the member's whole log, with the checksum of the entry at `lastRequest`; nil if it cannot be read.

@@ -18,6 +18,7 @@ final class Inflater {
     private var unread: Range<UInt64>
     private var input: ArraySlice<UInt8> = []
     private var isAtStreamEnd: Bool = false
+    private var failure: RestoreError?
     /// zlib keeps the address of its stream, so that is allocated once. It is initialised in `init`, and freed only in `deinit`.
     private let stream: UnsafeMutablePointer<z_stream> = .allocate(capacity: 1)
 
@@ -39,12 +40,12 @@ final class Inflater {
         stream.deallocate()
     }
 
-    /// - Returns: a megabyte, or less at the end; nil after it.
+    /// - Returns: a megabyte, or less at the end; nil after it. What precedes damage comes before the error, for a rescue.
     func next() throws -> Bytes? {
         if format == .stored { return try read().map { Bytes($0) } }
         var output: [UInt8] = Array(repeating: 0, count: Self.pieceBytes)
         var count: Int = 0
-        while count < output.count {
+        while count < output.count, failure == nil {
             if input.isEmpty { input = try read()?[...] ?? [] }
             if isAtStreamEnd {
                 if input.isEmpty { break }
@@ -56,12 +57,15 @@ final class Inflater {
             }
             let status: Int32 = inflate(into: &output, from: &count)
             isAtStreamEnd = status == Z_STREAM_END
-            if status == Z_BUF_ERROR { throw RestoreError("\(file.path) is cut off: its compressed data end early") }
-            guard isAtStreamEnd || status == Z_OK else {
+            if status == Z_BUF_ERROR {
+                failure = RestoreError("\(file.path) is cut off: its compressed data end early")
+            } else if !isAtStreamEnd, status != Z_OK {
                 // zlib's messages are constant, terminated strings.
-                throw RestoreError("\(file.path) is damaged: \(stream.pointee.msg.map { String(cString: $0) } ?? "it cannot be unpacked")")
+                failure = RestoreError(
+                    "\(file.path) is damaged: \(stream.pointee.msg.map { String(cString: $0) } ?? "it cannot be unpacked")")
             }
         }
+        if count == 0, let failure { throw failure }
         return count == 0 ? nil : Bytes(output).prefix(count)
     }
 

@@ -21,7 +21,7 @@ struct Survivor {
 
     /// Damage is recorded in `summary`.
     /// - Throws: if the path is not a data directory, or a member uses it.
-    init(_ directory: DataDirectory, _ host: any RestoreHost) throws {
+    init(_ directory: DataDirectory, readsPreviousCommit: Bool = false, _ host: any RestoreHost) throws {
         let path: String = directory.path
         files = MemberDirectory(directory, host.disk)
         guard try host.disk.exists(directory.member) else {
@@ -33,7 +33,12 @@ struct Survivor {
         }
         var summary = SurvivorSummary(path: path, clusterID: 0, memberID: 0, end: LogEnd(term: 0, index: 0), commit: 0)
         do throws(BBoltError) {
-            let (file, databasePath) = try directory.openStartingDatabase(host)
+            let (file, databasePath): (SharedDatabase, String) =
+                if readsPreviousCommit {
+                    (try SharedDatabase(directory.database, readsPreviousCommit: true, host), directory.database)
+                } else {
+                    try directory.openStartingDatabase(host)
+                }
             summary.databasePath = databasePath
             database = (file, databasePath, try StoredMeta(file.database.beginRead()))
         } catch {

@@ -22,10 +22,18 @@ extension EtcdServer {
             // With force, the operator has given up the other members.
             if configuration.cluster.forceNewCluster { circumstances.others = .absent }
             let finding = (error as? BootstrapError)?.damage?.finding(cause: "\(error)", circumstances)
-            logger.error("bootstrap failed", [.error(error)] + (finding?.fields ?? []))
+            let fields = (finding?.fields ?? []) + (finding?.code == .databaseUnusable ? [.string("hint", tornCommitHint)] : [])
+            logger.error("bootstrap failed", [.error(error)] + fields)
             guard let finding else { throw error }
-            throw ServerStartError(description: finding.cause, fields: finding.fields)
+            throw ServerStartError(description: finding.cause, fields: fields)
         }
+    }
+
+    private var tornCommitHint: String {
+        let layout = configuration.layout
+        let log = layout.wal == layout.defaultWAL ? "" : " --wal-dir=\(layout.wal.shellWord)"
+        return "if a power cut has torn only the last commit, this check prints a repair that needs no backup: "
+            + "etcdutl check data-dir \(layout.path.shellWord)\(log)"
     }
 
     /// Asks `StartDecision` before anything is written or a port is bound. Logs files that do not belong into a data directory.

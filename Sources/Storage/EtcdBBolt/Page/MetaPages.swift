@@ -15,7 +15,8 @@ enum MetaPages {
     }
 
     /// The valid meta page with the higher transaction.
-    static func current(_ file: any File, _ path: String, _ size: UInt64) throws(BBoltError) -> Meta {
+    /// - Parameter isPrevious: asks for the other one, and throws if only one is valid.
+    static func current(_ file: any File, _ path: String, _ size: UInt64, isPrevious: Bool = false) throws(BBoltError) -> Meta {
         var found: [Meta] = []
         var reason = "invalid database"
         switch try read(file, at: 0) {
@@ -38,6 +39,10 @@ enum MetaPages {
         guard let latest = found.filter(\.isPlausible).max(by: { $0.transaction < $1.transaction }) else {
             throw .noValidMeta(path: path, reason: reason)
         }
-        return latest
+        guard isPrevious else { return latest }
+        guard let previous = found.first(where: { $0.isPlausible && $0.transaction < latest.transaction }) else {
+            throw .noValidMeta(path: path, reason: "there is no second meta page to go back to")
+        }
+        return previous
     }
 }

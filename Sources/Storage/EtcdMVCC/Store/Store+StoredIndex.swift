@@ -88,6 +88,14 @@ extension Store {
         return unchanged + rewound.leases
     }
 
+    /// The checksums of all rows in the blocks, without a database; empty if the blocks are malformed.
+    package static func checksums(inIndex next: () -> Bytes?, journal: () -> Bytes?) -> StoredChecksums {
+        guard let summary = next()?.withUnsafeBytes({ IndexSummary($0) }), var decoded = DecodedIndex(summary, next),
+            decoded.addJournal(journal)
+        else { return [:] }
+        return StoredChecksums(decoded.index.sortedMarks { _, _ in true }.map { ($0.rowKey, $0.checksum) }) { $1 }
+    }
+
     /// - Parameter block: the first one of `encodeIndex`.
     package static func compactRevision(inIndex block: Bytes) -> Int64? { block.withUnsafeBytes { IndexSummary($0) }?.compactRevision }
 

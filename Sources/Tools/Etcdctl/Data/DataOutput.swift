@@ -6,6 +6,7 @@ import EtcdCommandLineKit
 import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMessages
+import EtcdRestore
 import FoundationEssentials
 
 final class DataOutput {
@@ -14,12 +15,14 @@ final class DataOutput {
         Flag("show-secrets", nil, .bool, "", "also show the data of Kubernetes' Secrets"),
     ]
     /// The flags that `open` reads.
-    static let sourceFlags: [Flag] = KeySelection.flags + KeySource.flags + [KeyRequests.consistencyFlag]
+    static let sourceFlags: [Flag] = KeySelection.flags + KeySource.flags + [KeyRequests.consistencyFlag, RescueWarnings.flag]
     private static let bufferBytes: Int = 64 << 10
 
     let printer: Printer
     /// Counts the keys that were read.
     let progress: Progress = Progress()
+    /// Set if the keys come from a damaged file.
+    private(set) var doubts: RescueDoubts?
     private var line: ProgressLine?
     private var buffer: [UInt8] = []
     private var rows: [[String]] = []
@@ -44,6 +47,7 @@ final class DataOutput {
         } catch {
             throw failed(error)
         }
+        if output.doubts != nil { throw CommandExit(ExitCode.io, "the source is damaged, so this output may be incomplete") }
     }
 
     /// Opens `--from` for a command whose arguments are prefixes.
@@ -52,10 +56,20 @@ final class DataOutput {
         namesFile = call.arguments.contains { (try? POSIXFileSystem().status($0))?.isDirectory == false }
         _ = try KeyRequests.isSerializable(call)
         if call.changed.contains("from") { try call.refuse([KeyRequests.consistencyFlag.name], "is for a cluster, and not for --from") }
+        return (try await open(selection, call), selection)
+    }
+
+    /// Opens `--from` or the cluster, and warns of what the output will lack.
+    func open(_ selection: KeySelection, _ call: Invocation) async throws -> StoreState {
         let state = try await KeySource(call).open(selection)
+        doubts = (state.reader as? OfflineStore)?.doubts
+        if let doubts {
+            let uncertain = RescueWarnings.text(ofUncertain: doubts.uncertainKeys.filter(selection.contains))
+            for text in RescueWarnings(doubts).texts + [uncertain].compactMap(\.self) { Terminal.error("Warning: \(text)\n") }
+        }
         try await warnOfUnselectedObjects(in: [state], selection)
         begin()
-        return (state, selection)
+        return state
     }
 
     func warnOfUnselectedObjects(in states: [StoreState], _ selection: KeySelection) async throws {

@@ -3,6 +3,7 @@
 import EtcdBase
 import EtcdCommandLineKit
 import EtcdMessages
+import EtcdRestore
 
 enum ExportCommand {
     static let command: Command = Command(
@@ -26,9 +27,10 @@ enum ExportCommand {
         try await DataOutput.run(call, formats: [.simple, .json]) { output in
             let (state, selection) = try await output.open(call)
             var cursor = StoreState.Cursor(state, selection, needsValues: true)
-            try output.write("{\"etcd_export\":\(ExportReader.version),\"revision\":\(state.revision)}\n")
+            let rescued = output.doubts.map { RescueWarnings($0).header } ?? ""
+            try output.write("{\"etcd_export\":\(ExportReader.version),\"revision\":\(state.revision)\(rescued)}\n")
             while let pair = try await cursor.next() {
-                try output.write(line(pair))
+                try output.write(line(pair, isUncertain: output.doubts?.uncertainKeys.contains(Bytes(pair.key)) ?? false))
                 output.progress.advance(by: 1)
             }
             try output.write("{\"count\":\(output.progress.amount)}\n")
@@ -37,9 +39,10 @@ enum ExportCommand {
     }
 
     /// The lease is text, because many tools round numbers of 64 bits.
-    static func line(_ pair: Mvccpb_KeyValue) -> String {
+    static func line(_ pair: Mvccpb_KeyValue, isUncertain: Bool = false) -> String {
         let others: KeyValuePairs<String, JSONValue?> = [
             "lease": pair.lease == 0 ? nil : .string(leaseText(pair.lease)), "create_revision": .signed(pair.createRevision),
+            "uncertain": isUncertain ? .bool(true) : nil,
         ]
         return JSONValue.object([Bytes(pair.key).member("key"), Bytes(pair.value).member("value")], others).line + "\n"
     }

@@ -53,8 +53,13 @@ package struct ExportReader {
     private var flaggedKeys: (count: Int, first: Bytes) = (0, Bytes())
     private var hasConsulNamespace: Bool = false
     private var remarks: [String] = []
+    private let takesUncertainKeys: Bool
+    private var uncertainKeys: Int = 0
 
-    package init(base64: EncodedFields? = nil) { encoded = base64 }
+    package init(base64: EncodedFields? = nil, takesUncertainKeys: Bool = false) {
+        encoded = base64
+        self.takesUncertainKeys = takesUncertainKeys
+    }
 
     package mutating func read(_ piece: [UInt8], _ receive: Receiver) throws {
         var rest = converter.utf8(piece)[...]
@@ -74,6 +79,11 @@ package struct ExportReader {
     /// What the user has to know about the whole input.
     package var warnings: [String] {
         var all = remarks
+        if uncertainKeys > 0 {
+            all.append(
+                "the export marks \(uncertainKeys) keys as uncertain: they may have been deleted or overwritten long before the damage. "
+                    + (takesUncertainKeys ? "They are imported" : "They are left out, and --with-uncertain imports them"))
+        }
         if lacksValues { all.append("no key of the dump has a value, as after \"get --keys-only\". The keys get empty values") }
         if flaggedKeys.count > 0 {
             all.append(
@@ -125,7 +135,8 @@ package struct ExportReader {
         }
         guard keysAfterHeader == nil else { throw object.invalid("the export before this one is cut off: its closing count is missing") }
         guard encoded == nil else { throw object.invalid("an export marks what is in base64, so --base64 is only for hand-made files") }
-        try object.allow(["etcd_export", "revision"])
+        try object.allow(["etcd_export", "revision", "lost_from", "lost_to", "unchecked"])
+        for text in try RescueWarnings(header: object).texts { remark(object.line, "the export comes from a damaged file: \(text)") }
         revision = max(revision, object["revision"]?.decimal ?? 0)
         keysAfterHeader = 0
     }
@@ -140,7 +151,7 @@ package struct ExportReader {
         }
     }
 
-    private mutating func keyOfExport(_ object: InputObject) throws -> KeyValue {
+    private mutating func keyOfExport(_ object: InputObject) throws -> KeyValue? {
         if keysAfterHeader == nil { hasHandMadeKeys = true }
         if object["value"] == nil, object["value_base64"] == nil { looseKeys.lackValue = true } else { looseKeys.haveValue = true }
         if object.has("mod_revision") {
@@ -152,8 +163,12 @@ package struct ExportReader {
             }
             return try storedKey(object)
         }
-        try object.allow(["key", "key_base64", "value", "value_base64", "lease", "create_revision"])
+        try object.allow(["key", "key_base64", "value", "value_base64", "lease", "create_revision", "uncertain"])
         keysAfterHeader? += 1
+        if object["uncertain"] ?? .bool(false) != .bool(false) {
+            uncertainKeys += 1
+            guard takesUncertainKeys else { return nil }
+        }
         func bytes(_ name: String, isEncoded: Bool) throws -> Bytes {
             try isEncoded && object.has(name) && !object.has(name + "_base64") ? object.decoded(name) : object.bytes(name)
         }

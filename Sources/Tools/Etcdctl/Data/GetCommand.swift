@@ -10,7 +10,7 @@ import SwiftProtobuf
 struct GetCommand {
     static let flags: [Flag] =
         KeySource.flags.filter { $0.name != "rev" } + KeySelection.filterFlags + DataOutput.decodeFlags
-        + [Flag("raw", nil, .bool, "", "print exactly the bytes of one value; fails if there is none")]
+        + [RescueWarnings.flag, Flag("raw", nil, .bool, "", "print exactly the bytes of one value; fails if there is none")]
 
     private let call: Invocation
     private let output: DataOutput
@@ -54,9 +54,7 @@ struct GetCommand {
 
     private mutating func run() async throws {
         let selection = try KeySelection(call, within: [KeyInterval(KeyRange(key: Bytes(request.key), end: Bytes(request.rangeEnd)))])
-        let state = try await KeySource(call).open(selection)
-        try await output.warnOfUnselectedObjects(in: [state], selection)
-        output.begin()
+        let state = try await output.open(selection, call)
         request.revision = state.revision
         if request.rangeEnd.isEmpty || request.sortOrder != .none || request.sortTarget != .key {
             try await readAtOnce(state, selection)

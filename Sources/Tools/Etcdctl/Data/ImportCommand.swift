@@ -31,6 +31,7 @@ enum ImportCommand {
         flags: KeySelection.flags + KeySource.flags + [
             Flag("overwrite", nil, .bool, "", "also replace the keys that differ"),
             Flag("without-leases", nil, .bool, "", "write all keys without a lease, so that they never expire"),
+            Flag("with-uncertain", nil, .bool, "", "for an export of a damaged file: also write the keys that it marks as uncertain"),
             Flag("dest-prefix", nil, .string, "", "write the keys with this prefix in place of --prefix"),
             Flag(
                 "base64", nil, .string, "", "for a hand-made file: decode the values (values), or the keys and the values (all)",
@@ -44,6 +45,7 @@ enum ImportCommand {
         }
         if !call.arguments.isEmpty { try call.refuse(KeySource.flags.map(\.name), "needs --from") }
         if call.arguments.isEmpty { try call.refuse(["base64"], "is for a hand-made file, and not for --from") }
+        if call.arguments.isEmpty { try call.refuse(["with-uncertain"], "is for an export, and not for --from") }
         let user = Settings.text("user", call)
         if call.arguments == ["-"], !user.isEmpty, !user.contains(":"), Settings.text("password", call).isEmpty {
             throw badArguments("standard input has the keys, so the password cannot be asked for. Set ETCDCTL_PASSWORD, or name a file")
@@ -106,7 +108,10 @@ enum ImportCommand {
         defer { output.end() }
         if let state { return try await ImportedKeys(state, selection, output.progress) }
         return try await onThread { [progress = output.progress] in
-            Result { try ImportedKeys(path: call.arguments[0], base64: base64, overwrites: call.bool("overwrite"), selection, progress) }
+            let reader = ExportReader(base64: base64, takesUncertainKeys: call.bool("with-uncertain"))
+            return Result {
+                try ImportedKeys(path: call.arguments[0], reader: reader, overwrites: call.bool("overwrite"), selection, progress)
+            }
         }.get()
     }
 

@@ -44,10 +44,10 @@ struct ImportedKeys {
     /// - Parameters:
     ///   - path: "-" for standard input.
     ///   - overwrites: whether the keys are to replace those of the cluster.
-    init(path: String, base64: ExportReader.EncodedFields?, overwrites: Bool, _ selection: KeySelection, _ progress: Progress) throws {
+    init(path: String, reader: ExportReader, overwrites: Bool, _ selection: KeySelection, _ progress: Progress) throws {
         let wanted = selection.namespaces.flatMap(selection.kubernetes.keys)
         if (try? POSIXFileSystem().status(path))?.isDirectory == true { throw badArguments("\(path) is a directory, which --from reads") }
-        var reader = ExportReader(base64: base64)
+        var reader = reader
         var unselected = UnselectedObjects(selection)
         var lines: [(key: Bytes, line: Int)] = []
         do {

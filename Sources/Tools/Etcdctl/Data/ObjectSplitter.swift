@@ -26,7 +26,9 @@ struct ObjectSplitter {
     private enum Place { case between, object, string, escape, message }
 
     /// The beginnings of what a successful export can print to standard error.
-    private static let messages: [[UInt8]] = ["Warning: ", "From history ", "No key is selected", "Password:"].map { Array($0.utf8) }
+    private static let messages: [[UInt8]] = [
+        "Warning: ", "From history ", "No key is selected", "Password:", "Error: the source is damaged",
+    ].map { Array($0.utf8) }
 
     private(set) var line: Int = 1
     private var place: Place = .between

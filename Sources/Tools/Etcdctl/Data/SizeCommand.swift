@@ -37,8 +37,9 @@ enum SizeCommand {
             var report = SizeReport(selection, depth: depth, revision: state.revision)
             if let store = state.reader as? OfflineStore {
                 try measure(store, &report, output.progress)
-                // The file of a backup was made for this command, and says nothing about a member's.
-                if try KeySource(call).kind != .backup { report.file = try FileSpace.of(store) }
+                if store.doubts != nil { report.obstacle = "Old revisions in a damaged file are not counted" }
+                // The file of a backup or a rescue was made for this command, and says nothing about a member's.
+                if try KeySource(call).kind != .backup, store.doubts == nil { report.file = try FileSpace.of(store) }
             } else if let cluster = state.reader as? ClusterHistory {
                 try await measure(cluster, &report, output.progress)
             }

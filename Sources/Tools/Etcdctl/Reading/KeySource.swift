@@ -63,9 +63,18 @@ struct KeySource: Sendable {
         if kind != .backup { try call.refuse([side + "at", side + "history"], "needs a member's --backup-to as the source, not \(name)") }
         if call.int(side + "rev") < 0 { throw badArguments("--\(side)rev must not be negative") }
         if call.changed.contains(side + "rev") { try call.refuse([side + "at"], "and --\(side)rev exclude each other") }
+        if skipsDamage {
+            if [.cluster, .backup].contains(kind) {
+                throw badArguments("--skip-damaged needs --from with a snapshot file or a data directory")
+            }
+            try call.refuse(["rev"], "and --skip-damaged exclude each other: only the newest value of each key is rescued")
+        }
         if case .member = kind { return }
         try call.refuse([side + "wal-dir"], "needs a data directory as the source, not \(name)")
     }
+
+    private var canSkipDamage: Bool { call.command.flags.contains { $0.name == RescueWarnings.flag.name } }
+    private var skipsDamage: Bool { canSkipDamage && call.bool(RescueWarnings.flag.name) }
 
     static func checkAccessFlags(_ call: Invocation, for sources: [KeySource]) throws(CommandExit) {
         let kinds = sources.map(\.kind)
@@ -137,10 +146,39 @@ struct KeySource: Sendable {
     /// Opens a snapshot file or a data directory.
     func store(_ selection: KeySelection) async throws -> OfflineStore {
         do {
-            return try await onThread { Result { try read(selection.bounds) } }.get()
+            return try await onThread { Result { try skipsDamage ? readOrRescue(selection.bounds) : read(selection.bounds) } }.get()
         } catch let error where !(error is CommandExit) {
-            throw CommandExit(ExitCode.io, "cannot read \(name): \(error)")
+            let advice =
+                canSkipDamage && !skipsDamage && !(error is FileError) ? "\nIf it is damaged, --skip-damaged reads the intact keys" : ""
+            throw CommandExit(ExitCode.io, "cannot read \(name): \(error)\(advice)")
         }
+    }
+
+    private func readOrRescue(_ range: KeyRange) throws -> OfflineStore {
+        do {
+            return try read(range)
+        } catch {
+            guard let store = try withTemporaryFolder({ try rescue(range, in: $0) }) else { throw error }
+            let cause = (error as? CommandExit)?.message ?? "cannot read all of \(name): \(error)"
+            Terminal.error("Warning: \(cause.split(separator: "\n").first ?? "")\n")
+            if case .member = kind {
+                Terminal.error("Warning: only the database is read. The last writes, which only the log has, are missing\n")
+            }
+            return store
+        }
+    }
+
+    /// - Returns: nil if nothing is found.
+    private func rescue(_ range: KeyRange, in folder: String) throws -> OfflineStore? {
+        var (path, keyIndex): (String, String?) = (name, nil)
+        if case .member(let directory) = kind { (path, keyIndex) = (directory.database, directory.keyIndex) }
+        try requireUnused(path)
+        if kind == .file, case let file = try SnapshotFile(name, self), !file.isPlain {
+            path = folder + "/unpacked"
+            // What precedes the damage is unpacked.
+            _ = try? file.unpack(to: path, self)
+        }
+        return try OfflineStore.rescuing(path, keyIndex: keyIndex, keys: range, scratch: folder + "/db", self)
     }
 
     private func read(_ range: KeyRange) throws -> OfflineStore {
@@ -192,6 +230,7 @@ struct KeySource: Sendable {
         case .cut: problem = "\(name) is damaged: by its size, it is cut off, or bytes were added"
         }
         let advice = call.command.flags.contains { $0.name == "skip-hash-check" } ? ". --skip-hash-check reads it all the same" : ""
+        if skipsDamage { throw CommandExit(ExitCode.io, problem) }
         guard call.bool("skip-hash-check") else { throw CommandExit(ExitCode.io, problem + advice) }
         Terminal.error("Warning: \(problem)\n")
     }

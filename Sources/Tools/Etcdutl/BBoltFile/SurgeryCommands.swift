@@ -236,7 +236,7 @@ enum SurgeryCommands {
 
     private static let pieceBytes = 1 << 20
 
-    private static func copyFile(_ source: String, to target: String) throws(FileError) {
+    static func copyFile(_ source: String, to target: String) throws(FileError) {
         let input = try POSIXFileSystem().open(source, .read)
         defer { input.close() }
         let output = try POSIXFileSystem().open(target, OpenOptions(write: true, create: true, truncate: true, mode: 0o600))

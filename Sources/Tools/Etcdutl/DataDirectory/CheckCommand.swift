@@ -56,6 +56,7 @@ enum CheckCommand {
                 throw failure("a member uses \(directory.path). Stop it, or use etcdctl check upgrade")
             }
             checks.circumstances = Circumstances(directory, nil)
+            checks.losslessRepair = RevertCommitCommand.advice(for: directory, call)
             return [checks.database([bboltText(error)], sizeBytes: 0)] + unreadableLog(directory, checks, call)
         }
         let reader = file.database.beginRead()
@@ -70,6 +71,7 @@ enum CheckCommand {
             }
         }
         checks.circumstances = Circumstances(directory, reader)
+        if !damage.isEmpty { checks.losslessRepair = RevertCommitCommand.advice(for: directory, call) }
         // The note does not say whether the member's checksums speak for it.
         let isOnlyNoted = damage.isEmpty && directory.notedCorruption(call) != nil
         return [checks.database(problems, sizeBytes: reader.sizeBytes, isOnlyNoted ? .dataDisputed : .databaseDamaged)]

@@ -19,6 +19,8 @@ struct DataDirectoryChecks {
     let path: String
     /// What the files tell about the member and its cluster.
     var circumstances = Circumstances(name: "NAME", others: .unknown)
+    /// Takes the place of the usual advice for a damaged database, because it was tried.
+    var losslessRepair: String?
 
     private func remedy(_ code: Finding.Code) -> String { Remedy(code, circumstances).line }
 
@@ -50,7 +52,7 @@ struct DataDirectoryChecks {
     func database(_ problems: [String], sizeBytes: UInt64, _ code: Finding.Code = .databaseUnusable) -> CheckFinding {
         guard let first = problems.first else { return .passed("database", "sound, \(humanizedBytes(sizeBytes))") }
         let more = problems.count == 1 ? "" : ", and \(problems.count - 1) more errors"
-        return .failed("database", naming(first) + more, repair: remedy(code))
+        return .failed("database", naming(first) + more, repair: losslessRepair ?? remedy(code))
     }
 
     /// Checks that the log contains all entries that the database has applied.
