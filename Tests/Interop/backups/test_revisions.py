@@ -65,6 +65,10 @@ def test_a_chosen_number_stays(files, tmp_path, kind):
         assert done.returncode != 0 and cause in done.stderr and not (tmp_path / "new").exists(), done.stderr
 
 
+def test_the_clock_can_be_turned_off(files, tmp_path):
+    assert restore(tmp_path, *commands(files)["from"], BY_CLOCK + "=false")[0] == 2 + USUAL
+
+
 def test_gos_form_keeps_the_revision_and_names_the_flag(files, tmp_path):
     revision, warnings = restore(tmp_path, *commands(files)["file"])
     assert revision == 2 and BY_CLOCK in warnings

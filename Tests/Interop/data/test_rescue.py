@@ -45,6 +45,8 @@ def test_keys_behind_a_damaged_branch_come_back(tmp_path, kind):
     with start(tmp_path, kind) as member:
         live = fill(member)
         run(member, "snapshot", "save", snapshot)
+        member.stop()
+    assert (b"no checksums" in run(None, "ls", "--from", member.directory, "--skip-damaged").stderr) == (kind == "go")
     assert run(None, "export", "--from", snapshot, "--skip-damaged").stdout == run(None, "export", "--from", snapshot).stdout
     image = without_branches(snapshot.read_bytes())
     snapshot.write_bytes(image)
@@ -53,7 +55,7 @@ def test_keys_behind_a_damaged_branch_come_back(tmp_path, kind):
     rescued = exported(got)
     assert {key: rescued[key][0] for key in live} == live and rescued[b"/k/new"] == (b"latest", False)
     assert all(is_uncertain for key, (_, is_uncertain) in rescued.items() if key not in live)
-    assert all(words in got.stderr for words in [b"may be stale", b"no checksums", b"are uncertain"])
+    assert all(words in got.stderr for words in [b"may be stale", b"no checksums", b"uncertain keys"])
     for words in [["get", "/k/new"], ["ls", "/k/"], ["du"]]:
         assert b"/k/" in run(None, *words, "--from", snapshot, "--skip-damaged", code=6).stdout
     assert snapshot.read_bytes() == image

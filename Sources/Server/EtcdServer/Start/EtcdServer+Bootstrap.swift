@@ -22,7 +22,7 @@ extension EtcdServer {
             // With force, the operator has given up the other members.
             if configuration.cluster.forceNewCluster { circumstances.others = .absent }
             let finding = (error as? BootstrapError)?.damage?.finding(cause: "\(error)", circumstances)
-            let fields = (finding?.fields ?? []) + (finding?.code == .databaseUnusable ? [.string("hint", tornCommitHint)] : [])
+            let fields = (finding?.code == .databaseUnusable ? [.string("hint", tornCommitHint)] : []) + (finding?.fields ?? [])
             logger.error("bootstrap failed", [.error(error)] + fields)
             guard let finding else { throw error }
             throw ServerStartError(description: finding.cause, fields: fields)
@@ -32,7 +32,7 @@ extension EtcdServer {
     private var tornCommitHint: String {
         let layout = configuration.layout
         let log = layout.wal == layout.defaultWAL ? "" : " --wal-dir=\(layout.wal.shellWord)"
-        return "if a power cut has torn only the last commit, this check prints a repair that needs no backup: "
+        return "try this first. If a power cut has torn only the last commit, it prints a repair that loses nothing: "
             + "etcdutl check data-dir \(layout.path.shellWord)\(log)"
     }
 

@@ -81,7 +81,7 @@ package struct ExportReader {
         var all = remarks
         if uncertainKeys > 0 {
             all.append(
-                "the export marks \(uncertainKeys) keys as uncertain: they may have been deleted or overwritten long before the damage. "
+                "the export has uncertain keys (\(uncertainKeys)), which may have been deleted or overwritten long before the damage. "
                     + (takesUncertainKeys ? "They are imported" : "They are left out, and --with-uncertain imports them"))
         }
         if lacksValues { all.append("no key of the dump has a value, as after \"get --keys-only\". The keys get empty values") }

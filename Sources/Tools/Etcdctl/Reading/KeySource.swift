@@ -162,7 +162,7 @@ struct KeySource: Sendable {
             let cause = (error as? CommandExit)?.message ?? "cannot read all of \(name): \(error)"
             Terminal.error("Warning: \(cause.split(separator: "\n").first ?? "")\n")
             if case .member = kind {
-                Terminal.error("Warning: only the database is read. The last writes, which only the log has, are missing\n")
+                Terminal.error("Warning: only the database is read. Writes that only the log has are missing\n")
             }
             return store
         }
@@ -185,6 +185,9 @@ struct KeySource: Sendable {
         if case .member(let directory) = kind {
             try requireUnused(directory.database)
             let store = try OfflineStore(directory, self)
+            if skipsDamage, try !disk.exists(directory.keyIndex) {
+                Terminal.error("Warning: \(name) has no checksums for its values, so a changed value would not be noticed\n")
+            }
             if store.uncertainEntries > 0 {
                 let (entries, are, them) =
                     store.uncertainEntries == 1 ? ("entry", "is", "it") : ("\(store.uncertainEntries) entries", "are", "them")

@@ -43,7 +43,9 @@ struct RescueWarnings {
                 "writes \(range) may be lost. So keys may be missing, and a key that was written before a lost write may be stale, "
                     + "or may have been deleted")
         }
-        if hasUncheckedValues { texts.append("the file has no checksums for some or all values, so a changed value would not be noticed") }
+        if hasUncheckedValues {
+            texts.append("there are no checksums for some or all values, so the damage may have changed values unnoticed")
+        }
         return texts
     }
 
@@ -52,6 +54,6 @@ struct RescueWarnings {
         if keys.isEmpty { return nil }
         let names = keys.sorted().prefix(namedKeysMax).map(\.array.quoted).joined(separator: ", ")
         let more = keys.count > namedKeysMax ? ", and more, which \"etcdctl export\" marks" : ""
-        return "\(keys.count) keys are uncertain: they may have been deleted or overwritten before the last compaction: \(names)\(more)"
+        return "uncertain keys (\(keys.count)), which may have been deleted or overwritten before the last compaction: \(names)\(more)"
     }
 }

@@ -32,7 +32,7 @@ enum RevisionFlags {
     /// For a restore with `--from`, which needs no flag.
     static func request(_ call: Invocation, fallback: UInt64) throws(CommandExit) -> RevisionRaise.Request {
         let given: UInt64? = call.changed.contains("bump-revision") ? call.unsigned("bump-revision") : nil
-        if try !asksForClock(call), let given { return .amount(given) }
+        if try !asksForClock(call), given != nil || call.changed.contains(clockFlag.name) { return .amount(given ?? fallback) }
         return .byClock(fallback: given ?? fallback)
     }
 
