@@ -248,7 +248,8 @@ private let wellFormedStore: [UInt8] = {
     let disk = SimulatedDisk(seed: 1)
     do {
         var committer = try Committer(path: "/db", fileSystem: disk, options: databaseOptions)
-        var (backend, store) = (try Backend(reader: committer.beginRead()), Store())
+        var backend = try Backend(reader: committer.beginRead())
+        var store = Store()
         for index in 0..<60 {
             store.begin()
             store.put(Bytes("k\(index % 20)"), value: Bytes([UInt8](repeating: 7, count: index == 50 ? 3000 : 30)), lease: 0, to: &backend)
