@@ -14,6 +14,10 @@ extension Limits {
     package static let programBytes: Int = 32 << 20
     /// The key index, leases and watchers cause the finding `memory-filling` at this percentage of that rest.
     package static let storeWarningPercent: Int = 55
+    /// At this percentage, new watchers are refused. It is below the next one, so that a flood of watchers stops no writes.
+    package static let storeWatchersPercent: Int = 65
+    /// Watchers may always use this percentage, so that clients can watch a store that is full of keys.
+    package static let watcherReservePercent: Int = 10
     /// At this percentage, new keys without a lease are refused.
     package static let storeNewKeysPercent: Int = 70
     /// At this percentage, all puts and new leases are refused.
@@ -22,7 +26,7 @@ extension Limits {
     package static let jsonResponseCopies: Int = 3
     /// Writes wait while old views of the key index, such as that of a hash, keep more than this part of what the store leaves.
     package static let indexCopyDivisor: Int = 3
-    /// What one watcher counts for these percentages.
+    /// What one watcher counts for these percentages, in addition to its keys.
     package static let watcherMemoryBytes: Int = 400
     /// A lower `--memory-limit` is refused, because its unit was probably forgotten.
     package static let memoryLimitBytesMin: Int = 32 << 20

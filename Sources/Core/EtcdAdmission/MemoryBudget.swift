@@ -57,6 +57,13 @@ package struct MemoryBudget: Sendable, Equatable {
         return isReached(.refusesPuts) ? .refusesPuts : isReached(.refusesNewKeys) ? .refusesNewKeys : .filling
     }
 
+    /// What all watchers together may use; nil without a limit.
+    /// - Parameter otherBytes: the rest of the store.
+    package func watcherBytesMax(otherBytes: Int) -> Int? {
+        guard let percent = roomBytes.map({ $0 / 100 }) else { return nil }
+        return max(percent * Limits.storeWatchersPercent - otherBytes, percent * Limits.watcherReservePercent)
+    }
+
     /// The largest response that fits while the pools are empty; nil without a limit. The largest value can always be read.
     package func responseBytesMax(storeBytes: Int) -> Int? { roomBytes.map { max($0 - storeBytes, 4 * min(messageBytes, .max / 4)) } }
 }

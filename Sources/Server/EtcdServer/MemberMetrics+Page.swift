@@ -98,7 +98,7 @@ extension MemberMetrics {
         page.gauge("etcd_server_memory_limit_bytes", member.memory.budget.limitBytes ?? 0)
         page.family(
             "etcd_server_memory_store_bytes", "gauge",
-            [("index", member.indexBytes), ("leases", member.leaseBytes), ("watchers", member.watches.memoryBytes)]
+            [("index", member.indexBytes), ("leases", member.leaseBytes), ("watchers", member.memory.watcherBytes)]
                 .map { (MetricPage.label("part", $0), Double($1)) })
         page.family(
             "etcd_server_memory_refusals_total", "counter",

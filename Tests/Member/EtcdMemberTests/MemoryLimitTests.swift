@@ -64,6 +64,32 @@ struct MemoryLimitTests {
         #expect(try codes.isEmpty && !isRefused(put("new")))
     }
 
+    @Test("a flood of watchers is refused after a warning, and stops no writes", arguments: [0, 3000])
+    func watchers(keyBytes: Int) throws {
+        try limit(room: 1 << 20)
+        let client = RecordingClient()
+        func send(_ request: WatchRequest) throws -> WatchResponse {
+            host.watches?.received(request, CallMetadata(), client)
+            return try WatchResponse(decoding: try #require(client.messages.last))
+        }
+        let create = WatchRequest.create(WatchCreateRequest(key: Bytes("k" + String(repeating: "x", count: keyBytes))))
+        let accepted = try (0..<2000).count { _ in try !send(create).canceled }
+        #expect((600_000..<700_000).contains(accepted * (400 + keyBytes)))
+        #expect(try send(create).cancelReason.contains("memory limit"))
+        #expect(try codes == [.memoryFilling] && !isRefused(put("new")))
+        for id in 0..<accepted { _ = try send(.cancel(watchID: Int64(id))) }
+        #expect(host.state?.memory.watcherBytes == 0)
+    }
+
+    @Test("a store that is full of keys can still be watched")
+    func watchingAFullStore() throws {
+        try fill(500, bytes: 1)
+        try limit(room: try #require(host.state?.storeBytes))
+        let client = RecordingClient()
+        host.watches?.received(.create(WatchCreateRequest(key: "k")), CallMetadata(), client)
+        #expect(try !WatchResponse(decoding: try #require(client.messages.last)).canceled)
+    }
+
     @Test("writes wait while an old view keeps too much of the index, but not for ever", arguments: [false, true])
     func oldView(isDropped: Bool) throws {
         try fill(200, bytes: 1)

@@ -161,7 +161,6 @@ extension Member {
         if !tasks.hasPublished, tasks.awaitedPublication == nil { publishAgain(now) }
         services.updateQuota()
         state.volume.periodicStep(appendedBytes: state.replica.appendedBytes)
-        if state.memory.budget.isLimited { state.memory.watcherBytes = services.watches.counts.memoryBytes }
         guard state.replica.apply.state.lessor.isPrimary else { return }
         let expired = state.replica.apply.state.lessor.expired(now: now, retryAfter: .seconds(7))
         effects.measurements.expiredLeases += expired.count

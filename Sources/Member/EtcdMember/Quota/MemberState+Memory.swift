@@ -11,7 +11,6 @@ import EtcdStateMachine
 
 package struct MemoryUse: Sendable {
     package internal(set) var budget: MemoryBudget
-    /// As of the last periodic step, because counting visits each stream.
     package internal(set) var watcherBytes: Int = 0
     /// Writes and reads that were refused since the start.
     package internal(set) var refusedWrites: UInt64 = 0
@@ -28,6 +27,11 @@ extension MemberState {
         guard level > .low, let limit = memory.budget.limitBytes else { return nil }
         let room = MemoryRoom(indexBytes: indexBytes, leaseBytes: leaseBytes, watcherBytes: memory.watcherBytes, limitBytes: limit)
         return room.finding(refusal: level == .filling ? nil : level == .refusesPuts ? .puts : .newKeys, revision: latestRevision)
+    }
+
+    func lacksMemory(forWatcherBytes bytes: Int) -> Bool {
+        guard memory.budget.limitBytes != nil else { return false }
+        return memory.watcherBytes + bytes > memory.budget.watcherBytesMax(otherBytes: indexBytes + leaseBytes) ?? .max
     }
 
     /// Every member applies a delete in one piece, so one that does not fit would kill them all, and again in each start.
@@ -88,6 +92,10 @@ extension EtcdError {
     static let noMemory: EtcdError = EtcdError(
         code: .resourceExhausted,
         message: "etcdserver: the store fills this member's memory limit; raise the limit, or delete keys and compact")
+    static let noMemoryForWatcher: EtcdError = EtcdError(
+        code: .resourceExhausted,
+        message: "etcdserver: this member's memory limit leaves no room for another watcher; "
+            + "raise the limit, or watch one prefix instead of many keys")
     static let appliedWithoutResponse: EtcdError = EtcdError(
         code: .resourceExhausted,
         message: "etcdserver: the write was applied, but its response does not fit into this member's memory limit; "

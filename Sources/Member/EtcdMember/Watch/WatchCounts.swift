@@ -1,6 +1,5 @@
 // What the metrics and `etcdctl top` show of the watches.
 
-import EtcdAdmission
 import EtcdBase
 
 /// Metrics of all watches.
@@ -12,8 +11,6 @@ package struct WatchCounts: Sendable {
     package let slow: Int
     /// Events that were sent and that clients have not read yet.
     package let pendingEvents: Int
-
-    package var memoryBytes: Int { watchers * Limits.watcherMemoryBytes }
 }
 
 extension WatchCounts {

@@ -121,6 +121,7 @@ package final class WatchHub {
     private func drop(_ watcher: Watcher) {
         if watcher.state == .synced { synced.remove(watcher) }
         keyBytes -= watcher.range.bytes
+        member.memory.watcherBytes -= Limits.watcherMemoryBytes + watcher.range.bytes
         watcher.end()
         recorder.trace(watcher.stream.writer) { $0.endRequest(watcher.id) }
     }
@@ -147,8 +148,14 @@ package final class WatchHub {
         guard range.bytes <= Limits.shortWatchedKeyBytes || keyBytes == 0 || keyBytes + range.bytes <= Limits.watchedKeyBytes else {
             return refuse(admission.refusal(of: stream.caller, by: .watches).message)
         }
-        // A client's watch that begins in the past reads the store, so the limit for bytes applies as it does to a range.
         let queueWatch = stream.writer as? KeyQueueWatch
+        let memoryBytes: Int = Limits.watcherMemoryBytes + range.bytes
+        // Locks and elections keep working.
+        if queueWatch == nil, member.lacksMemory(forWatcherBytes: memoryBytes) {
+            member.memory.refusedReads += 1
+            return refuse(EtcdError.noMemoryForWatcher.message)
+        }
+        // A client's watch that begins in the past reads the store, so the limit for bytes applies as it does to a range.
         let isReplaying = queueWatch == nil && request.startRevision != 0 && request.startRevision <= current
         if admission.limiter.isOn, queueWatch?.isLimited ?? true {
             if isReplaying, admission.limiter.hasTooManyBytes(stream.caller, member.now) {
@@ -157,6 +164,7 @@ package final class WatchHub {
             if hasTooMany(stream.caller) { return refuse(admission.refusal(of: stream.caller, by: .clientWatches).message) }
         }
         keyBytes += range.bytes
+        member.memory.watcherBytes += memoryBytes
         let id = request.watchID == 0 ? stream.newID() : request.watchID
         let newest = current
         let next = request.startRevision == 0 ? newest + 1 : request.startRevision
