@@ -14,9 +14,12 @@ extension Member {
     /// Overlapping reads could keep some view for good.
     private static let viewWaitMax: Duration = .seconds(60)
 
-    /// To be called with each tick, too.
     mutating func receive(_ replies: [CommitReply]) {
         tasks.heldCommits.replies += replies
+        releaseHeldCommits()
+    }
+
+    mutating func releaseHeldCommits() {
         while let reply = tasks.heldCommits.replies.first {
             if reply.lacksKeys, state.replica.apply.state.hasViews() {
                 let since: Instant = tasks.heldCommits.since ?? state.now
