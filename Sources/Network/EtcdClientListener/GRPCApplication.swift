@@ -50,10 +50,18 @@ final class GRPCApplication: HTTP2ServerApplication {
         }
         guard let rpc = RPC(path: stream.head.path) else { return refuse(stream) }
         var metadata = CallMetadata(certificateName: origin.certificateName)
+        var (token, authorization, clientVersion): (String?, String?, String?) = (nil, nil, nil)
         // Of repeated fields the first counts, as in Go etcd.
-        metadata.token = (stream.head["token"] ?? stream.head["authorization"]).map(CallMetadata.token(inField:))
-        metadata.requiresLeader = stream.head["hasleader"] == "true"
-        let clientVersion: String? = stream.head["client-api-version"]
+        for (name, value) in stream.head.fields.reversed() {
+            switch name {
+            case "token": token = value
+            case "authorization": authorization = value
+            case "hasleader": metadata.requiresLeader = value == "true"
+            case "client-api-version": clientVersion = value
+            default: break
+            }
+        }
+        metadata.token = (token ?? authorization).map(CallMetadata.token(inField:))
         metadata.namesClientVersion = clientVersion != nil
         let route = Route(
             head: stream.head, rpc: rpc, metadata: metadata, client: clientListener.statistics.client(version: clientVersion),
