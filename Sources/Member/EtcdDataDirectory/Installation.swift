@@ -33,6 +33,18 @@ extension MemberDirectory {
         return try disk.list(staging).map { join(staging, $0) }.filter(own.contains)
     }
 
+    /// Deletes one of `stagedPaths`. A file that no restore writes stays, with its folders.
+    fileprivate func removeStaged(_ path: String) throws {
+        guard try disk.status(path)?.isDirectory == true, !disk.isLinkOrMountPoint(path) else { return try disk.removeTree(path) }
+        // With `--wal-dir`, any folder may be that of the log.
+        let own: [String] = try MemberDirectory(DataDirectory(member: path, snapshots: path, wal: path), disk).ownNames(in: path)
+        for name in try disk.list(path) {
+            let inner: String = join(path, name)
+            if try own.contains(name) || name.hasSuffix(".tmp") || disk.status(inner)?.isDirectory == true { try removeStaged(inner) }
+        }
+        if try disk.list(path).isEmpty { try disk.remove(path) } else { try disk.syncDirectory(path) }
+    }
+
     /// No restore writes through a link, so what lies behind one is somebody else's.
     fileprivate var hasOwnStaging: Bool {
         get throws { try disk.status(staging)?.isDirectory == true && !disk.isLinkOrMountPoint(staging) }
@@ -41,7 +53,7 @@ extension MemberDirectory {
     /// Removes the folder, too, unless it has other files.
     fileprivate func clearStaging() throws {
         guard try hasOwnStaging else { return }
-        for path in try stagedPaths() { try disk.removeTree(path) }
+        for path in try stagedPaths() { try removeStaged(path) }
         if try disk.list(staging).isEmpty { try disk.remove(staging) } else { try disk.syncDirectory(staging) }
     }
 
@@ -246,7 +258,7 @@ package final class Installation {
         try disk.removeTree(target.unfinishedDatabase)
         guard kind != .automatic, try target.hasOwnStaging else { return }
         let kept = isUnfinished ? [target.movingNote, target.movedNote] : []
-        for path in try target.stagedPaths() where !kept.contains(path) { try disk.removeTree(path) }
+        for path in try target.stagedPaths() where !kept.contains(path) { try target.removeStaged(path) }
         try disk.syncDirectory(target.staging)
     }
 

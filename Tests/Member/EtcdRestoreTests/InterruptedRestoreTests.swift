@@ -124,6 +124,17 @@ import Testing
         #expect(try machine.disk.list("d/restore.tmp") == ["snapshot.db"])
     }
 
+    @Test func aStartKeepsOtherFilesAmongThoseOfARestore() throws {
+        let machine = try Machine(.ownData)
+        let member = "d/restore.tmp/member"
+        for path in ["d/restore.tmp", member, member + "/snap", member + "/wal"] { try machine.disk.createDirectory(path, mode: 0o700) }
+        for name in ["notes.txt", "history", "snap/db", "snap/saved.db", "wal/0-0.wal"] {
+            try machine.disk.replaceContents(of: "\(member)/\(name)", with: "data")
+        }
+        #expect(try machine.files.removeStaging() == "d/restore.tmp")
+        #expect(try machine.disk.list(member).sorted() == ["notes.txt", "snap"] && machine.disk.list(member + "/snap") == ["saved.db"])
+    }
+
     @Test func noRestoreDeletesBehindALinkInThePlaceOfItsFolder() throws {
         let machine = try Machine(.ownData)
         try machine.disk.mount("d/restore.tmp")
