@@ -20,7 +20,7 @@ package struct RevisionRaise: Sendable {
         }
     }
 
-    /// Why the clock is not used although the operator has chosen no number.
+    /// Why the clock is not used although the operator has chosen no number above 0.
     package enum Doubt: Sendable, Equatable {
         case notRequested
         /// Each one would read another time.
@@ -66,7 +66,7 @@ package struct RevisionRaise: Sendable {
         var outcome: Outcome
         switch request {
         case .nothing: outcome = Outcome(amount: 0, doubt: .notRequested)
-        case .amount(let amount): outcome = Outcome(amount: amount)
+        case .amount(let amount): outcome = Outcome(amount: amount, doubt: amount == 0 ? .notRequested : nil)
         case .byClock(let fallback):
             let doubt: Doubt? = isClusterOfOne ? doubtAboutClock(from: revision) : .severalMembers
             outcome = Outcome(amount: doubt == nil ? RevisionBump.distance(from: revision, to: clockRevision) : fallback, doubt: doubt)

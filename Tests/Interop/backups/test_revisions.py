@@ -74,6 +74,11 @@ def test_gos_form_keeps_the_revision_and_names_the_flag(files, tmp_path):
     assert revision == 2 and BY_CLOCK in warnings
 
 
+def test_a_bump_of_zero_warns(files, tmp_path):
+    revision, warnings = restore(tmp_path, *commands(files)["from"], "--bump-revision=0")
+    assert revision == 2 and BY_CLOCK in warnings
+
+
 @pytest.mark.parametrize(("kind", "flags", "bump"), [("from", [], USUAL), ("file", [], 0), ("recover", [BY_CLOCK], USUAL)])
 def test_several_members_get_one_safe_number(files, tmp_path, kind, flags, bump):
     earliest = clock()

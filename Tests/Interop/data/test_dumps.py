@@ -56,6 +56,7 @@ def test_consul_and_hand_made_files(member):
     assert "--base64=all" in warnings(member, "-", stdin=line)[0]
     assert warnings(member, "-", "--base64=all", stdin=line) == []
     assert state(member) == {b"/app/a": b"1", b"/b": b"2", b"L2I=": b"Mg=="}
+    assert "--base64=values" in warnings(member, "-", "--base64=all", "--dry-run", stdin=b'{"key":"/app/key","value":"MQ=="}')[0]
     assert "values or all" in refusal(member, "import", "-", "--base64=keys", code=128)
 
 

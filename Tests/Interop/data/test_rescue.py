@@ -47,6 +47,7 @@ def test_keys_behind_a_damaged_branch_come_back(tmp_path, kind):
         run(member, "snapshot", "save", snapshot)
         member.stop()
     assert (b"no checksums" in run(None, "ls", "--from", member.directory, "--skip-damaged").stderr) == (kind == "go")
+    assert ("no checksums" in utl("check", "data-dir", member.directory).stdout) == (kind == "go")
     assert run(None, "export", "--from", snapshot, "--skip-damaged").stdout == run(None, "export", "--from", snapshot).stdout
     image = without_branches(snapshot.read_bytes())
     snapshot.write_bytes(image)
@@ -113,8 +114,10 @@ def test_a_torn_last_commit_needs_no_backup(tmp_path, kind):
     database.write_bytes(image)
 
     logless = tmp_path / "logless"
-    shutil.copytree(member.directory, logless, ignore=shutil.ignore_patterns("*.wal", "*.tmp"))
-    assert "revert-commit" not in utl("check", "data-dir", logless).stdout
+    shutil.copytree(member.directory, logless, ignore=shutil.ignore_patterns("wal"))
+    report = utl("check", "data-dir", logless).stdout
+    assert "revert-commit" not in report and "first repeat this check with the member's --wal-dir" in report
+    assert b"give --wal-dir" in run(None, "ls", "--from", logless, "--skip-damaged", code=6).stderr
     assert utl("revert-commit", f"--data-dir={logless}").returncode == 1 and (logless / "member/snap/db").read_bytes() == image
 
     ours = start(tmp_path)

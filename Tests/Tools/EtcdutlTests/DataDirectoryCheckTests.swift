@@ -36,7 +36,7 @@ struct DataDirectoryCheckTests {
     @Test("damage, keys of the v2 API and alarms fail")
     func contents() {
         #expect(checks.log("wal: crc mismatch").message == "d: wal: crc mismatch")
-        #expect(checks.database(["page 3: unreachable", "page 4: unreachable"], sizeBytes: 1).message.hasSuffix("and 1 more errors"))
+        #expect(checks.database(["page 3: unreachable", "page 4: unreachable"]).message.hasSuffix("and 1 more errors"))
         #expect(checks.v2Keys("/a").outcome == .failed && checks.v2Keys(nil).outcome == .passed)
         #expect(checks.alarms([AlarmMember(memberID: 0xAB, alarm: .corrupt)]).message == "CORRUPT at member ab")
     }

@@ -68,17 +68,22 @@ extension DataDirectory {
     private static let namedRowsMax = 10
 
     /// The problems of the member's database; empty if none was found. The first one names the damaged keys, if they are known.
-    package func damage(_ reader: ReadTransaction, _ host: any RestoreHost) -> [String] {
+    package func damage(_ reader: ReadTransaction, _ host: any RestoreHost) -> [String] { inspect(reader, host).problems }
+
+    /// `damage`, and whether the values were compared with checksums.
+    package func inspect(_ reader: ReadTransaction, _ host: any RestoreHost) -> (problems: [String], hasChecksums: Bool) {
         let problems = reader.damage(host)
         do {
             // A database from a leader has no checksums here.
-            guard reader.path == database, let store = try store(reader, host), let problem = store.problem(host) else { return problems }
+            guard reader.path == database, let store = try store(reader, host) else { return (problems, false) }
+            guard let problem = store.problem(host) else { return (problems, true) }
             let rows = host.showing("finding damaged keys", total: 0) { _ in store.view.damagedRows(limit: Self.namedRowsMax + 1) }
             let names = rows.prefix(Self.namedRowsMax).map(\.text) + (rows.count > Self.namedRowsMax ? ["and more"] : [])
-            return [(problems.first ?? problem) + (rows.isEmpty ? "" : "; damaged keys: " + names.joined(separator: ", "))]
-                + problems.dropFirst()
+            let first: String = (problems.first ?? problem) + (rows.isEmpty ? "" : "; damaged keys: " + names.joined(separator: ", "))
+            return ([first] + problems.dropFirst(), true)
         } catch {
-            return problems.isEmpty ? [(error as? MVCCError).map { EtcdError($0).message } ?? "\(error)"] : problems
+            let cause: String = (error as? MVCCError).map { EtcdError($0).message } ?? "\(error)"
+            return (problems.isEmpty ? [cause] : problems, false)
         }
     }
 

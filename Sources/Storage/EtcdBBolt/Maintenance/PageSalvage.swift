@@ -80,9 +80,9 @@ package struct PageSalvage {
     package init(_ file: any File) throws(FileError) {
         let size = try file.size()
         let meta = try? MetaPages.current(file, file.path, size)
-        let guessed = Self.usualPageSizes.first { size in (2..<Self.probedPages).contains { Self.header($0, size, file) != nil } }
+        func fits(_ size: Int) -> Bool { (2..<Self.probedPages).contains { Self.header($0, size, file) != nil } }
         self.file = file
-        pageSize = meta.map { Int($0.pageSize) } ?? guessed ?? Self.usualPageSizes[0]
+        pageSize = meta.map { Int($0.pageSize) } ?? Self.usualPageSizes.first(where: fits) ?? Self.usualPageSizes[0]
         pageCount = (size + UInt64(pageSize) - 1) / UInt64(pageSize)
         hasBothMetaPages = [0, UInt64(pageSize)].allSatisfy { (try? MetaPages.read(file, at: $0).get()) != nil }
         guard let meta else { return }

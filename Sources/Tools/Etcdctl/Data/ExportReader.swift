@@ -50,6 +50,8 @@ package struct ExportReader {
     private var hasObjects: Bool = false
     private var hasHandMadeKeys: Bool = false
     private var evidence: (keys: Base64Evidence, values: Base64Evidence) = (Base64Evidence(), Base64Evidence())
+    /// A key of a hand-made file that `--base64=all` has turned into bytes that are no text. It may not have been base64.
+    private var garbledKey: String?
     private var flaggedKeys: (count: Int, first: Bytes) = (0, Bytes())
     private var hasConsulNamespace: Bool = false
     private var remarks: [String] = []
@@ -95,6 +97,11 @@ package struct ExportReader {
             all.append("all keys look like base64, but are stored as they are written. --base64=all decodes keys and values")
         } else if evidence.values.isConvincing {
             all.append("all values look like base64, but are stored as they are written. --base64=values decodes them")
+        }
+        if let garbledKey {
+            all.append(
+                "--base64=all turns keys such as \(garbledKey.quoted) into bytes that are no text. "
+                    + "If the keys are not in base64, use --base64=values")
         }
         if encoded != nil, !hasHandMadeKeys { all.append("--base64 has no effect: a dump is always decoded, and only once") }
         return all
@@ -173,6 +180,7 @@ package struct ExportReader {
             try isEncoded && object.has(name) && !object.has(name + "_base64") ? object.decoded(name) : object.bytes(name)
         }
         var pair = KeyValue(key: try bytes("key", isEncoded: encoded == .all), value: try bytes("value", isEncoded: encoded != nil))
+        if encoded == .all, garbledKey == nil, pair.key.text(allowing: Bytes.whiteSpace) == nil { garbledKey = object["key"]?.string }
         if keysAfterHeader == nil, encoded != .all { evidence.keys.add(object["key"]) }
         if keysAfterHeader == nil, encoded == nil { evidence.values.add(object["value"]) }
         if let lease = object["lease"], lease != .unsigned(0) {

@@ -161,8 +161,9 @@ struct KeySource: Sendable {
             guard let store = try withTemporaryFolder({ try rescue(range, in: $0) }) else { throw error }
             let cause = (error as? CommandExit)?.message ?? "cannot read all of \(name): \(error)"
             Terminal.error("Warning: \(cause.split(separator: "\n").first ?? "")\n")
-            if case .member = kind {
-                Terminal.error("Warning: only the database is read. Writes that only the log has are missing\n")
+            if case .member(let directory) = kind {
+                let advice: String = try disk.exists(directory.wal) ? "" : ". If the log is not in \(directory.wal), give --wal-dir"
+                Terminal.error("Warning: only the database is read. Writes that only the log has are missing\(advice)\n")
             }
             return store
         }

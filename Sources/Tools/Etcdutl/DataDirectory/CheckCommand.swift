@@ -48,6 +48,7 @@ enum CheckCommand {
 
     private static func contents(_ directory: DataDirectory, _ call: Invocation) throws(CommandExit) -> [CheckFinding] {
         var checks = DataDirectoryChecks(path: directory.path)
+        checks.hasFoundLog = (try? WALDirectory.holdsLog(call.disk, directory.wal)) == true
         let file: SharedDatabase
         do throws(BBoltError) {
             file = try directory.openStartingDatabase(call).file
@@ -57,15 +58,15 @@ enum CheckCommand {
             }
             checks.circumstances = Circumstances(directory, nil)
             checks.losslessRepair = RevertCommitCommand.advice(for: directory, call)
-            return [checks.database([bboltText(error)], sizeBytes: 0)] + unreadableLog(directory, checks, call)
+            return [checks.database([bboltText(error)])] + unreadableLog(directory, checks, call)
         }
         let reader = file.database.beginRead()
-        let damage = directory.damage(reader, call)
+        let (damage, hasChecksums) = directory.inspect(reader, call)
         var problems = [directory.notedCorruption(call)].compactMap(\.self) + damage
         if problems.isEmpty {
             do {
                 let findings = try Progress.show("checking the log and the history") { _ in try contents(directory, reader, call) }
-                return [checks.database([], sizeBytes: reader.sizeBytes)] + findings
+                return [checks.soundDatabase(sizeBytes: reader.sizeBytes, hasChecksums: hasChecksums)] + findings
             } catch {
                 problems = [(error as? CommandExit)?.message ?? "\(error)"]
             }
@@ -74,7 +75,7 @@ enum CheckCommand {
         if !damage.isEmpty { checks.losslessRepair = RevertCommitCommand.advice(for: directory, call) }
         // The note does not say whether the member's checksums speak for it.
         let isOnlyNoted = damage.isEmpty && directory.notedCorruption(call) != nil
-        return [checks.database(problems, sizeBytes: reader.sizeBytes, isOnlyNoted ? .dataDisputed : .databaseDamaged)]
+        return [checks.database(problems, isOnlyNoted ? .dataDisputed : .databaseDamaged)]
             + unreadableLog(directory, checks, call)
     }
 

@@ -21,6 +21,8 @@ struct DataDirectoryChecks {
     var circumstances = Circumstances(name: "NAME", others: .unknown)
     /// Takes the place of the usual advice for a damaged database, because it was tried.
     var losslessRepair: String?
+    /// Without the log, a repair that loses nothing cannot be tried.
+    var hasFoundLog: Bool = true
 
     private func remedy(_ code: Finding.Code) -> String { Remedy(code, circumstances).line }
 
@@ -49,10 +51,16 @@ struct DataDirectoryChecks {
             repair: circumstances.others == .absent ? "check the last writes after the start" : "start this member after the other voters")
     }
 
-    func database(_ problems: [String], sizeBytes: UInt64, _ code: Finding.Code = .databaseUnusable) -> CheckFinding {
-        guard let first = problems.first else { return .passed("database", "sound, \(humanizedBytes(sizeBytes))") }
+    func soundDatabase(sizeBytes: UInt64, hasChecksums: Bool) -> CheckFinding {
+        let doubt: String = hasChecksums ? "" : ". Its values have no checksums, so a changed value would not be noticed"
+        return .passed("database", "sound, \(humanizedBytes(sizeBytes))\(doubt)")
+    }
+
+    /// - Parameter problems: at least one.
+    func database(_ problems: [String], _ code: Finding.Code = .databaseUnusable) -> CheckFinding {
         let more = problems.count == 1 ? "" : ", and \(problems.count - 1) more errors"
-        return .failed("database", naming(first) + more, repair: losslessRepair ?? remedy(code))
+        let first: String = hasFoundLog ? "" : "first repeat this check with the member's --wal-dir. Only if the log is lost for good: "
+        return .failed("database", naming(problems[0]) + more, repair: losslessRepair ?? first + remedy(code))
     }
 
     /// Checks that the log contains all entries that the database has applied.
