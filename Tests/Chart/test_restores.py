@@ -54,7 +54,7 @@ def test_a_remote_restores_a_moment_once(release):
     release.apply()
     assert release.keys("after")
     lose_everything(release)
-    assert "is left from that restore, clear it" in release.apply(succeeds=False)
+    assert "is left over from that restore, clear it" in release.apply(succeeds=False)
     release.apply(restore={"id": "a"})
     assert release.keys("after") and not release.keys("mistake")
 

@@ -159,7 +159,7 @@ def test_a_member_waits_while_it_cannot_be_sure(tmp_path):
         second.initial = ",".join(reversed(order.split(",")))
         start(first, second)
         for member in cluster.members:
-            waits(member, "is the first in its list, too")
+            waits(member, "is also first in its own list")
         assert page(first, "/health")[0] == 503 and page(first, "/version")[0] == 503
 
         second.kill()
@@ -178,7 +178,7 @@ def test_a_member_waits_while_it_cannot_be_sure(tmp_path):
         first.kill()
         first.state = "join"
         start(first)
-        waits(first, "none founds one")
+        waits(first, "none may bootstrap a cluster")
         assert not any((member.directory / "member").exists() for member in cluster.members)
 
 
@@ -499,7 +499,7 @@ def test_srv_records_let_a_member_join_but_not_found(tmp_path):
         cluster.members.append(found)
         with contextlib.closing(NameServer("_etcd-server._tcp.cluster.test", [found.peer])) as server:
             start(found)
-            waits(found, "none founds one")
+            waits(found, "none may bootstrap a cluster")
             server.ports = [member.peer for member in cluster.members]
             start(cluster.members[0])
             whole(cluster)

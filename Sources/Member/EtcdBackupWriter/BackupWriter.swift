@@ -305,7 +305,7 @@ package final class BackupWriter {
             if lacksEntries || isComplete && watch?.isForked == true, !isLast {
                 finished.append(try copier.log.finish())
                 lineage = nil
-                throw BackupGap(description: "another cluster with a copy of this one's data has written to its history")
+                throw BackupGap(description: "another cluster with a copy of this cluster's data has written to its history")
             }
             // The snapshots of a chain with corruption are never trusted again.
             if copier.log.position.isCorrupt, !position.isCorrupt, isComplete, !isLast {

@@ -46,12 +46,12 @@ package struct RestoreVerdict: Sendable, Equatable {
     private static func split(_ own: BackupHistory, _ other: BackupHistory, countsSiblings: Bool) -> String? {
         let relation: String
         if other.ancestors.contains(where: { $0.id == own.id }) {
-            relation = "was restored from this one's backup"
+            relation = "was restored from this cluster's backup"
         } else if let ancestor = own.ancestors.first(where: { $0.id == other.id }) {
             guard ancestor.doubt == .wentOn else { return nil }
-            relation = "has gone on after this one was restored from it,"
+            relation = "kept running after this cluster was restored from its backup,"
         } else if countsSiblings, other.clusterID != own.clusterID, let parent = own.ancestors.last, other.ancestors.last?.id == parent.id {
-            relation = "was restored from the same backup as this one"
+            relation = "was restored from the same backup as this cluster"
         } else {
             return nil
         }
@@ -60,7 +60,7 @@ package struct RestoreVerdict: Sendable, Equatable {
 
     private static func reason(_ own: BackupHistory, _ others: [BackupHistory]) -> String {
         if let parent = own.ancestors.last(where: { one in one.doubt == .hasNewerEntries && others.contains { $0.id == one.id } }) {
-            return ": the history \(parent.name), from which it comes, has \(parent.entriesLeftOut) later entries that this cluster lacks"
+            return ": the parent history \(parent.name) has \(parent.entriesLeftOut) later entries that this cluster lacks"
         }
         if own.isAbandoned { return ", which is abandoned" }
         return others.isEmpty ? "" : ", which does not continue " + others.map(\.name).joined(separator: " and ")

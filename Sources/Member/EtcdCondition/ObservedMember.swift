@@ -85,7 +85,7 @@ package struct ObservedMember: Sendable {
 
 extension Finding {
     package init(entriesBehind: UInt64) {
-        self.init(.memberLags, cause: "it applies entries long after the others", detail: "\(entriesBehind) behind")
+        self.init(.memberLags, cause: "it lags behind the other members in applying writes", detail: "\(entriesBehind) behind")
     }
 
     /// The names are sorted, so that both members have the same cause.

@@ -67,11 +67,11 @@ package struct Readiness: Sendable {
         }
         let replicas: Int = all.count { $0.part == .readReplica }
         if let limit = all.compactMap({ $0.settings[Self.learnersMaxFlag].flatMap { Int($0) } }).min(), replicas >= limit {
-            obstacles.append("no place is free for a learner: all members need --max-learners=\(replicas + 1)")
+            obstacles.append("the limit of learners is reached: all members need --max-learners=\(replicas + 1)")
         }
         // A learner may be about to become the third.
         if all.count(where: { $0.part == .voter }) == 2, !all.contains(where: { $0.part == .learner }) {
-            obstacles.append("one of two voters is no quorum: the cluster needs a third voter")
+            obstacles.append("with only two voters, losing one loses the quorum: the cluster needs a third voter")
         }
         return obstacles
     }

@@ -23,10 +23,12 @@ extension Remedy {
         case .removedMember(let path): "delete \(path) to let it join"
         case .memberSaidToBeRemoved(let path): "move \(path) away to let it join as a new member"
         case .memberUnknownToVoters:
-            "has no member with this peer URL, so this one was removed, or the cluster was restored without it; move its data directory "
-                + "and any --wal-dir away to let it join, and keep them, because they may have writes that the cluster lacks"
-        case .unfinishedRestore: "repeat it, or to start without its data, move the files of that directory and of any --wal-dir away"
-        case .unreadableNote(let path): "\(path) is damaged or of a newer release; delete it to start with the data as they are"
+            "has no member with this peer URL, so this member was removed, or the cluster was restored without it; move its data "
+                + "directory and any --wal-dir away to let it join, and keep them, because they may have writes that the cluster lacks"
+        case .unfinishedRestore:
+            "repeat the restore, or to start without its data, move the files of that directory and of any --wal-dir away"
+        case .unreadableNote(let path):
+            "\(path) is damaged, or was written by a newer release; delete it to start with the data as they are"
         case .earlierSpool:
             "the spool had files of an earlier cluster that never reached the bucket; delete them when you no longer need them"
         case .keyIndex(let path): "To start with the data as they are, remove \(path)"

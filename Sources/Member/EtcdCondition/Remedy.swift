@@ -130,7 +130,8 @@ package struct Remedy: Sendable, Equatable {
         action = Action(code, circumstances)
         text =
             switch (code, action) {
-            case (.memberSilent, .replace): "Start it again. If it is lost for good, replace it, with the peer URL of its successor"
+            case (.memberSilent, .replace):
+                "Start it again. If it is lost for good, replace it. In the command, URL is the new member's peer URL"
             case (.memberSilent, .addReplicaAgain): "Start it again. If it is lost for good, replace it"
             case (.memberSilent, .makePlace): "Start it again. Only if it is lost for good: " + action.text.uncapitalized
             case (_, .setPasswords) where code != .passwordsDiffer, (_, .compareMembers) where code != .membersDiffer:
@@ -184,98 +185,110 @@ extension Remedy.Action {
     private static let lostMajority: String = "Documentation/Operations/Recovery.md#a-lost-majority"
     /// The only way without a backup that loses nothing.
     package static let rebuilding: String =
-        "move member/snap/db away and start this member, which builds it again if its log is complete"
+        "move member/snap/db away and start this member, which rebuilds the database if its WAL is complete"
 
     package var text: String {
         switch self {
         case .wait: "No command is needed: this member repairs itself"
         case .startMembers:
-            "Start the members that are down, check the network, and remove none that runs. "
+            "Start the members that are down, and check the network. Do not remove a member that is running. "
                 + "If a majority has lost its data, see \(Self.lostMajority)"
         case .startVoters:
-            "Start the other voters, and keep this member's data. Only if one of them has lost its data for good, start this member once "
-                + "with --initial-cluster-state=existing"
-        case .compare: "Keep this member's data, which may be the only right ones, and compare the members' keys (\(Self.disputes))"
+            "Start the other voters, and keep this member's data. Only if another voter has lost its data for good, start this member "
+                + "once with --initial-cluster-state=existing"
+        case .compare: "Keep this member's data, which may be the only correct copy, and compare the members' keys (\(Self.disputes))"
         case .judgeAlarm:
-            "Follow the members' own findings, and remove none for the alarm alone. If they have none and their hashes are equal, end it "
-                + "with `etcdctl alarm disarm`"
+            "First fix the members' other findings. Do not remove a member only because the alarm names it. If there are no other "
+                + "findings and all members have the same hash, end the alarm with `etcdctl alarm disarm`"
         case .chooseCluster:
-            "If an address is wrong, correct it. Otherwise find out which cluster your clients need, and stop the members of the other. "
-                + "Keep their data, which may have writes of their own (\(Self.twoClusters))"
+            "If an address is wrong, correct it. Otherwise find out which cluster your clients need, and stop the members of the other "
+                + "cluster. Keep their data, which may have writes that exist nowhere else (\(Self.twoClusters))"
         case .chooseHistory:
-            "Find out which cluster your clients need, and stop the members of the other. Keep their data, which may have writes of their "
-                + "own. Only if this one stays, abandon the other's history (\(Finding.manual)#history-continued)"
+            "Find out which cluster your clients need, and stop the members of the other cluster. Keep their data, which may have "
+                + "writes that exist nowhere else. Only if you keep this cluster, abandon the other cluster's history in the backup "
+                + "(\(Finding.manual)#history-continued)"
         case .abandonHistories:
             "If this cluster lacks writes that you need, restore the history that has them. Otherwise stop any other cluster that writes "
                 + "to this backup, and abandon the other histories, which deletes nothing (\(Finding.manual)#restore-differs)"
         case .placeFiles:
-            "Give all members the same --backup-key-file. If the file is from before a change of the key, move the files of that key "
-                + "elsewhere (\(Finding.manual)#restore-differs)"
+            "Give all members the same --backup-key-file. If the unreadable backup file is from before a change of the key, move "
+                + "all files that need the old key out of the backup (\(Finding.manual)#restore-differs)"
         case .alignKeys:
-            "Write the same valid key to the file of each member that shares this backup, which needs no restart. Then check again"
+            "Write the same valid key to the key file of each member that shares this backup. No restart is needed. Then check again"
         case .inspectBackup:
             "Remove the cause, and this member restores the cluster by itself. Or choose a state of the backup, and restore it on one "
                 + "machine (\(Finding.manual)#restore-blocked)"
         case .updateMember:
-            "If this member has not moved, correct its flag. Otherwise make sure that the others reach it there, change "
-                + "--initial-cluster on all machines, and tell the cluster"
+            "If this member has not moved, correct its --initial-advertise-peer-urls. Otherwise make sure that the other members can "
+                + "reach the new URL, change --initial-cluster on all machines, and update the member's peer URL in the cluster"
         case .moveOneAtATime:
-            "If a majority has moved at once, start all members at their old addresses, and move one at a time. If only this one has, "
-                + "start the others. If the old addresses are gone, make a new cluster with `etcdutl recover` (\(Self.lostMajority))"
-        case .compareMembers: "Add and remove no member, and compare the list of members at each endpoint (\(Finding.manual))"
-        case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. It can be the same one"
+            "If a majority has moved at once, start all members at their old addresses, and move one at a time. If only this member "
+                + "has moved, start the other members. If the old addresses are gone, "
+                + "make a new cluster with `etcdutl recover` (\(Self.lostMajority))"
+        case .compareMembers: "Do not add or remove members. Compare the member lists of all endpoints (\(Finding.manual))"
+        case .setPasswords: "Set the password of each user again with `etcdctl user passwd`. The passwords can stay the same"
         case .compareLeases:
-            "Give all members the same --election-timeout, which sets the shortest lease. The difference ends with the leases that differ"
+            "Give all members the same --election-timeout, which determines the shortest TTL of a lease. "
+                + "The finding clears when the leases that differ have expired or were revoked"
         case .freeSpace:
             "Raise --quota-backend-bytes, which loses nothing. Or delete the keys that you no longer need, "
-                + "check again for the new revision, and free the space"
+                + "check again to get the new revision, and then compact and defragment"
         case .freeMemory:
-            "Raise the member's memory limit, which loses nothing. Or compact. If that frees too little, "
-                + "delete keys that you no longer need, some thousands at a time, and compact at the new revision"
+            "Raise the member's memory limit, which loses nothing. Or run a compaction. If that frees too little, "
+                + "delete keys that you no longer need, a few thousand at a time, and compact at the new revision"
         case .freeVolume:
-            "Enlarge the volume, or remove other programs' files from it, which loses nothing. Or compact. If that frees too little, "
-                + "delete keys that you no longer need, some thousands at a time, and compact at the new revision"
-        case .readLog: "Follow what this member's log says, and delete no data before that. Then check again"
+            "Enlarge the volume, or remove other programs' files from it, which loses nothing. Or run a compaction. If that frees too "
+                + "little, delete keys that you no longer need, a few thousand at a time, and compact at the new revision"
+        case .readLog: "Read this member's log, and follow its advice. Do not delete any data before that. Then check again"
         case .mendDisk:
-            "Look for errors of the disk, and for other programs that use it. Stop no other voter. "
-                + "Replace a member only if its disk does not return"
+            "Look for disk errors, and for other programs that use the disk. Do not stop another voter. "
+                + "Replace a member only if its disk does not recover"
         case .giveProcessor: "Raise or remove this member's CPU limit, or move other programs and heavy clients away from it"
-        case .mendLink: "Check firewalls, routes and peer certificates between the two, in both directions. Both run, so remove neither"
+        case .mendLink:
+            "Check firewalls, routes and peer certificates between the two members, in both directions. "
+                + "Both members are running, so do not remove either"
         case .mendClientPort:
-            "Check the member's log, its client URLs, the way there, and the certificates of both sides. "
-                + "It runs, so do not replace it, and restart it only with sound certificate files"
-        case .awaitCatchingUp: "Follow the other findings, and check this member's disk and network. It catches up by itself"
-        case .unblockLog: "Restart the program that reads this output, or mend its disk. The member serves on, but drops lines"
-        case .mendBackup: "Mend what makes the backup fail or lag, and the member tries again by itself"
+            "Check the member's log, its client URLs, the network route to it, and the certificates of both sides. "
+                + "The member is running, so do not replace it. Restart it only if its certificate files are valid"
+        case .awaitCatchingUp: "Fix the other findings, and check this member's disk and network. The member then catches up by itself"
+        case .unblockLog:
+            "Restart the log collector that reads this output. If the output is a file, fix its disk. "
+                + "The member keeps serving clients, but drops log lines"
+        case .mendBackup: "Fix what makes the backup fail or fall behind. The member then tries again by itself"
         case .mendCertificate:
-            "Put files in place that belong together and that the others accept, which needs no restart. Until then, restart no member"
+            "Install a matching certificate and key that clients and other members accept. No restart is needed. "
+                + "Do not restart any member until the files are fixed"
         case .logIn:
             "Give etcdctl a valid --user or certificate. A login also needs a quorum, so start the members that are down. Then check again"
         case .renewCertificate:
-            "Write a renewed one to the same file, which needs no restart. Then check again"
-        case .alignSettings: "Restart the members with the same value, one at a time. Then check again"
+            "Write a renewed certificate to the same file. No restart is needed. Then check again"
+        case .alignSettings: "Give all members the same value, and restart them one at a time. Then check again"
         case .correctSetting: "Correct the setting, and restart this member. Then check again"
-        case .prepareHealing: "Until this is changed, a voter that loses its disk needs an operator. Change it, and check again"
+        case .prepareHealing: "Fix the cause, and check again. Until then, a voter that loses its disk cannot rejoin by itself"
         case .enableRepair: "Restart this member without --auto-repair=false, unless you want to repair damage by hand. Then check again"
         case .awaitMembers: "Start the members that are down, and finish a migration from Go etcd. Then check again"
         case .startNewMember:
             "Start it with the settings that were printed when it was added. If `etcdctl member replace` was interrupted, repeat that command"
         case .makePlace:
-            "Make a place for the learner that replaces this member: finish a replacement that has begun, remove a learner, or raise "
-                + "--max-learners on all members. Then check again"
+            "Make room for one more learner, because this member's replacement joins as a learner: finish a replacement that has "
+                + "begun, remove a learner, or raise --max-learners on all members. Then check again"
         case .saveOpenFile:
-            "Do not stop this member yet, because only its process still has the database. Save that, stop the member, move saved.db to "
-                + "member/snap/db, and start it"
+            "Do not stop this member yet, because only its process still has the database. Save the database with the command. "
+                + "Then stop the member, move saved.db to member/snap/db, and start the member"
         case .replace: "Replace this member with `etcdctl member replace`"
-        case .addReplicaAgain: "Stop this learner and move its data away. Start it with the settings that adding it again prints"
+        case .addReplicaAgain:
+            "Stop this learner and move its data away. Remove it from the cluster, add it again, "
+                + "and start it with the settings that the last command prints"
         case .repairKeys:
-            "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`. A stopped member's database serves as one"
-        case .repairOthers: "The other voters are damaged, too: follow their findings first. If no database opens, restore a backup"
-        case .rebuildDatabase: "First \(Self.rebuilding). If it refuses, " + Self.restoreBackup.text.uncapitalized
+            "Stop this member, and take the damaged keys from a backup with `etcdutl repair-keys`. "
+                + "The database of another stopped member also works as the backup"
+        case .repairOthers:
+            "The other voters are damaged, too: fix their findings first. If no member can open its database, restore a backup"
+        case .rebuildDatabase: "First \(Self.rebuilding). If the member refuses to start, " + Self.restoreBackup.text.uncapitalized
         case .restoreBackup: "Stop all members, restore a backup as a cluster of one, and start this member on the new directory"
         case .restoreDatabase:
-            "Unless the cause names another way, stop all members, restore the database as a cluster of one, and start this member on "
-                + "the new directory"
+            "Unless the cause suggests another fix, stop all members, restore the database as a cluster of one, and start this member "
+                + "on the new directory"
         }
     }
 

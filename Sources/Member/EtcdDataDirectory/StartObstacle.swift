@@ -39,8 +39,9 @@ package enum StartObstacle: Sendable, Equatable {
         case .unfinishedRecovery: "a recovery of \(layout.path) has not finished; repeat `etcdutl recover`, which finds the old data"
         case .unusedLog(false): "\(logs) none; move the files of \(inside) there, or start without --wal-dir"
         case .unusedLog(true):
-            "\(logs) another log, which would undo the restore; move the files of \(layout.wal) away and those of \(inside) there, or "
-                + "start without --wal-dir. If \(layout.wal) began as a copy of the restored log, move \(inside) away instead"
+            "\(logs) another log, which would undo the restore; move the files of \(layout.wal) away and put the files of \(inside) in "
+                + "their place, or start without --wal-dir. "
+                + "If \(layout.wal) began as a copy of the restored log, move \(inside) away instead"
         case .dataBelow(let path):
             "the default data directory \(layout.path) has no member, but \(path) is a data directory; "
                 + "set --data-dir=\(path) to use its data, or --data-dir=\(layout.path) to start without them"

@@ -437,7 +437,7 @@ package final class AutomaticStart {
             defer { if isRemoved { answers.explain(answers.reason, .memberRemoved) } }
             // The text of an earlier release advises deleting the data.
             return wait("\(voter.label) \(isRemoved ? Remedy.advice(.memberUnknownToVoters) : text)", begun, host)
-        case .removed: return wait("\(voter.label) has removed this member's place; asking again", begun, host)
+        case .removed: return wait("\(voter.label) has removed this member's new ID; asking again", begun, host)
         case nil: return wait("waiting for an answer from \(voter.label)", begun, host)
         case .granted(let members, let removed):
             if let found = damage.take() {

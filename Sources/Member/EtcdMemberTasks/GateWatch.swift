@@ -76,7 +76,8 @@ final class GateWatch {
         let hasWriter = flags.writesBackups || membership.members.contains { $0.id != own.id && !withoutBackups.contains($0.id) }
         if gate.needsBackup, hasWriter, !host.isBackedUp {
             return wait(
-                "the restored cluster serves clients when a member's --backup-to has its first full snapshot, or none has that flag", host)
+                "the restored cluster serves clients when a member's --backup-to has its first full snapshot, "
+                    + "or when no member has --backup-to", host)
         }
         if givesRoot(member) { return createRoot(host) }
         if gate.needsAuthentication, !member.isAuthEnabled {

@@ -55,7 +55,9 @@ struct IdentityWatch {
 
     private func twoClusters(_ strangers: [(label: String, cluster: ClusterIdentity)], _ member: MemberState) -> Finding? {
         guard !strangers.isEmpty else { return nil }
-        let others: [String] = strangers.map { "\($0.label) is in " + ($0.cluster == member.identity ? "a split of it" : "\($0.cluster)") }
+        let others: [String] = strangers.map {
+            "\($0.label) is in " + ($0.cluster == member.identity ? "a cluster that has split from it" : "\($0.cluster)")
+        }
         return Finding(.twoClusters, cause: "it is in the cluster \(member.identity), but " + others.joined(separator: ", and "))
     }
 }

@@ -103,7 +103,7 @@ package final class JoinService {
             return "has no quorum; waiting for a majority of " + voters.map { ListedMember($0).label }.joined(separator: " and ")
                 + ". If a majority has no data, make a cluster of one with etcdutl recover or snapshot restore"
         }
-        return "has no quorum, because \(request.asker.name.excerpt()) was the other one of two voters; start the survivor again with "
+        return "has no quorum, because \(request.asker.name.excerpt()) was one of only two voters; start the survivor again with "
             + recovery(without: lost.id)
     }
 

@@ -214,7 +214,7 @@ package final class MembershipKeeper {
         warnOfLostVoter(round, member)
         if progress.roundsWithoutLeader > 2, member.replica.consensus.isLogInDoubt {
             let finding: Finding = LogDoubt.finding(
-                "this member votes only for one with the entries that it may have lost, and none is elected")
+                "no leader is elected, and this member votes only for a candidate that has the entries which this member may have lost")
             report(.nobodyElected(finding), once: finding.cause)
         }
         // After the loss of a disk, the restart of a voter with other flags would cost the quorum.

@@ -41,7 +41,7 @@ package struct OfflineStore: Sendable {
             throw error
         } catch {
             let cause = (error as? MVCCError).map { EtcdError($0).message } ?? (error as? BBoltError).map(bboltText) ?? "\(error)"
-            throw RestoreError("it is damaged, or no snapshot: \(cause)")
+            throw RestoreError("it is damaged, or is not a snapshot: \(cause)")
         }
     }
 
@@ -70,7 +70,9 @@ package struct OfflineStore: Sendable {
                 rest.removeFirst()
             }
             guard replay.membership.local != nil || replay.membership.removed.contains(summary.memberID) else {
-                throw RestoreError("its database does not list the member of the log, which is of another cluster, or has not caught up")
+                throw RestoreError(
+                    "its database does not list the member that wrote the WAL: that member is in another cluster, "
+                        + "or has not caught up")
             }
             return (replay.view, rest.count { !$0.data.isEmpty })
         }

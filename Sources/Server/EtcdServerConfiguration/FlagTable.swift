@@ -89,7 +89,7 @@ enum FlagTable {
             "auto-repair",
             .bool(\.storage.autoRepair),
             .member,
-            "Replace a damaged database with a sound copy from another member. Not a flag of Go's etcd."
+            "Replace a damaged database with a copy from a healthy member. Not a flag of Go's etcd."
         ),
         .init(
             "auto-shrink-free-percent",
@@ -127,20 +127,21 @@ enum FlagTable {
             "memory-limit",
             .string(\.requests.memoryLimitText),
             .member,
-            "Memory that the member may use, such as 512MiB. A lower limit of its cgroup counts, too, unless this is 'none'. "
+            "Memory that the member may use, such as 512MiB. A lower cgroup limit also applies, unless this is 'none'. "
                 + "Not in Go's etcd."
         ),
         .init(
             "read-memory-budget",
             .uint(\.requests.readMemoryBudget),
             .member,
-            "Memory for unread responses and running large reads, in bytes. Beyond it, large reads wait. Not in Go's etcd."
+            "Bytes of memory for running large reads, and for responses that clients have not read yet. "
+                + "When this memory is used up, large reads wait. Not in Go's etcd."
         ),
         .init(
             "client-limits",
             .string(\.requests.clientLimitsFile),
             .member,
-            "File with rate limits for single clients, such as requests per second. Read anew when it changes. Not in Go's etcd."
+            "File with rate limits for individual clients, such as requests per second. Reloaded when it changes. Not in Go's etcd."
         ),
         .init(
             "max-concurrent-streams",
@@ -239,7 +240,8 @@ enum FlagTable {
             "recover-without",
             .string(\.cluster.lostVoterText),
             .clustering,
-            "ID of the lost one of two voters. The survivor removes it, and keeps its whole log. Not a flag of Go's etcd."
+            "If one of only two voters is lost for good: the ID of the lost voter. The surviving voter removes it from the cluster, "
+                + "and keeps its own whole WAL. Not a flag of Go's etcd."
         ),
         .init(
             "initial-cluster-token",
@@ -269,7 +271,8 @@ enum FlagTable {
             "leader-priority",
             .int(\.cluster.leaderPriority),
             .clustering,
-            "Leadership moves to the healthy voter with the highest priority; one with 0 hands it on. Not a flag of Go's etcd."
+            "Leadership moves to the healthy voter with the highest priority. A leader with priority 0 hands leadership to another voter. "
+                + "Not a flag of Go's etcd."
         ),
         .init(
             "leader-priorities",
@@ -281,7 +284,7 @@ enum FlagTable {
             "read-replica",
             .bool(\.cluster.isReadReplica),
             .clustering,
-            "Stay a learner, and serve all client calls. Not a flag of Go's etcd."
+            "Run as a read replica: a permanent learner, which has no vote, but serves all client requests. Not a flag of Go's etcd."
         ),
         .init(
             "auto-compaction-retention",

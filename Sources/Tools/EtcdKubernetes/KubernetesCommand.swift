@@ -32,8 +32,8 @@ package enum KubernetesCommand {
             "<statefulSet> [options]",
             "Removes members or restores the cluster, before Helm applies a release",
             long: """
-                Takes the pods away that exceed the given numbers, one at a time: removes the member, lowers the replicas of the
-                StatefulSet, and deletes the volume. Also deletes the volumes of removed members whose pods shall run again.
+                Removes the pods that exceed --members and --read-replicas, one at a time: removes the member, lowers the replicas of the
+                StatefulSet, and deletes the volume. Also deletes the volumes of removed members whose pods are to run again.
 
                 With --restore, stops all pods and makes a new cluster instead. That happens once for each ID, and is refused while
                 a quorum answers. If the command was interrupted, repeat it.
@@ -46,8 +46,9 @@ package enum KubernetesCommand {
                 Flag("survivor", nil, .int, "0", "restore from the volume of the pod with this ordinal, and not from a backup"),
                 Flag("claim-template", nil, .string, "", "the claim to create for a restore if there is none, as JSON"),
                 Flag(
-                    "pod-templates", nil, .string, "", "the pods check, restore and switch, as JSON (default: the release's PodTemplates)"),
-                Flag("check-volumes", nil, .bool, "", "skip a restore that one of the volumes records"),
+                    "pod-templates", nil, .string, "",
+                    "templates of the check, restore and switch pods, as JSON (default: the release's PodTemplates)"),
+                Flag("check-volumes", nil, .bool, "", "skip the restore if one of the volumes records it as done"),
                 Flag("rollback", nil, .bool, "", "never restore, and refuse this ID from now on unless it is done"),
             ]
         ) { call in

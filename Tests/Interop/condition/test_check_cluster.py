@@ -153,7 +153,7 @@ def test_a_certificate_that_ends_soon_is_announced_until_it_is_renewed(tmp_path,
         assert code == 7 and f"--{flag} expires at 20" in found["certificate-expires"]["cause"]
         end = re.search(rf'etcd_server_certificate_expiry_timestamp_seconds{{flag="{flag}"}} (\S+)', member.get("/metrics")[1]["text"])
         assert round((float(end[1]) - time.time()) / 86400) == left
-        wait_remedy(member, "renewed one")
+        wait_remedy(member, "renewed certificate")
         for path in issue(tmp_path / "new", 3650, 365).glob("peer*"):
             os.replace(path, files / path.name)
         wait_findings(member, [])

@@ -65,7 +65,7 @@ def test_unconfirmed_users_are_not_copied_without_a_majority(tmp_path):
         overwrite(database(damaged.directory))
         damaged.start(wait=False)
         doubtful.start(wait=False)
-        assert "unhealthy" in finish(paste(wait_remedy(doubtful, "remove none that runs"), doubtful), 1)
+        assert "unhealthy" in finish(paste(wait_remedy(doubtful, "Do not remove a member that is running"), doubtful), 1)
         # The damaged member has confirmed the keys from its checksums.
         assert findings(doubtful) == ["data-unconfirmed", "data-undecided"]
         wait_for(lambda: '\netcd_server_cluster_finding{code="member-silent"} 1\n' in doubtful.get("/metrics")[1]["text"])

@@ -108,7 +108,7 @@ def test_an_alarm_beside_equal_hashes_is_disarmed(tmp_path):
         first.put("k", RIGHT)
         wait_served(*cluster.members)
         assert call(first, "maintenance/alarm", action="ACTIVATE", memberID=str(cluster.id(blamed)), alarm="CORRUPT")
-        finding, command = wait_finding(first, "corrupt-alarm", "remove none for the alarm alone")
+        finding, command = wait_finding(first, "corrupt-alarm", "only because the alarm names it")
         assert blamed.name in finding["cause"] and not call(first, "kv/put", key=b64("later"))
         hashes = column(finish(paste(command, first)), "HASH")
         assert len(hashes) == 3 and len(set(hashes)) == 1
@@ -135,7 +135,7 @@ def test_the_lists_of_members_show_which_one_to_replace(tmp_path):
         # Members compare their data after a compaction.
         etcdctl(sound, "compaction", str(revision))
         wait_for(lambda: "members-differ" in findings(victim))
-        _, command = wait_finding(sound, "members-differ", "compare the list of members at each endpoint")
+        _, command = wait_finding(sound, "members-differ", "the member lists of all endpoints")
         wait_served(*cluster.members)
         lists = [column(finish(paste(command, member)), "ID") for member in cluster.members]
         assert lists[0] == lists[1] and set(lists[2]) < set(lists[0])
@@ -182,7 +182,7 @@ def test_an_expired_certificate_is_renewed_without_a_restart(tmp_path, monkeypat
     with SecureMember(tmp_path / "m", extra=[f"--cert-file={files[0]}", f"--key-file={files[1]}"]) as member:
         # No tool can connect, so only the log has the advice.
         with paste("etcdctl put k refused", member) as refused:
-            advice = wait_remedy(member, "renewed one")
+            advice = wait_remedy(member, "renewed certificate")
             assert "expired" in finish(refused, 1)
         assert '"finding":"certificate-expired"' in member.log() and "--cert-file has expired" in member.log()
         for renewed, path in zip(authority.issue("renewed", last_day=9)[:2], files, strict=True):
@@ -203,7 +203,7 @@ def test_the_flag_that_the_cause_names_ends_the_obstacle_to_healing(tmp_path, mo
         for member in cluster.members:
             wait_for(lambda member=member: call(member, "auth/authenticate", name="root", password="secret"))
         monkeypatch.setenv("ETCDCTL_USER", "root:secret")
-        finding, command = wait_finding(first, "cannot-heal", "needs an operator")
+        finding, command = wait_finding(first, "cannot-heal", "cannot rejoin by itself")
         assert "cannot-heal" in finish(paste(command, first), 7)
         healing.stop()
         healing.extra.append(re.search(r", or (--\S+)$", finding["cause"])[1])
@@ -270,10 +270,10 @@ def test_a_lost_database_comes_back_when_the_other_voters_are_repaired(tmp_path)
         for member in cluster.members:
             member.start(wait=False)
         repairs = [wait_remedy(member, "repair-keys") for member in others]
-        finding, command = wait_finding(others[0], "member-waiting", "delete no data")
+        finding, command = wait_finding(others[0], "member-waiting", "Do not delete any data")
         assert finding["members"] == [victim.name] and finding["cause"].startswith("database-unusable")
         # The victim serves no clients, so the command fails after it has shown the others.
-        table = finish(paste(wait_remedy(victim, "follow their findings first"), others[0]), 1)
+        table = finish(paste(wait_remedy(victim, "fix their findings first"), others[0]), 1)
         assert ["repair-keys" in errors for errors in column(table, "ERRORS")] == [True, True]
         # Both stop first, because otherwise the second might repair itself with a copy from the first.
         for member in others:

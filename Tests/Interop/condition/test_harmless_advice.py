@@ -33,10 +33,10 @@ def test_no_voter_is_removed_before_its_successor_has_a_place(tmp_path):
         sound.put("k", RIGHT)
         learner = cluster.add("ours", learner=True)
         damage_values(victim)
-        assert learner.name in finish(paste(wait_remedy(victim, "make a place"), sound))
+        assert learner.name in finish(paste(wait_remedy(victim, "make room"), sound))
         victim.wait_ready()
         refusal = finish(paste(f"etcdctl member replace {victim.name} --peer-urls={victim.peer_url}", sound), 1)
-        assert "Nothing was removed; make a place" in refusal and len(voters(sound)) == 3
+        assert "Nothing was removed; make room" in refusal and len(voters(sound)) == 3
         cluster.remove(learner)
         wait_remedy(victim, "etcdctl member replace")
 
@@ -107,7 +107,7 @@ def test_a_missing_database_gets_the_advice_that_fits_the_cluster(tmp_path, size
         member.stop()
         shutil.move(database(member.directory), tmp_path)
         report = finish(paste(f"etcdutl check data-dir {shlex.quote(str(member.directory))}", member), 1)
-        assert ("repairs itself" in report) == (size > 1) and "builds it again if its log is complete" in report
+        assert ("repairs itself" in report) == (size > 1) and "rebuilds the database if its WAL is complete" in report
         wait_served(member.start())
 
 

@@ -130,14 +130,14 @@ def test_the_only_right_copy_is_kept_and_serves_when_the_others_agree(tmp_path):
         sound.put("k", RIGHT)
         wait_served(*cluster.members)
         rewrite(RIGHT, WRONG)
-        finish(paste(wait_remedy(sound, "the only right ones"), others[0]))
+        finish(paste(wait_remedy(sound, "the only correct copy"), others[0]))
         wait_for(lambda: "data-disputed" in others[0].get("/status")[1]["text"])
         shown = [
             sound.log(), others[0].get("/status")[1]["text"], str(call(sound, "maintenance/status")["errors"]),
             finish(paste("etcdctl check upgrade --to=3.7", others[0]), 1),
             finish(paste(f"etcdctl member replace m0 --peer-urls={sound.peer_url}", others[0]), 1)]
         for text in shown:
-            assert "the only right ones" in text and "member replace" not in text
+            assert "the only correct copy" in text and "member replace" not in text
         assert cluster.id(sound) in voters(others[0])
         rewrite(WRONG, RIGHT)
         wait_served(*cluster.members)

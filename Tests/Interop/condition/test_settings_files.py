@@ -70,7 +70,7 @@ def test_settings_that_cannot_be_followed_are_refused(tmp_path, text, cause):
 def test_headings_and_harmless_flags_are_skipped_and_missing_members_are_named(snapshot, tmp_path):
     done = restore(snapshot, tmp_path, f'[Member]\rETCD_NAME=m0\r\n [Data] \nETCD_DATA_DIR={tmp_path}/d\nDAEMON_ARGS="--logger=zap"')
     assert done.returncode == 0 and (tmp_path / "d/member").exists(), done.stderr
-    assert 'the list lacks: "m1", "m2"' in done.stdout
+    assert '--initial-cluster lacks: "m1", "m2"' in done.stdout
 
 
 def test_a_flag_that_replaces_a_setting_names_the_members_own_data(snapshot, tmp_path):

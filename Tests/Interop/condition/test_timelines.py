@@ -188,7 +188,7 @@ def test_a_backup_with_only_a_role_forbids_founding_also_if_it_appears_late(tmp_
     empty = Member(tmp_path / "empty", extra=[AUTO, f"--backup-to={tmp_path / 'backup'}", "--election-timeout=10000"])
     try:
         empty.start(wait=False)
-        wait_for(lambda: "before founding" in reason(empty))
+        wait_for(lambda: "before bootstrapping" in reason(empty))
         shutil.move(tmp_path / "unmounted", tmp_path / "backup")
         wait_for(lambda: "has a backup of an earlier cluster" in reason(empty))
     finally:

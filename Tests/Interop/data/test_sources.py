@@ -140,7 +140,7 @@ def test_damage_is_named(tmp_path):
         (tmp_path / name).write_bytes(content)
     for name, cause in {
         "s.db": b"hash", "data": b'"a" at revision 2', "log": b"its log", "cut": b"cut off", "half": b"damaged", "empty": b"no snapshot",
-        "text": b"no snapshot", "none": b"no such file", "backup": b"damaged",
+        "text": b"not a snapshot", "none": b"no such file", "backup": b"damaged",
     }.items():
         got = run(None, "export", "--from", tmp_path / name, code=1 if name == "backup" else 6)
         assert got.stdout == b"" and cause in got.stderr, name

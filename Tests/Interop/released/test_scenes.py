@@ -201,7 +201,7 @@ def test_a_log_that_has_reached_its_vote_floor_needs_only_a_quorum(site, unpack)
 def test_an_outvoted_member_remembers_the_dispute_and_serves_when_the_others_agree(site, unpack):
     first, second, third = unpack("outvoted")
     start(second)
-    wait_remedy(second, "the only right ones")
+    wait_remedy(second, "the only correct copy")
     for member in (first, third):
         overwrite(database(member.directory), WRONG, RIGHT)
         (member.directory / "member/key-index").unlink(missing_ok=True)

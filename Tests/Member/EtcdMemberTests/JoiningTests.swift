@@ -195,7 +195,7 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
         let full = situation(voters: [1, 2, 3], learners: [4], connected: [2, 4])
         let replica = request(.admission(replacing: nil), from: 5, wantsVote: false)
         hear(4, limit: 3)
-        #expect(refusal(request(.admission(replacing: 3)), full).contains("counts 1 for m2"))
+        #expect(refusal(request(.admission(replacing: 3)), full).contains("limit is 1 for m2"))
         hear(2, limit: 2)
         #expect(keeper.decide(request(.admission(replacing: 3)), full) == .propose(.removeFormerSelf(3)))
         #expect(refusal(replica, situation(voters: [1, 2], learners: [4], connected: [2, 4])).contains("--max-learners=3"))
@@ -204,7 +204,7 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
     @Test mutating func aLearnerThatHasLostItsDataStillTellsItsLimit() {
         let full = situation(voters: [1, 2, 3], learners: [4], connected: [2])
         hear(2, limit: 2)
-        #expect(refusal(request(.admission(replacing: 3)), full).contains("counts 1 for m4"))
+        #expect(refusal(request(.admission(replacing: 3)), full).contains("limit is 1 for m4"))
         let traits = MemberTraits(learnersMax: 2, wantsVote: false)
         keeper.heard(Standing(name: "m4", number: 44, holding: .damagedLog, traits: traits), from: 4)
         #expect(keeper.decide(request(.admission(replacing: 3)), full) == .propose(.removeFormerSelf(3)))

@@ -157,7 +157,7 @@ final class DatabaseRepair {
         sources = []
         transfers.removeAll { now >= $0 + Self.limitPeriod }
         repairs.removeAll { now >= $0 + Self.limitPeriod }
-        if repairs.count >= Self.repairsMax { return block("it has done so \(repairs.count) times in 24 hours. Check its disk") }
+        if repairs.count >= Self.repairsMax { return block("it has repaired itself \(repairs.count) times in 24 hours. Check its disk") }
         if transfers.count >= Self.transfersMax { return block("it has asked for \(transfers.count) copies in 24 hours") }
         candidates = member.membership.members.map(\.id).filter { $0 != localID }
         if candidates.isEmpty { return block("there is no other member") }

@@ -27,7 +27,7 @@ extension MemberState {
         let obstacle: String? = isUnreachable ? "it does not answer there, so check --listen-peer-urls" : moveObstacle
         return Finding(
             .peerURLDiffers,
-            cause: "the cluster calls it at \(stored), but its --initial-advertise-peer-urls is \(given)"
+            cause: "the cluster lists it with the peer URL \(stored), but its --initial-advertise-peer-urls is \(given)"
                 + (obstacle.map { "; \($0)" } ?? ""),
             circumstances)
     }

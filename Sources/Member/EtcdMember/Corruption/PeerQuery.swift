@@ -61,7 +61,7 @@ package enum CopyAnswer: String, Sendable {
         case .failed: "could not transfer its copy"
         case .damaged: "is damaged, too"
         case .unconfirmed: "has data that no majority has confirmed"
-        case .otherPasswords: "has other hashes of passwords than another voter"
+        case .otherPasswords: "has different password hashes than another voter"
         case .otherMembers: "has other members or peer URLs than another voter"
         case .stranger: "does not know this member"
         case .unsupported: "cannot send copies, because it runs Go etcd or an older release"

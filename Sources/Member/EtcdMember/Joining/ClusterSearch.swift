@@ -224,14 +224,14 @@ package struct ClusterSearch: Sendable {
         guard wouldFound else {
             let founder = others.first { answers[$0]?.wouldFound == true }
             return .wait(
-                founder.map { "waiting for \($0.label) to found the cluster" }
-                    ?? "waiting for a cluster: no listed member has data, and none founds one. Only the first member of "
-                    + "--initial-cluster does, with --initial-cluster-state=auto")
+                founder.map { "waiting for \($0.label) to bootstrap the cluster" }
+                    ?? "waiting for a cluster: no listed member has data, and none may bootstrap a cluster. Only the first member of "
+                    + "--initial-cluster may do so, and only with --initial-cluster-state=auto")
         }
         if hasHeardOthers {
             let callers = witnesses.sorted().map { hexadecimal($0) }.joined(separator: ", ")
             return .wait(
-                "waiting for the cluster that was heard since this start"
+                "waiting for an existing cluster that has contacted this member since it started"
                     + (callers.isEmpty ? "" : ", from the members \(callers)")
                     + "; add its members to --initial-cluster, or start this member again if they are gone for good")
         }
@@ -239,7 +239,7 @@ package struct ClusterSearch: Sendable {
         emptyNumbers = others.compactMap { answers[$0]?.number }
         guard emptyNumbers == earlierNumbers, now - begun >= settings.electionTimeout * Self.listeningTimeouts else {
             return .wait(
-                "no listed member has data; listening for other members before \(willRestore ? "restoring" : "founding") the cluster")
+                "no listed member has data; listening for other members before \(willRestore ? "restoring" : "bootstrapping") the cluster")
         }
         if restore?.isSilent == false {
             return .wait("restoring the cluster when the backup has got no new file for two minutes; its cluster may still be running")
@@ -261,7 +261,7 @@ package struct ClusterSearch: Sendable {
             let newest = all.first(where: { $0.standing.backupRevision == revision && $0.standing.traits?.wantsVote == true })?.member
         else { return "" }
         guard newest.name == settings.local.name, let command = settings.backup?.command else {
-            return ". Restore nothing on this machine: \(newest.label) has the newest backup, and names the command"
+            return ". Restore nothing on this machine: \(newest.label) has the newest backup, and its log shows the restore command"
         }
         return
             ". This member has the newest backup: run `\(command)` on this machine only. The member then starts, and the others join"
@@ -290,7 +290,7 @@ package struct ClusterSearch: Sendable {
             }
             if wouldFound, standing.wouldFound {
                 return refusal
-                    + "\(member.label) is the first in its list, too; give all members the same --initial-cluster, in the same order"
+                    + "\(member.label) is also first in its own list; give all members the same --initial-cluster, in the same order"
             }
         }
         return nil

@@ -27,8 +27,9 @@ package struct DataOwnership: Sendable {
                 + "copy of another member's, move it away, and this member joins again"
         }
         guard listsOthers, own.isStarted, own.name != local.name else { return nil }
-        return "\(problem), and list other members. Correct --data-dir or the flags. If the directory is from a restore, repeat that on "
-            + "one machine, with its --name and --initial-advertise-peer-urls, and an --initial-cluster that has only this member"
+        return "\(problem), and list other members. Correct --data-dir or the flags. If the directory is from a restore, repeat the "
+            + "restore on one machine, with that machine's --name and --initial-advertise-peer-urls, and an --initial-cluster that has "
+            + "only this member"
     }
 
     private var ownAddress: ListedMember { ListedMember(name: "", peerURLs: stored.local?.peerURLs ?? local.peerURLs) }
@@ -56,8 +57,8 @@ package struct DataOwnership: Sendable {
         }
         guard forcesNewCluster, 2 * living.count > stored.voters.count else { return nil }
         return "--force-new-cluster would drop " + living.map(\.label).joined(separator: " and ")
-            + ", which run, are a majority, and may have newer writes. Remove the flag, which further starts ignore. To give up "
-            + "their data, stop them, and start this member once without the flag and then with it"
+            + ", which run, are a majority, and may have newer writes. Remove the flag; later starts ignore it. To give up "
+            + "the data of those voters, stop them, start this member once without the flag, and then start it with the flag"
     }
 
     private static func label(_ member: ClusterMember) -> String {

@@ -102,7 +102,7 @@ package struct Doorkeeper: Sendable {
         if request.token != token { return "has another --initial-cluster-token" }
         if !ClusterService.arePeerURLs(request.asker.peerURLs) { return "finds the peer URLs of this member invalid" }
         // Raft has no member 0, and uses the two highest IDs itself.
-        if request.number == 0 || request.number > .max - 2 { return "finds the number of this member invalid" }
+        if request.number == 0 || request.number > .max - 2 { return "rejects the member ID that this member proposes" }
         if situation.isAuthEnabled, !trustsPeers {
             return "has authentication enabled, and its peer port verifies no certificates; start the voters with "
                 + "--peer-client-cert-auth and https peer URLs, or with --allow-unverified-join"
@@ -155,7 +155,7 @@ package struct Doorkeeper: Sendable {
         let holders = membership.members.filter { asker.sharesURL(with: $0.peerURLs) }
         if holders.count > 1 { return Self.refuse("has several members with the peer URLs of this one") }
         let former = holders.first
-        if let former, former.id != named { return Self.refuse("has changed its members meanwhile") }
+        if let former, former.id != named { return Self.refuse("reports that the member list has changed in the meantime") }
         if let former, former.id == membership.localID || situation.connections[former.id] != nil {
             return Self.refuse("is still connected to the member \(hexadecimal(former.id)), which has this peer URL")
         }
@@ -168,7 +168,9 @@ package struct Doorkeeper: Sendable {
                     + "member is gone for good, run: etcdctl member remove \(hexadecimal(namesake.id))")
         }
         // A replica would forward the writes of its clients.
-        if situation.isGateClosed, !request.traits.wantsVote { return Self.refuse("admits read replicas when the cluster serves clients") }
+        if situation.isGateClosed, !request.traits.wantsVote {
+            return Self.refuse("admits read replicas only once the cluster serves clients")
+        }
         if let decision = makeRoom(for: request, among: rest, situation) { return decision }
         if let former {
             guard situation.quorumChecks.refusal(ofRemoving: former.id) == nil else { return Self.refuse(Self.unhealthy) }
@@ -198,9 +200,9 @@ package struct Doorkeeper: Sendable {
         return Self.refuse(
             "has no place for a learner"
                 + (learners.isEmpty ? "" : " beside \(learners.map(Self.label).joined(separator: ", ")), which may still be joining")
-                + "; a further place needs --max-learners=\(needed) on all members"
-                + (request.traits.wantsVote ? "" : ", because read replicas leave one place free")
-                + ", and it counts \(lowest.value) for \(lowest.of)")
+                + "; one more learner needs --max-learners=\(needed) on all members"
+                + (request.traits.wantsVote ? "" : ", because read replicas must leave room for a voter that rejoins")
+                + ", but the limit is \(lowest.value) for \(lowest.of)")
     }
 
     private func hasGivenUp(_ learner: ClusterMember, _ now: Instant) -> Bool {
@@ -216,7 +218,9 @@ package struct Doorkeeper: Sendable {
         guard learner.isStarted, situation.connections[learner.id] != nil else { return Self.refuse("is not connected to this member yet") }
         // A learner with a low limit has skipped the entries of the log that once exceeded it.
         guard members == membership.members.map(\.id) else {
-            return Self.refuse("has other members than this one; if that lasts, start it empty with the --max-learners of the others")
+            return Self.refuse(
+                "has a different member list than this member; if that lasts, start this member with an empty data directory "
+                    + "and the same --max-learners as the other members")
         }
         guard situation.quorumChecks.refusalOfPromotion == nil else { return Self.refuse("has too few started voters") }
         return .propose(.promote(learner.id))

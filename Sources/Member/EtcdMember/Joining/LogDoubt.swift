@@ -94,7 +94,7 @@ package struct LogDoubt: Sendable {
     private func describe(_ answer: Standing) -> String {
         switch answer.holding {
         case .nothing: ", which answers without data: check its volume, --data-dir and --wal-dir"
-        case .damagedLog: ", which cannot use its log: its own output says why"
+        case .damagedLog: ", which cannot use its WAL: its log messages say why"
         case .removedMember, .cluster: ", where another member answers: check the address and its data directory"
         }
     }

@@ -46,7 +46,7 @@ extension MemberState {
 
     private var starvation: Finding? {
         guard vitals.cluster.own.isStarved, let lateness = vitals.cluster.own.lateness else { return nil }
-        return Finding(.processStarved, cause: "its work waits for a processor", detail: Self.text(median: lateness))
+        return Finding(.processStarved, cause: "it gets too little CPU time", detail: Self.text(median: lateness))
     }
 
     private static func text(median: Duration) -> String { "a median of \(median.wholeNanoseconds / 1_000_000) ms" }

@@ -110,7 +110,7 @@ extension Bootstrap {
 
     /// Nil if the log has reached the saved floor.
     private func doubtOfFloor(_ state: HardState, _ end: EntryPosition) -> String? {
-        guard let floor = files[.voteFloor] else { return "the note of how far the log has to catch up is damaged" }
+        guard let floor = files[.voteFloor] else { return "the file that records how far the log has to catch up is damaged" }
         let hasReached = end >= floor.logEnd && (state.term > floor.term || state.term == floor.term && state.vote != 0)
         return hasReached ? nil : "the log has not caught up since it was cut"
     }

@@ -261,7 +261,7 @@ extension Bootstrap {
         guard let stored = stored?.members.map(\.id), !stored.isEmpty, !logged.isEmpty, logged.isDisjoint(with: stored) else { return }
         throw BootstrapError(
             "\(settings.databasePath) is of another cluster: it has none of the members in the log. Put this member's own database back. "
-                + "To use that one, restore it as a snapshot", damage: .database)
+                + "To use the other cluster's database, restore it as a snapshot", damage: .database)
     }
 
     /// After a restore, `--wal-dir` may still name the old member's log. Its entries would be applied to the restored keys again.

@@ -119,7 +119,7 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package enum Refusal: Sendable, Equatable { case obstacle(StartObstacle), otherVersion, forceOfRemovedMember }
 
     static let forcedRemovedMember: BootstrapError = BootstrapError(
-        "--force-new-cluster cannot use the data of a member that was removed. Use those of a member that was not, or restore "
+        "--force-new-cluster cannot use the data of a member that was removed. Use the data of a current member, or restore "
             + "member/snap/db as a snapshot. Nothing was changed", refusal: .forceOfRemovedMember)
 
     package init(_ description: String, damage: StartDamage? = nil, doubt: DoubtfulLog? = nil, refusal: Refusal? = nil) {

@@ -101,8 +101,8 @@ struct RestartPlan {
         }
         guard others.isSubset(of: lost) else {
             throw BootstrapError(
-                "the log ends with a change of the voters, so a third one may have newer writes. Nothing was changed. Start all members "
-                    + "that have data, without --recover-without. Only if they elect no leader, use --recover-without=\(names)")
+                "the log ends with a change of the voters, so a third voter may have newer writes. Nothing was changed. Start all "
+                    + "members that have data, without --recover-without. Only if they elect no leader, use --recover-without=\(names)")
         }
         // A learner may have other entries of the old term at the next indexes.
         hardState = HardState(term: hardState.term + 1, vote: localID, commit: max(hardState.commit, entries.last?.index ?? 0))

@@ -27,7 +27,7 @@ package final class SnapshotFile {
                 if expected == computed { return }
                 throw RestoreError("expected sha256 \(list(expected)), got \(list(computed))\nThe snapshot is damaged")
             case .nothing: throw RestoreError(missing)
-            case .cut: throw RestoreError(missing + "\nBy its size, the file is cut off, or bytes were added, or it is no snapshot")
+            case .cut: throw RestoreError(missing + "\nBy its size, the file is cut off, or bytes were added, or it is not a snapshot")
             }
         }
     }

@@ -108,7 +108,8 @@ package struct RecoveryPlan {
     func refusal(revision: (Int) -> Int64?) -> String {
         var lines = [
             hasUnreadableLog
-                ? "a log cannot be read, and may be the newest" : "the newest log, that of \(source.path), continues no sound database"
+                ? "a log cannot be read, and may be the newest"
+                : "the newest log, that of \(source.path), does not continue any undamaged database"
         ]
         lines += damageLines
         lines += undecided.map { difference in
@@ -197,7 +198,7 @@ package struct RecoveryPlan {
                 "lost: nothing. These members are a majority: starting them is enough, and no new cluster is needed, "
                     + "unless their addresses are gone")
         } else if !mayLoseWrites {
-            lines.append("lost: nothing that was acknowledged, because each majority has a survivor")
+            lines.append("lost: nothing that was acknowledged, because every possible majority includes a survivor")
         } else {
             let names = missing.map { name($0.id) }.joined(separator: ", ")
             lines.append("lost: writes after revision \(revision), if there were any. Only \(names) had them")

@@ -93,7 +93,7 @@ final class FindingMonitor {
 
     private var blockedOutputs: [Finding] {
         member.logger.outputs.filter { $0.blockedSeconds >= Self.pauseSecondsMax }.map {
-            Finding(.logBlocked, cause: "its log output \($0.name) takes no lines", detail: $0.lostLines > 0 ? "\($0.lostLines) lost" : nil)
+            Finding(.logBlocked, cause: "its log output \($0.name) is blocked", detail: $0.lostLines > 0 ? "\($0.lostLines) lost" : nil)
         }
     }
 

@@ -24,7 +24,10 @@ struct WatchedCertificate: Sendable {
             return expiry.finding(now: now, date: WallTime(unixNanoseconds: seconds * 1_000_000_000).description)
         }
         if let error = files.loadError {
-            found.append(Finding(.certificateUnusable, cause: "the files that go with --\(flag) do not load", detail: error))
+            found.append(
+                Finding(
+                    .certificateUnusable, cause: "the certificate in --\(flag), its key, its CA file or its CRL cannot be loaded",
+                    detail: error))
         } else if let error = files.refusal, !found.contains(where: { $0.code == .certificateExpired }) {
             found.append(Finding(.certificateRefused, cause: "others would refuse the certificate in --\(flag)", detail: error))
         }

@@ -36,7 +36,7 @@ package struct BackupReading: Sendable {
         }
         if history.isAbandoned {
             let names = candidates.map(\.name).joined(separator: ", ")
-            throw RestoreDoubt("only abandoned histories fit: \(names). Without its file abandoned-HISTORY-….note, one counts again")
+            throw RestoreDoubt("only abandoned histories fit: \(names). To use a history again, remove its file abandoned-HISTORY-….note")
         }
         if candidates.count > 1 {
             throw RestoreDoubt("several histories could be meant: " + candidates.map(\.name).joined(separator: ", "))

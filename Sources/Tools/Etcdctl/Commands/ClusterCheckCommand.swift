@@ -17,9 +17,10 @@ enum ClusterCheckCommand {
         "",
         "Shows what is wrong with the cluster, and what to do",
         long: """
-            Tries a linearizable read at every member, asks it for its findings, and prints them, the worst first. Each has its
-            cause, the commands that help, and what these may lose. It changes nothing, and needs no quorum. The exit code is 0
-            without findings, 1 with a critical one, 7 with only warnings or if a read could not be tried, and 2 if no endpoint responds.
+            Asks every member for its findings (the problems that it has detected), and tests it with a linearizable read. Prints the
+            critical findings first. Each finding shows its cause, the commands that fix it, and the data that these commands may lose.
+            The check changes nothing, and needs no quorum. The exit code is 0 without findings, 1 with a critical finding, 7 with only
+            warnings or if a read could not be tested, and 2 if no endpoint responds.
             """,
         example: "  etcdctl check cluster\n  etcdctl check cluster -w json"
     ) { call in

@@ -312,7 +312,7 @@ enum ClusterCommands {
                     The columns are: endpoint, ID, version, storage version, database size, size in use, percentage not in use,
                     quota, whether the member is the leader, whether it is a learner, Raft term, Raft index, applied index,
                     errors, and the target version of a downgrade and whether it is enabled. The errors include a backup that fails
-                    or has no full snapshot. With formats for programs, that is a warning on standard error.
+                    or has no full snapshot. Machine-readable formats print this problem as a warning on standard error instead.
                     """,
                 example: "  etcdctl endpoint status --cluster --write-out=table"
             ) { call in

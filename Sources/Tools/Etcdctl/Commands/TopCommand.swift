@@ -74,7 +74,7 @@ enum TopCommand {
         long: """
             Shows for each prefix: the number of keys, the size of keys and values, puts, deletes and reads per second, open
             watches, and the size of the earlier revisions that are not compacted. Each part of a prefix ends with a slash. In a large
-            store, sizes are estimates, and a line instead of a number means that the prefix is not among the largest ones.
+            store, sizes are estimates, and a dash instead of a number means that the prefix is not among the largest ones.
             """,
         example: "  etcdctl top prefixes --depth 2",
         flags: [Flag("depth", nil, .uint, "2", "the number of parts in a prefix"), sortFlag(prefixOrders)]
@@ -88,8 +88,9 @@ enum TopCommand {
         "",
         "Shows where calls wait, and which limits refuse them",
         long: """
-            Shows for each queue: how many calls wait now, the seconds waited and the refusals per second, both also since the members
-            started, and the client that was refused last. --sort goes by the values per second.
+            Shows for each queue: how many calls wait now, how long calls have waited, how many calls were refused, and the client that
+            was refused last. The waiting time and the refusals are shown per second, and as totals since the members started. --sort
+            uses the values per second.
             """,
         example: "  etcdctl top queues --sort waited",
         flags: [sortFlag(queueOrders)]

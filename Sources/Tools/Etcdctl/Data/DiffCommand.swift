@@ -29,7 +29,7 @@ enum DiffCommand {
                 """,
             flags: KeySelection.flags + KeySource.stateFlags + KeySource.accessFlags + DataOutput.decodeFlags
                 + KeySource.stateFlags.map { Flag("to-" + $0.name, nil, $0.kind, $0.defaultText, "--\($0.name) for the second source") }
-                + [Flag("values", nil, .bool, "", "show the lines that differ; --decode does, too")],
+                + [Flag("values", nil, .bool, "", "show the lines that differ; --decode implies this flag")],
             group: "kv"
         ) { call in
             var differs = false

@@ -10,8 +10,8 @@ enum ListCommand {
         "[options] [prefix]",
         "Lists the next level of keys",
         long: """
-            Lists the names that continue the prefix up to the next slash, each with the number of its keys. A name without a slash
-            at its end is a key.
+            Lists the keys below a prefix like a directory, with slashes as separators. A name that ends with a slash is a prefix, and
+            is shown with the number of its keys. Any other name is a key.
             """,
         example: """
               etcdctl ls

@@ -16,8 +16,8 @@ enum SizeCommand {
         "Shows what fills the store",
         long: """
             Shows the bytes of keys and values by prefix, largest first, and the largest and the most rewritten keys. Old revisions,
-            which a compaction removes, are counted apart. A member of Go etcd cannot tell their size, but its snapshot can.
-            du also shows how much of the database file is free.
+            which a compaction removes, are counted separately. A member of Go etcd does not report the size of old revisions, so
+            run du on its snapshot to see that size. du also shows how much of the database file is free.
 
             The numbers are exact, so all selected values are read. "etcdctl top prefixes" estimates them at little cost.
             """,

@@ -13,9 +13,9 @@ enum UndoCommand {
         "[options] {<revision> | --since <revision> | --since <time>}",
         "Puts back what a revision has changed",
         long: """
-            Gives the keys that a revision has changed the values and leases that they had before it, and deletes those that it has
-            created. "etcdctl history --prefix" finds the revision. If it is compacted, --from reads the old values from backups,
-            or from a snapshot file that has the revision before it.
+            Reverts the changes of a revision. Changed and deleted keys get their previous values and leases back, and created keys are
+            deleted. "etcdctl history --prefix" finds the revision. If the revision is compacted, --from reads the old values from
+            backups, or from a snapshot file that contains the previous revision.
 
             --since and --until also take a time, such as '10m ago' or 2026-12-17T14:05:00Z. The cluster keeps no times, so this needs
             --from. The backups know them to the second.
@@ -40,7 +40,7 @@ enum UndoCommand {
             Flag("until", nil, .string, "", "with --since: the last revision to undo, or a time (default: the latest)"),
             Flag(
                 "from", nil, .string, "",
-                "for compacted revisions: a snapshot file, a data directory, or a --backup-to, which also has times"),
+                "for compacted revisions: a snapshot file, a data directory, or a --backup-to (needed for times)"),
             KeySource.walFlag,
             Flag("history", nil, .string, "", "with --from: the history of this cluster, if the backups do not show it"),
             Flag("backup-key-file", nil, .string, "", "with --from: the key of encrypted backups"),

@@ -27,7 +27,7 @@ enum BackupCommands {
     private static func flags(_ given: [BucketAccess.TextFlag]) -> [Flag] { given.map { Flag($0.name, nil, .string, "", $0.usage) } }
 
     private static let list = Command(
-        "list", "<directory>", "Lists the full snapshots, and the times to which a restore can go", flags: accessFlags
+        "list", "<directory>", "Lists the full snapshots, and the points in time that you can restore", flags: accessFlags
     ) { call in
         try exactly(1, call)
         let format = try OutputFormat(call)
@@ -43,7 +43,7 @@ enum BackupCommands {
         "verify", "<directory>", "Reads all files of a backup, and checks that none is damaged or missing",
         flags: accessFlags + [
             Flag("history", nil, .string, "", "The history whose newest state must be restorable"),
-            Flag("max-age", nil, .duration, "0s", "Fail if the newest state that can be restored is older (0: no limit)"),
+            Flag("max-age", nil, .duration, "0s", "Fail if the newest state that can be restored is older than this (0: no limit)"),
         ]
     ) { call in
         try exactly(1, call)
@@ -63,7 +63,7 @@ enum BackupCommands {
     }
 
     private static let abandon: Command = Command(
-        "abandon", "<directory> --history <history>", "Keeps restores from taking a history unasked, and deletes nothing",
+        "abandon", "<directory> --history <history>", "Excludes a history (timeline) from automatic selection, and deletes nothing",
         flags: accessFlags + flags(BucketAccess.writingFlags) + [
             Flag("history", nil, .stringList, "", "The histories to abandon, as 'backup list' names them")
         ]
@@ -75,7 +75,9 @@ enum BackupCommands {
             for history in try (names.isEmpty ? [""] : names).map({ try HistoryChoice.named($0, among: histories) }) {
                 let path = try directory.abandon(history)
                 if !directory.isBucket { call.handOver(path, toOwnerOf: [directory.path]) }
-                Terminal.out("abandoned \(HistoryChoice.line(history))\n  this holds until the history goes on, or \(path) is removed\n")
+                Terminal.out(
+                    "abandoned \(HistoryChoice.line(history))\n  it stays abandoned until a cluster writes to it again, "
+                        + "or \(path) is removed\n")
                 if try directory.isInUse(history) {
                     ConsoleLog.warn("a member may still be writing history \(history.name); check that it is not the cluster that you need")
                 }
@@ -85,10 +87,10 @@ enum BackupCommands {
     }
 
     private static let prune = Command(
-        "prune", "<directory> --history <history>", "Removes the files of a history, which members never do by themselves",
+        "prune", "<directory> --history <history>", "Deletes the files of a history (timeline) that you no longer need",
         flags: accessFlags + [
             Flag("history", nil, .string, "", "The history to remove, as 'backup list' names it"),
-            Flag("dry-run", nil, .bool, "", "Name the files, but remove nothing"),
+            Flag("dry-run", nil, .bool, "", "List the files, but delete nothing"),
         ]
     ) { call in
         try exactly(1, call)
@@ -175,7 +177,7 @@ extension BackupDirectory {
         let catalog: BackupCatalog = try isBucket ? Progress.show("listing the backup") { _ in try self.catalog() } : catalog()
         guard isBucket, catalog.chains.isEmpty, catalog.snapshotFiles.isEmpty, catalog.damaged.isEmpty else { return catalog }
         let below = folders.isEmpty ? "" : ". It has the folders " + folders.map(\.quoted).joined(separator: ", ")
-        throw failure("\(path.quoted) has no backups: check that this is a member's --backup-to, and that member's log" + below)
+        throw failure("\(path.quoted) has no backups: check that this is a member's --backup-to, and read that member's log" + below)
     }
 }
 

@@ -13,7 +13,8 @@ enum BackupRestore {
         [
             Flag(
                 "from", nil, .string, "",
-                "The directory or s3:// URL of a member's --backup-to, or a snapshot file. Unlike <filename>, it raises the revision"),
+                "The directory or s3:// URL of a member's --backup-to, or a snapshot file. "
+                    + "Unlike a restore from <filename>, this also raises the revision"),
             Flag(
                 "at", nil, .string, "",
                 "With --from: point-in-time recovery to this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: the newest state)"),

@@ -44,12 +44,12 @@ struct BackupVerification {
 
     /// Nil if both a restore and `--auto-restore` know what to take.
     private static func choice(_ reading: BackupReading, among tips: [BackupHistory]) -> CheckFinding? {
-        let several = "see 'etcdutl backup list', and name one with --history, or give the others up with 'etcdutl backup abandon'"
+        let several = "see 'etcdutl backup list', and name one with --history, or abandon the others with 'etcdutl backup abandon'"
         if tips.count > 1, !tips[0].isAbandoned {
             let names = tips.map(\.name).joined(separator: ", ")
             return .failed("histories", "a restore needs --history, because none of these continues the others: " + names, repair: several)
         }
-        let stray = "use the file's key, or copy its log back. If it is older, move it to another directory"
+        let stray = "give the file's --backup-key-file, or copy its change logs back. If the file is older, move it to another directory"
         do throws(RestoreDoubt) {
             let file = reading.strayFiles(beside: try reading.choice(for: .newest)).first
             return file.map { .warned("histories", "--auto-restore would wait, because a file may be newer: \($0.cause)", repair: stray) }
@@ -79,7 +79,7 @@ struct BackupVerification {
         if let last = withheld.last {
             return .warned(
                 check, "the bucket withholds files, which are not checked, number: \(withheld.count), such as \(last.error)",
-                repair: "get them back if you need their time: Documentation/Operations/Buckets.md#archived-objects")
+                repair: "retrieve these files if you need to restore that period: Documentation/Operations/Buckets.md#archived-objects")
         }
         return .warned(
             check, "older files need another key, number: \(problems.count), such as \(first.file.name)",
@@ -152,7 +152,7 @@ struct BackupVerification {
             plan = found.plan
             let (text, repair) = (
                 label + found.warnings.joined(separator: "; "),
-                "follow the member's finding, and let a sound one write backups: etcdctl check cluster"
+                "fix the member's finding, and let a healthy member write backups: etcdctl check cluster"
             )
             if case .snapshot = found.corruptPart {
                 findings.append(.failed("members", text, repair: repair))

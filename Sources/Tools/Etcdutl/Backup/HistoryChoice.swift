@@ -28,7 +28,7 @@ enum HistoryChoice {
         do throws(RestoreDoubt) {
             return "a restore takes \(try reading.choice(for: .newest).name)"
         } catch {
-            return "a restore asks, because \(error)"
+            return "a restore asks you to choose, because \(error)"
         }
     }
 
@@ -60,8 +60,8 @@ enum HistoryChoice {
         let place = parent.forkIndex.map { "forked after entry \($0), entries left out: \(parent.entriesLeftOut)" }
         let doubt: String? =
             switch parent.doubt {
-            case .wentOn: "its parent has gone on"
-            case .hasNewerEntries: "the restore did not have them"
+            case .wentOn: "its parent kept running"
+            case .hasNewerEntries: "the restore did not have these entries"
             case .neverOpened: "it has never served a client"
             case nil: nil
             }

@@ -8,9 +8,12 @@ enum NewerHistories {
     static let flags: [Flag] = [
         Flag(
             "abandon", nil, .string, "",
-            "Fail if newer histories than the restored one exist, unless this names the newest of them. 'none' allows no newer one"),
+            "Fail if the backup has newer histories than the one to restore, unless this is the ID of the newest history. "
+                + "With 'none', any newer history makes the restore fail"),
         Flag(
-            "own-backup", nil, .string, "", "The new cluster's --backup-to, if the restore is from elsewhere. Its histories count as newer"),
+            "own-backup", nil, .string, "",
+            "The new cluster's --backup-to, if you restore from another place. "
+                + "The restore fails if that backup has histories, unless --abandon names the newest"),
     ]
 
     /// - Returns: its highest revision; 0 without the flag.
@@ -24,7 +27,9 @@ enum NewerHistories {
             guard let remedy = objection(to: histories.newer(than: nil), site.call) else {
                 return histories.map(\.lastRevision).max() ?? 0
             }
-            throw failure("\(directory.path) has the backups of a cluster. If this restore is left from earlier, clear it. " + remedy)
+            throw failure(
+                "\(directory.path) has the backups of a cluster. "
+                    + "If this restore was requested by a leftover setting, clear it. " + remedy)
         }
     }
 
@@ -34,8 +39,8 @@ enum NewerHistories {
             let remedy = objection(to: histories.newer(than: chosen), call)
         else { return }
         throw failure(
-            "history \(chosen.name) was restored before, and its cluster went on. If --at, --revision or --history is left from that "
-                + "restore, clear it. " + remedy)
+            "history \(chosen.name) was restored before, and the restored cluster has written to the backup. If --at, --revision or "
+                + "--history is left over from that restore, clear it. " + remedy)
     }
 
     /// The name is good for one restore only, because that restore begins a newer history.

@@ -13,7 +13,8 @@ import Synchronization
 struct OwnBackup {
     static let spoolFlag: Flag = Flag(
         "backup-spool-dir", nil, .string, "",
-        "With --from=s3://: also restore what a lost member has left in this spool (default for a cluster of one: its own)")
+        "With --from=s3://: also restore the files in this spool directory, which a lost member had not uploaded yet "
+            + "(default for a cluster of one: the member's own spool directory)")
     /// The disaster may have taken the backup, too, and must not hold up the way out of it.
     private static let patience: Duration = .seconds(30)
 

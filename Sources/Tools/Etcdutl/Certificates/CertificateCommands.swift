@@ -54,7 +54,8 @@ enum CertificateCommands {
         flags: issuingFlags + [
             Flag(
                 "hosts", nil, .stringList, "",
-                "the names and addresses in the member's URLs, beside its name and loopback (default: those of the replaced certificates)")
+                "the names and addresses in the member's URLs, in addition to its name and loopback "
+                    + "(default: those of the replaced certificates)")
         ]
     ) { call in
         try exactly(1, call)
@@ -81,7 +82,7 @@ enum CertificateCommands {
     }
 
     private static let client = Command(
-        "client", "<user>", "Issues a client's certificate, which names a user and does not open the peer port",
+        "client", "<user>", "Issues a client's certificate, which names a user and is not accepted on the peer port",
         example: "  etcdutl cert client root", flags: issuingFlags
     ) { call in
         try exactly(1, call)

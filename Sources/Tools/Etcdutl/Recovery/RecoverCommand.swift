@@ -63,9 +63,9 @@ enum RecoverCommand {
         if call.bool("dry-run") { return }
         if let replaced, site.restoresOthers {
             throw failure(
-                "without --initial-cluster-state=auto, all members are recovered from the same survivors. Nothing was written. Move "
-                    + "\(replaced.path) away, and any --wal-dir into it as member/wal. "
-                    + "Copy it to every machine, and name it with --survivors there")
+                "without --initial-cluster-state=auto, all members must be recovered from the same survivors. Nothing was written. "
+                    + "Move \(replaced.path) away, and move any --wal-dir into that directory as member/wal. "
+                    + "Copy the directory to every machine, and name it with --survivors there")
         }
         defer { withExtendedLifetime(recovery) {} }
         let restore = try SnapshotRestore(site, source: recovery.state.databasePath, state: recovery.tokenSuffix)
@@ -77,7 +77,7 @@ enum RecoverCommand {
         if let found = try MemberDirectory(directory, call.disk).dataToRecover(mayWrite: isReplaced && !call.bool("dry-run")) {
             return found
         }
-        throw failure("a recovery of \(directory.path) has set only a part of its data aside. Repeat that command, without --dry-run")
+        throw failure("a recovery of \(directory.path) has set only a part of its data aside. Repeat the recovery, without --dry-run")
     }
 
     private static func history(of recovery: Recovery, in backup: BackupReading?) -> HistoryNote? {

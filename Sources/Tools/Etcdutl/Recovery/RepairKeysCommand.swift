@@ -90,14 +90,15 @@ enum RepairKeysCommand {
         guard call.bool("drop") else {
             throw failure(
                 "\(count) rows are lost. Nothing was changed. Give a backup that has them with --from, or \(Remedy.Action.rebuilding). "
-                    + "If it refuses, move the file back, and give the rows up with --drop")
+                    + "If the member refuses to start, move the file back, and discard the lost rows with --drop")
         }
         guard circumstances.others != .absent else { return }
         var beside: Circumstances = circumstances
         beside.others = .sound
         throw failure(
-            "--drop would make this member differ from the others of its cluster. Nothing was changed. If no other member is sound, start "
-                + "it once with --force-new-cluster, and repeat this command. Otherwise start it, so that it repairs itself, or: "
+            "--drop would make this member differ from the others of its cluster. Nothing was changed. If no other member is healthy, "
+                + "start this member once with --force-new-cluster, and repeat this command. "
+                + "Otherwise start this member, so that it repairs itself, or: "
                 + Remedy(.databaseDamaged, beside).line)
     }
 

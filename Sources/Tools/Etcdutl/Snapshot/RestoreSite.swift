@@ -25,7 +25,7 @@ struct RestoreSite {
     static let flag: Flag = Flag(
         "config-file", nil, .string, "",
         "The member's configuration file, static pod manifest, or environment file such as \(SettingsFile.packageFile), "
-            + "in place of the flags that are not given")
+            + "from which the command takes the settings that you do not give as flags")
 
     /// With the values from the file.
     private(set) var call: Invocation
@@ -119,7 +119,7 @@ struct RestoreSite {
             case .listed: "move \(directory.path) and any --wal-dir away, and restore every machine with the complete --initial-cluster"
             default: "add them to --initial-cluster on all machines"
             }
-        return "WARNING: the data had voters that the list lacks: \(names). If the new cluster shall have them, \(remedy).\n"
+        return "WARNING: the data had voters that --initial-cluster lacks: \(names). If the new cluster needs them, \(remedy).\n"
     }
 
     func nextSteps(in directory: DataDirectory, formerMembers: [ClusterMember]) -> String {

@@ -142,7 +142,7 @@ struct SettingsFile {
             guard call.changed.contains(flag) else {
                 let other = setting == "config-file" ? "Name that file, or write" : flag.isEmpty ? "Write" : "Give --\(flag), or write"
                 throw failure(
-                    "\(source) sets \(words[place]), which this command cannot follow. Nothing was written. "
+                    "\(source) sets \(words[place]), which this command cannot evaluate. Nothing was written. "
                         + "\(other) all settings as ETCD_ variables into a copy of the file")
             }
             if flag == setting { variables[variable] = call.string(flag) }
