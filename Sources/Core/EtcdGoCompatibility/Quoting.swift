@@ -4,57 +4,83 @@ package import EtcdBase
 
 extension Collection<UInt8> {
     /// The bytes in double quotes, escaped as by Go's `%q`.
-    package var quoted: String {
-        var text = "\""
-        var rest = Array(self)[...]
-        while let byte = rest.first {
-            switch byte {
-            case UInt8(ascii: "\""): text += "\\\""
-            case UInt8(ascii: "\\"): text += "\\\\"
-            case 7: text += "\\a"
-            case 8: text += "\\b"
-            case 12: text += "\\f"
-            case 10: text += "\\n"
-            case 13: text += "\\r"
-            case 9: text += "\\t"
-            case 11: text += "\\v"
-            case 0..<0x20, 0x7F: text += "\\x" + Self.hex(byte)
-            case 0x20..<0x7F: text.unicodeScalars.append(Unicode.Scalar(byte))
-            default:
-                let width = byte >= 0xF0 ? 4 : byte >= 0xE0 ? 3 : 2
-                if let scalar = String(validating: rest.prefix(width), as: UTF8.self)?.unicodeScalars.first,
-                    rest.count >= width
-                {
-                    if isPrintable(scalar) {
-                        text.unicodeScalars.append(scalar)
-                    } else {
-                        let digits = String(scalar.value, radix: 16), length = scalar.value > 0xFFFF ? 8 : 4
-                        text +=
-                            (length == 8 ? "\\U" : "\\u") + String(repeating: "0", count: length - digits.count)
-                            + digits
-                    }
-                    rest = rest.dropFirst(width)
-                    continue
-                }
-                text += "\\x" + Self.hex(byte)
-            }
-            rest = rest.dropFirst()
-        }
-        return text + "\""
-    }
+    package var quoted: String { quoting(Array(self)) }
+}
 
-    /// Whether Go considers a character printable: letters, marks, numbers, punctuation and symbols. Go also prints ASCII's
-    /// space, which the caller handles.
-    private func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.properties.generalCategory {
-        case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator,
-            .spaceSeparator:
-            false
-        default: true
+/// Builds bytes, and makes a string only once, because a value may have megabytes.
+private func quoting(_ bytes: [UInt8]) -> String {
+    var output: [UInt8] = [UInt8(ascii: "\"")]
+    output.reserveCapacity(bytes.count + 2)
+    // The bytes from `begin` to `position` need no escape, and are copied at once.
+    var (begin, position) = (0, 0)
+    while position < bytes.count {
+        let byte: UInt8 = bytes[position]
+        if byte >= 0x20, byte < 0x7F, byte != UInt8(ascii: "\""), byte != UInt8(ascii: "\\") {
+            position += 1
+            continue
+        }
+        let scalar: Unicode.Scalar? = byte < 0x80 ? nil : firstScalar(of: bytes[position...])
+        let end: Int = position + (scalar.map(UTF8.width) ?? 1)
+        if scalar.map(isPrintable) != true {
+            output += bytes[begin..<position]
+            if let scalar { appendEscape(of: scalar, to: &output) } else { appendEscape(of: byte, to: &output) }
+            begin = end
+        }
+        position = end
+    }
+    output += bytes[begin...]
+    output.append(UInt8(ascii: "\""))
+    return String(decoding: output, as: UTF8.self)
+}
+
+/// Nil if the bytes do not begin with valid UTF-8.
+private func firstScalar(of bytes: ArraySlice<UInt8>) -> Unicode.Scalar? {
+    var (parser, rest) = (UTF8.ForwardParser(), bytes.makeIterator())
+    guard case .valid(let encoded) = parser.parseScalar(from: &rest) else { return nil }
+    return UTF8.decode(encoded)
+}
+
+/// Whether Go considers a character printable: letters, marks, numbers, punctuation and symbols. Go also prints ASCII's
+/// space, which the caller handles.
+private func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
+    switch scalar.properties.generalCategory {
+    case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator, .spaceSeparator: false
+    default: true
+    }
+}
+
+private func appendEscape(of byte: UInt8, to output: inout [UInt8]) {
+    output.append(UInt8(ascii: "\\"))
+    switch byte {
+    case UInt8(ascii: "\""), UInt8(ascii: "\\"): output.append(byte)
+    case 7: output.append(UInt8(ascii: "a"))
+    case 8: output.append(UInt8(ascii: "b"))
+    case 9: output.append(UInt8(ascii: "t"))
+    case 10: output.append(UInt8(ascii: "n"))
+    case 11: output.append(UInt8(ascii: "v"))
+    case 12: output.append(UInt8(ascii: "f"))
+    case 13: output.append(UInt8(ascii: "r"))
+    default:
+        output.append(UInt8(ascii: "x"))
+        output.appendHexadecimal(UInt32(byte), digits: 2)
+    }
+}
+
+private func appendEscape(of scalar: Unicode.Scalar, to output: inout [UInt8]) {
+    let isLong: Bool = scalar.value > 0xFFFF
+    output.append(UInt8(ascii: "\\"))
+    output.append(isLong ? UInt8(ascii: "U") : UInt8(ascii: "u"))
+    output.appendHexadecimal(scalar.value, digits: isLong ? 8 : 4)
+}
+
+extension [UInt8] {
+    /// Appends the last digits of the number, in lower case.
+    package mutating func appendHexadecimal(_ number: UInt32, digits: Int) {
+        for place in (0..<digits).reversed() {
+            let digit: UInt8 = UInt8(number >> (4 * place) & 0xF)
+            append(digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
         }
     }
-
-    private static func hex(_ byte: UInt8) -> String { (byte < 16 ? "0" : "") + String(byte, radix: 16) }
 }
 
 extension String {

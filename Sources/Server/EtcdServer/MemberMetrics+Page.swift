@@ -224,23 +224,25 @@ extension MemberMetrics {
             return "grpc_method=\"\(definition.method)\",grpc_service=\"\(definition.service)\",grpc_type=\"\(type)\""
         }
         // Locks and elections are shown from their first call on, as etcd does.
-        let all = RPC.allCases.filter { Self.isAlwaysShown($0) || statistics.started($0) > 0 }.sorted { labels($0) < labels($1) }
+        let shown: [RPC] = RPC.allCases.filter { Self.isAlwaysShown($0) || statistics.started($0) > 0 }
+        let all: [(rpc: RPC, labels: String)] = shown.map { ($0, labels($0)) }.sorted { $0.labels < $1.labels }
         func family(_ name: String, _ count: (RPC) -> UInt64) {
-            page.family(name, "counter", all.map { (labels($0), Double(count($0))) })
+            page.family(name, "counter", all.map { ($0.labels, Double(count($0.rpc))) })
         }
         family("grpc_server_started_total", statistics.started(_:))
         family("grpc_server_msg_received_total", statistics.messagesReceived(_:))
         family("grpc_server_msg_sent_total", statistics.messagesSent(_:))
         page.family(
             "grpc_server_handled_total", "counter",
-            all.flatMap { rpc in
-                GRPCStatusCode.allCases.filter { Self.isAlwaysShown(rpc) || statistics.handled(rpc, code: $0.rawValue) > 0 }.map { code in
-                    ("grpc_code=\"\(code.name)\",\(labels(rpc))", Double(statistics.handled(rpc, code: code.rawValue)))
+            all.flatMap { (rpc: RPC, text: String) -> [(String, Double)] in
+                let showsAll: Bool = Self.isAlwaysShown(rpc)
+                return GRPCStatusCode.allCases.filter { showsAll || statistics.handled(rpc, code: $0.rawValue) > 0 }.map { code in
+                    ("grpc_code=\"\(code.name)\",\(text)", Double(statistics.handled(rpc, code: code.rawValue)))
                 }
             })
         if member.configuration.monitoring.extensiveMetrics {
             var handling = clients.handling
-            for rpc in all { handling.prepare(rpc) }
+            for (rpc, _) in all { handling.prepare(rpc) }
             page.histogram("grpc_server_handling_seconds", handling, labels: labels)
         }
         page.counter("etcd_network_client_grpc_sent_bytes_total", statistics.bytesSent)

@@ -101,6 +101,10 @@ package enum RPC: Int, Sendable, Hashable, CaseIterable {
 package struct RPCDefinition: Sendable {
     /// `/package.Service/Method`, gRPC's `:path`.
     package let path: String
+    /// `package.Service`.
+    package let service: String
+    /// `Method`.
+    package let method: String
     package let streaming: StreamingKind
     package let effect: RPCEffect
     /// The JSON gateway's paths for POST; none for methods the gateway does not know.
@@ -127,16 +131,8 @@ package struct RPCDefinition: Sendable {
         self.request = request
         self.response = response
         self.isUrgent = isUrgent
-    }
-
-    /// `package.Service`.
-    package var service: String {
-        String(path.dropFirst().prefix { $0 != "/" })
-    }
-
-    /// `Method`.
-    package var method: String {
-        String(path.dropFirst(service.count + 2))
+        service = String(path.dropFirst().prefix { $0 != "/" })
+        method = String(path.dropFirst(service.count + 2))
     }
 }
 

@@ -2,6 +2,7 @@
 // becomes `\xff`, and a backslash becomes `\\`. So usual keys stay as they are, and every key can be restored.
 
 package import EtcdBase
+import EtcdGoCompatibility
 
 package enum KeyText {
     /// The key as a JSON string.
@@ -43,7 +44,7 @@ package enum KeyText {
                 if width == 0 {
                     // The backslash of the escape is itself escaped, because JSON also uses backslashes.
                     buffer += "\\\\x".utf8
-                    appendHexadecimal(byte, to: &buffer)
+                    buffer.appendHexadecimal(UInt32(byte), digits: 2)
                 } else {
                     buffer.append(contentsOf: bytes[index..<index + width])
                 }
@@ -63,13 +64,6 @@ package enum KeyText {
         guard (2...4).contains(width), bytes.count >= width else { return 0 }
         return String(validating: bytes.prefix(width), as: UTF8.self) == nil ? 0 : width
     }
-
-    private static func appendHexadecimal(_ byte: UInt8, to buffer: inout [UInt8]) {
-        buffer.append(hexadecimalDigits[Int(byte >> 4)])
-        buffer.append(hexadecimalDigits[Int(byte & 0xF)])
-    }
-
-    private static let hexadecimalDigits = Array("0123456789abcdef".utf8)
 
     /// The key that a text stands for. Nil if the text is malformed.
     static func key(_ text: String) -> Bytes? {

@@ -27,7 +27,14 @@ extension Data {
 
 /// Formats bytes as `\x61\x62`.
 func hexText(_ data: Data) -> [UInt8] {
-    Array(data.map { "\\x" + hex(UInt64($0), width: 2) }.joined().utf8)
+    var text: [UInt8] = []
+    text.reserveCapacity(4 * data.count)
+    for byte in Array(data) {
+        text.append(UInt8(ascii: "\\"))
+        text.append(UInt8(ascii: "x"))
+        text.appendHexadecimal(UInt32(byte), digits: 2)
+    }
+    return text
 }
 
 /// A JSON string, escaped as in Go.
@@ -35,13 +42,20 @@ func jsonText(_ text: String) -> String { JSONEscapes([.shortWhitespace, .html])
 
 /// Encodes a message as Go's encoding/json does: with the field names of the proto file, numbers not as strings, and without
 /// zero values.
-func json(_ message: some SwiftProtobuf.Message) throws -> String {
+func json(_ message: some SwiftProtobuf.Message) throws -> String { String(decoding: try jsonBytes(message), as: UTF8.self) }
+
+func jsonBytes(_ message: some SwiftProtobuf.Message) throws -> [UInt8] {
     var options = JSONEncodingOptions()
     options.alwaysPrintInt64sAsNumbers = true
     options.alwaysPrintEnumsAsInts = true
     options.preserveProtoFieldNames = true
-    let text = try message.jsonString(options: options)
+    let text: [UInt8] = try message.jsonUTF8Bytes(options: options)
     // Go escapes `<`, `>` and `&` in strings. In JSON they occur nowhere else, so they can be replaced in the whole text.
-    return text.replacing("<", with: "\\u003c").replacing(">", with: "\\u003e")
-        .replacing("&", with: "\\u0026")
+    func needsEscape(_ byte: UInt8) -> Bool { byte == UInt8(ascii: "<") || byte == UInt8(ascii: ">") || byte == UInt8(ascii: "&") }
+    guard text.contains(where: needsEscape) else { return text }
+    var escaped: [UInt8] = []
+    for byte in text {
+        if needsEscape(byte) { JSONEscapes.html.appendEscape(UInt16(byte), to: &escaped) } else { escaped.append(byte) }
+    }
+    return escaped
 }

@@ -40,7 +40,10 @@ package struct Printer: Sendable {
         case .simple:
             if let simpleBytes { return simpleBytes() }
             return (simple ?? "").rawBytes
-        case .json: return Array(((try custom?() ?? json(message)) + "\n").utf8)
+        case .json:
+            var line: [UInt8] = try custom.map { Array(try $0().utf8) } ?? jsonBytes(message)
+            line.append(UInt8(ascii: "\n"))
+            return line
         case .protobuf: return try message.serializedBytes()
         case .fields:
             guard let fields else { throw unsupported() }
