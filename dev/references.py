@@ -151,12 +151,18 @@ def overload(page: str) -> str:
 
 
 def built_in_limits() -> list[str]:
-    parts = ["# Built-in limits", "These are constants. [Overload](../Operations/Overload.md) has the limits that you can set."]
+    """Constants whose comment begins with `Internal:` are left out, and so are sections that have no other constants."""
+    parts = [
+        "# Built-in limits",
+        "These limits are constants in the code. [Overload](../Operations/Overload.md) has the limits that you can set.\n"
+        "Each row ends with the name of the constant."]
     for path in sorted((ROOT / "Sources/Core/EtcdAdmission").glob("Limits*.swift"), key=lambda path: path.stem):
         for section in path.read_text(encoding="utf-8").split("// MARK: ")[1:]:
             limits = commented(section, r"package static let (\w+)(?:: \w+)? = (.*)")
+            limits = [limit for limit in limits if not limit[0].startswith("Internal:")]
             rows = ((quantity(name, value), f"{reason} (`{name}`)") for reason, name, value in limits)
-            parts += ["## " + section.partition("\n")[0], table(["Limit", "Of what, and why"], rows)]
+            if limits:
+                parts += ["## " + section.partition("\n")[0], table(["Limit", "What is limited, and what happens at the limit"], rows)]
     return parts
 
 

@@ -3,100 +3,105 @@
 extension Limits {
     // MARK: Memory of connections and containers
 
-    /// Requests that the member has not got yet, including calls without a message and large heads. One connection may use half of it,
-    /// which is enough for a hundred of the largest requests. A further quarter is for connections that keep little.
+    /// Memory for requests that are still arriving. One connection may use half. At the limit, only connections that use little memory may
+    /// send more.
     package static let incompleteRequestBytes = 512 << 20
-    /// What is left of that quarter has this many shares, and a connection gets one.
+    /// Internal: What is left of that quarter has this many shares, and a connection gets one.
     package static let connectionShares = 32
-    /// If a cgroup allows less memory than this, the defaults of all pools shrink in proportion. Together they get about half of it.
+    /// With a memory limit below this size, a member shrinks its memory for requests, responses and waiting writes in proportion.
     package static let fullSizeMemoryBytes = 4 << 30
-    /// Of a memory limit, the program and the smallest pools get this much, or half if that is less. The store may use the rest.
+    /// The part of the memory limit that is reserved for the program, but at most half of the limit. The rest is for the store: the key
+    /// index, leases and watchers.
     package static let programBytes: Int = 32 << 20
-    /// The key index, leases and watchers cause the finding `memory-filling` at this percentage of that rest.
+    /// When the store uses this percentage of its memory, the member reports the finding `memory-filling`.
     package static let storeWarningPercent: Int = 55
-    /// At this percentage, new watchers are refused. It is below the next one, so that a flood of watchers stops no writes.
+    /// When the store uses this percentage of its memory, new watchers are refused. Writes still succeed.
     package static let storeWatchersPercent: Int = 65
-    /// Watchers may always use this percentage, so that clients can watch a store that is full of keys.
+    /// Watchers may always use this percentage of the store's memory, so that clients can watch a store that is full of keys.
     package static let watcherReservePercent: Int = 10
-    /// At this percentage, new keys without a lease are refused.
+    /// When the store uses this percentage of its memory, new keys without a lease are refused.
     package static let storeNewKeysPercent: Int = 70
-    /// At this percentage, all puts and new leases are refused.
+    /// When the store uses this percentage of its memory, all puts and new leases are refused.
     package static let storePutsPercent: Int = 85
-    /// A response of the JSON gateway counts this many times in the memory limit, because its JSON is made beside it.
+    /// Internal: A response of the JSON gateway counts this many times in the memory limit, because its JSON is made beside it.
     package static let jsonResponseCopies: Int = 3
-    /// Writes wait while old views of the key index, such as that of a hash, keep more than this part of what the store leaves.
+    /// Internal: Writes wait while old views of the key index, such as that of a hash, keep more than this part of what the store leaves.
     package static let indexCopyDivisor: Int = 3
-    /// What one watcher counts for these percentages, in addition to its keys.
+    /// Each watcher counts as this much of the store's memory, plus the size of the watched key or range.
     package static let watcherMemoryBytes: Int = 400
-    /// A lower `--memory-limit` is refused, because its unit was probably forgotten.
+    /// The lowest `--memory-limit`. A lower value is refused, because its unit was probably forgotten.
     package static let memoryLimitBytesMin: Int = 32 << 20
-    /// A member has at most one event loop for each such part of its memory limit, and two arenas of the allocator.
+    /// Internal: A member has at most one event loop for each such part of its memory limit, and two arenas of the allocator.
     package static let loopMemoryBytes: Int = 64 << 20
-    /// It has at most one event loop for so many tasks that its cgroup allows.
+    /// Internal: It has at most one event loop for so many tasks that its cgroup allows.
     package static let loopTasks: Int = 32
-    /// The newest entries of the WAL stay in memory. Older ones are read from the WAL again, to apply them or for a slow follower.
+    /// The newest Raft entries that a member keeps in memory. Older entries are read from the WAL, for example for a slow follower.
     package static let followerEntryBytes = 128 << 20
 
     // MARK: Event loops
 
-    /// After this much work, clients take turns with reads, TLS handshakes and compressed messages. About a hundred small requests.
+    /// Internal: After this much work, clients take turns with reads, TLS handshakes and compressed messages. About a hundred small
+    /// requests.
     package static let loopIterationNanoseconds = 500_000
-    /// The same for reads of HTTP/2 while there is a single client. Waiting costs system calls, and only new clients gain from it.
+    /// Internal: The same for reads of HTTP/2 while there is a single client. Waiting costs system calls, and only new clients gain from
+    /// it.
     package static let loneIterationNanoseconds = 8_000_000
-    /// The estimated work for a request over HTTP/2. Handshakes and requests over HTTP/1 are measured.
+    /// Internal: The estimated work for a request over HTTP/2. Handshakes and requests over HTTP/1 are measured.
     package static let loopRequestNanoseconds = 4000
-    /// The estimated work for a byte that is read or decompressed.
+    /// Internal: The estimated work for a byte that is read or decompressed.
     package static let loopByteNanoseconds = 8
-    /// An event loop looks at its sockets only when no task is due, so long work leaves gaps of at least this length.
+    /// Internal: An event loop looks at its sockets only when no task is due, so long work leaves gaps of at least this length.
     package static let loopGapNanosecondsMin = 100_000
-    /// Expensive work is this many times as long as the gap after it, in which the tasks that it has caused must end.
+    /// Internal: Expensive work is this many times as long as the gap after it, in which the tasks that it has caused must end.
     package static let loopWorkPerGap = 8
-    /// The longest gap, because work may be estimated far too high.
+    /// Internal: The longest gap, because work may be estimated far too high.
     package static let loopGapNanosecondsMax = 1_000_000
-    /// Sockets wait at most this long for batches from other threads.
+    /// Internal: Sockets wait at most this long for batches from other threads.
     package static let loopBatchesNanoseconds = 2_000_000
-    /// A connection writes this much before others are served. A client on the same machine could take any amount without a pause.
+    /// Internal: A connection writes this much before others are served. A client on the same machine could take any amount without a
+    /// pause.
     package static let writeBurstBytes = 1 << 20
-    /// The same for responses over HTTP/1, and for JSON that is read. Other threads convert larger JSON.
+    /// Internal: The same for responses over HTTP/1, and for JSON that is read. Other threads convert larger JSON.
     package static let httpBurstBytes = 64 << 10
-    /// The same for the number of requests in one body of the gateway.
+    /// Internal: The same for the number of requests in one body of the gateway.
     package static let httpBurstRequests = 500
 
     // MARK: Connections and streams
 
-    /// What a client may send on a stream before the member has taken it.
+    /// The HTTP/2 flow control window of one stream. A client that has filled the window waits until the member reads the data.
     package static let streamWindowBytes = 1 << 20
-    /// The same for all streams of a connection.
+    /// The HTTP/2 flow control window of one connection. A client that has filled the window waits until the member reads the data.
     package static let connectionWindowBytes = 8 << 20
-    /// A stream that has paused for its client continues when no more than this is unread.
+    /// Internal: A stream that has paused for its client continues when no more than this is unread.
     package static let streamResumeBytes = 256 << 10
-    /// The head of a request over HTTP/2. A real one has little more than a token and a few names.
+    /// The size of the headers of one HTTP/2 request. A request with larger headers is refused.
     package static let headBytes = 64 << 10
-    /// The fields of such a head.
+    /// The number of headers of one HTTP/2 request. A request with more headers is refused.
     package static let headFields = 128
-    /// A connection is not read while more of its streams than this wait with a compressed message.
+    /// Internal: A connection is not read while more of its streams than this wait with a compressed message.
     package static let compressedStreams = 64
-    /// Finished calls of a connection whose client gets a moment to end its side. Further ones are reset at once.
+    /// Internal: Finished calls of a connection whose client gets a moment to end its side. Further ones are reset at once.
     package static let halfClosedStreams = 256
-    /// A connection ends if its client resets more calls before their responses in one period. They make the member work for nothing.
+    /// Requests that a client cancels before their response, on one connection within `earlyResetSeconds`. Above the limit, the member
+    /// closes the connection.
     package static let earlyResets = 5000
-    /// That period.
+    /// The period in which a connection's cancelled requests are counted for the limit `earlyResets`.
     package static let earlyResetSeconds = 30
-    /// The fragments of one message over a WebSocket.
+    /// The fragments of one WebSocket message. A message with more fragments is refused.
     package static let webSocketFragments = 1024
-    /// A connection ends if its protocol is still unknown after this time, as in gRPC for Go.
+    /// The time for a new connection to finish its handshake. After this time, the member closes the connection, as gRPC for Go does.
     package static let protocolSeconds = 120
-    /// From the first byte of a request over HTTP/1 to its last.
+    /// The time for a client to send one HTTP/1 request, except the body of a stream. After this time, the member closes the connection.
     package static let slowRequestSeconds = 300
 
     // MARK: Work in the background
 
-    /// A snapshot is sent for this many times as long as it pauses. The pauses leave the network and the disk to other work.
+    /// Internal: A snapshot is sent for this many times as long as it pauses. The pauses leave the network and the disk to other work.
     package static let snapshotWorkPerPause = 4
-    /// Work that nobody waits for pauses for this many times as long as it runs.
+    /// Internal: Work that nobody waits for pauses for this many times as long as it runs.
     package static let backgroundPausePerWork = 9
-    /// The same for the hash of a compaction. Its removals wait for it, and must keep up with the writes.
+    /// Internal: The same for the hash of a compaction. Its removals wait for it, and must keep up with the writes.
     package static let compactionPausePerWork: Int = 3
-    /// The longest of these pauses.
+    /// Internal: The longest of these pauses.
     package static let backgroundPauseSeconds = 1
 }

@@ -3,26 +3,29 @@
 extension Limits {
     // MARK: Buckets, settings and archives
 
-    /// One response of a bucket, or of a source of credentials. A page of a listing has about 400 kB.
+    /// The size of one response from S3 or from a credentials service. A larger response is an error. A page of a bucket listing has about
+    /// 400 kB.
     package static let bucketResponseBytes: Int = 16 << 20
-    /// The elements in its XML. A page has about 7,000.
+    /// The XML elements in one response from S3. More elements are an error. A page of a bucket listing has about 7,000.
     package static let xmlElements: Int = 1_000_000
-    /// The depth of these elements. S3 nests four.
+    /// The nesting depth of the XML in a response from S3. Deeper nesting is an error. S3 uses four levels.
     package static let xmlDepth: Int = 16
-    /// The objects in one listing. Three busy members write so many in half a year without pruning, and their catalog needs over 1 GB.
+    /// The objects in one bucket listing. At the limit, the listing fails. Three busy members reach the limit in half a year without
+    /// pruning, and the listing then needs over 1 GB of memory.
     package static let listedObjects: Int = 10_000_000
-    /// The pages of one listing.
+    /// The pages of one bucket listing. At the limit, the listing fails.
     package static let listedPages: Int = 100_000
-    /// The pages in a row that bring nothing new, as where a versioned bucket has only delete markers.
+    /// Consecutive pages of a bucket listing without a new object, for example with only delete markers. At the limit, the listing fails.
     package static let emptyListedPages: Int = 10_000
-    /// One of AWS's files, a token, or the `--config-file` of a restore. That is room for 15,000 profiles.
+    /// The size of an AWS config, credentials or token file, or of the `--config-file` of a restore. A larger file is refused.
     package static let settingsFileBytes: Int = 4 << 20
-    /// The files in a zip archive. Each one is opened to find the snapshot.
+    /// The files in a zip archive that contains a snapshot. An archive with more files is refused: unpack the snapshot yourself.
     package static let archivedFiles: Int = 1000
-    /// What a compressed snapshot may have beyond the size that its database records. A larger one can be unpacked by hand.
+    /// How far an unpacked snapshot may exceed the size recorded in its database. A larger snapshot is refused: unpack the snapshot
+    /// yourself.
     package static let unpackedSurplusBytes: Int = 1 << 30
-    /// One key with its value in the input of `etcdctl import`.
+    /// The JSON of one key and its value in the input of `etcdctl import`. A larger key and value make the import fail.
     package static let importedLineBytes: Int = 64 << 20
-    /// The levels that `--decode` unfolds. Deeper ones are shown as bytes, or as JSON in one line.
+    /// The nesting levels of a value that `--decode` shows. Deeper levels are shown as bytes, or as JSON on one line.
     package static let decodedDepth: Int = 32
 }
