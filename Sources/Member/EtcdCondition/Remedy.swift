@@ -185,7 +185,7 @@ extension Remedy.Action {
     private static let lostMajority: String = "Documentation/Operations/Recovery.md#a-lost-majority"
     /// The only way without a backup that loses nothing.
     package static let rebuilding: String =
-        "move member/snap/db away and start this member, which rebuilds the database if its WAL is complete"
+        "move member/snap/db away if it exists, and start this member, which rebuilds the database if its WAL is complete"
 
     package var text: String {
         switch self {

@@ -128,7 +128,7 @@ struct CredentialSearch {
     private func containerAgent() throws(BucketError) -> WebAddress? {
         let relative: String? = settings.variables["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"].map { "http://" + Self.agents[0] + $0 }
         guard let text = relative ?? settings.variables["AWS_CONTAINER_CREDENTIALS_FULL_URI"] else { return nil }
-        guard let address = WebAddress(text) else { throw BucketError("the AWS_CONTAINER_CREDENTIALS_…_URI is no URL") }
+        guard let address = WebAddress(text) else { throw BucketError("the AWS_CONTAINER_CREDENTIALS_…_URI is not a URL") }
         let name: String = address.server.hostName
         let isLoopback: Bool =
             ["localhost", "::1"].contains(name) || name.hasPrefix("127.") && name.allSatisfy { $0.isNumber || $0 == "." }
@@ -155,7 +155,7 @@ struct CredentialSearch {
         }
         let usual = settings["ec2_metadata_service_endpoint_mode"]?.lowercased() == "ipv6" ? "[fd00:ec2::254]" : "169.254.169.254"
         guard let address = WebAddress(settings["ec2_metadata_service_endpoint"] ?? "http://" + usual) else {
-            throw BucketError("AWS_EC2_METADATA_SERVICE_ENDPOINT is no URL")
+            throw BucketError("AWS_EC2_METADATA_SERVICE_ENDPOINT is not a URL")
         }
         var opening: HTTPRequest = HTTPRequest("PUT", address, path: "/latest/api/token")
         opening.headers.add(name: "X-aws-ec2-metadata-token-ttl-seconds", value: "600")

@@ -35,7 +35,7 @@ struct Refusal: Sendable {
         .init(
             .object,
             "KMS.DisabledException KMS.KMSInvalidStateException KMS.NotFoundException kms:KeyNotFound CloudKmsDisabledKey", [],
-            "enable the object's KMS key, or cancel its deletion; new objects take that of --backup-sse-kms-key-id"),
+            "enable the object's KMS key, or cancel its deletion; new objects use the key in --backup-sse-kms-key-id"),
         .init(
             .object, "RetentionPolicyNotMet ObjectUnderActiveHold ObjectLocked ObjectLockedByBucketPolicy", [409, 412],
             "a lock or a retention policy may protect the object"),

@@ -38,7 +38,7 @@ enum RollDecision: Equatable {
                 self = .refuse(
                     "this upgrade would restart \(next.name), and without \(names) the cluster would then have no quorum. Wait until all "
                         + "pods are ready, or see why they are not: kubectl --namespace=\(state.namespace) describe pod \(down[0].name)\n"
-                        + "If only this upgrade can mend that, accept an interruption with \(Self.force)")
+                        + "If only this upgrade can repair the pods, accept an interruption with \(Self.force)")
             }
             return
         }

@@ -139,7 +139,7 @@ def test_damage_is_named(tmp_path):
     for name, content in {"cut": whole[:-5], "half": whole[:8192], "empty": b"", "text": base64.b64encode(whole)}.items():
         (tmp_path / name).write_bytes(content)
     for name, cause in {
-        "s.db": b"hash", "data": b'"a" at revision 2', "log": b"its log", "cut": b"cut off", "half": b"damaged", "empty": b"no snapshot",
+        "s.db": b"hash", "data": b'"a" at revision 2', "log": b"its log", "cut": b"cut off", "half": b"damaged", "empty": b"not a snapshot",
         "text": b"not a snapshot", "none": b"no such file", "backup": b"damaged",
     }.items():
         got = run(None, "export", "--from", tmp_path / name, code=1 if name == "backup" else 6)

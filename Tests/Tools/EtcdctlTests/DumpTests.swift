@@ -106,7 +106,7 @@ struct DumpTests {
         arguments: [
             (#""count":2"#, #""more":true,"count":3"#, "incomplete"), ("/wA=", "/w!", "key 2 of the dump: value is not base64"),
             ("7587900025308887813", "7.5e+18", "lease"), (#""version":1"#, #""decoded":"""#, "decoded"), ("L2U=", "", "empty"),
-            (etcdctl, #"{"header":{},"count":"3"}"#, "lists none"), (etcdctl, #"{"kvs":"a"}"#, "no list"),
+            (etcdctl, #"{"header":{},"count":"3"}"#, "lists none"), (etcdctl, #"{"kvs":"a"}"#, "not a list"),
             (etcdctl, #"{"code":3, "message":"key is not provided"}"#, "key is not provided"),
             (etcdctl, #"[{"key":"a","flags":0,"value":"a b"}]"#, "not base64"), (etcdctl, "Warn: a\n", "expected an object"),
         ])

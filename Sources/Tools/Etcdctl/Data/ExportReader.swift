@@ -50,7 +50,7 @@ package struct ExportReader {
     private var hasObjects: Bool = false
     private var hasHandMadeKeys: Bool = false
     private var evidence: (keys: Base64Evidence, values: Base64Evidence) = (Base64Evidence(), Base64Evidence())
-    /// A key of a hand-made file that `--base64=all` has turned into bytes that are no text. It may not have been base64.
+    /// A key of a hand-made file that `--base64=all` has turned into bytes that are not text. It may not have been base64.
     private var garbledKey: String?
     private var flaggedKeys: (count: Int, first: Bytes) = (0, Bytes())
     private var hasConsulNamespace: Bool = false
@@ -100,7 +100,7 @@ package struct ExportReader {
         }
         if let garbledKey {
             all.append(
-                "--base64=all turns keys such as \(garbledKey.quoted) into bytes that are no text. "
+                "--base64=all turns keys such as \(garbledKey.quoted) into bytes that are not text. "
                     + "If the keys are not in base64, use --base64=values")
         }
         if encoded != nil, !hasHandMadeKeys { all.append("--base64 has no effect: a dump is always decoded, and only once") }
@@ -127,7 +127,7 @@ package struct ExportReader {
         } else if object.has("count") {
             try endExport(object)
         } else if object.has("code"), let message = (object["message"] ?? object["error"])?.string {
-            throw object.invalid("this is an error of the JSON gateway, and no dump: \(message.quoted)")
+            throw object.invalid("this is an error of the JSON gateway, not a dump: \(message.quoted)")
         } else {
             return try object.has("flags") && keysAfterHeader == nil ? keyOfConsul(object) : keyOfExport(object)
         }
@@ -221,7 +221,7 @@ package struct ExportReader {
     private mutating func endDump(_ object: InputObject) throws {
         try object.allow(["header", "kvs", "more", "count"])
         let (keys, hasValue) = exchange(&dump, with: (0, false))
-        guard object["kvs"] ?? .array([]) == .array([]) else { throw object.invalid("kvs is no list of keys") }
+        guard object["kvs"] ?? .array([]) == .array([]) else { throw object.invalid("kvs is not a list of keys") }
         guard object["more"] ?? .bool(false) == .bool(false) else {
             throw object.invalid("the dump is incomplete (\"more\":true): a limit has ended it after \(keys) keys. Dump without a limit")
         }

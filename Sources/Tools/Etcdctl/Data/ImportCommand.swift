@@ -34,7 +34,7 @@ enum ImportCommand {
             Flag("with-uncertain", nil, .bool, "", "for an export of a damaged file: also write the keys that it marks as uncertain"),
             Flag("dest-prefix", nil, .string, "", "write the keys with this prefix in place of --prefix"),
             Flag(
-                "base64", nil, .string, "", "for a hand-made file: decode the values (values), or the keys and the values (all)",
+                "base64", nil, .string, "", "what is base64-encoded in a hand-written file: values, or all (keys and values)",
                 choices: ExportReader.EncodedFields.allCases.map(\.rawValue)),
             Flag("dry-run", nil, .bool, "", "show what would be done, and write nothing"),
         ],

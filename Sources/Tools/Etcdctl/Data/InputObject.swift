@@ -60,13 +60,13 @@ struct InputObject {
 
     func integer(_ name: String) throws(CommandExit) -> Int64? {
         guard let field = self[name] else { return nil }
-        guard let number = field.decimal else { throw invalid("\(name) is no decimal number of 64 bits") }
+        guard let number = field.decimal else { throw invalid("\(name) is not a 64-bit decimal number") }
         return number
     }
 
     func revision(_ name: String) throws(CommandExit) -> Int64? {
         guard let field = self[name] else { return nil }
-        guard let revision = field.decimal, revision >= 0 else { throw invalid("\(name) is no revision") }
+        guard let revision = field.decimal, revision >= 0 else { throw invalid("\(name) is not a revision") }
         return revision
     }
 }

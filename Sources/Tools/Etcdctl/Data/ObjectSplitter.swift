@@ -75,7 +75,7 @@ struct ObjectSplitter {
         // The last three are the bytes of a byte order mark, which joined files have in their middle, too.
         case " ", "\t", "\r", ",", "\u{EF}", "\u{BB}", "\u{BF}": break
         case "\0", "\u{1F}":
-            throw invalidInput(line, "this is no text. A snapshot is read with --from, and a compressed export has to be unpacked")
+            throw invalidInput(line, "this is not text. A snapshot is read with --from, and a compressed export has to be unpacked")
         case _ where isComplete && Self.messages.contains { $0.first == byte }: (place, text, firstLine) = (.message, [byte], line)
         default: throw noObject([byte])
         }

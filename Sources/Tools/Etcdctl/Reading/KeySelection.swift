@@ -91,7 +91,7 @@ struct KeyPattern: Sendable {
 struct KeySelection: Sendable {
     static let prefixFlag: Flag = Flag("prefix", nil, .stringArray, "", "only keys with this prefix; can be repeated")
     static let filterFlags: [Flag] = [
-        Flag("match", nil, .stringArray, "", "only keys that fit this pattern, in which * stands for any text; can be repeated"),
+        Flag("match", nil, .stringArray, "", "only keys that match this pattern, in which * stands for any text; can be repeated"),
         Flag("kubernetes-namespace", nil, .stringArray, "", "only this Namespace and its objects; can be repeated"),
         Flag("kubernetes-prefix", nil, .stringArray, KubernetesKeys.usualPrefix, "the API server's --etcd-prefix; can be repeated"),
     ]

@@ -94,7 +94,7 @@ struct KeySource: Sendable {
         guard let status = try disk.status(path) else {
             throw CommandExit(ExitCode.io, "stat \(path): no such file or directory. \(kinds)")
         }
-        if !status.isDirectory, status.sizeBytes == 0 { throw CommandExit(ExitCode.io, "\(path) is empty or a pipe, and no snapshot") }
+        if !status.isDirectory, status.sizeBytes == 0 { throw CommandExit(ExitCode.io, "\(path) is empty or a pipe, not a snapshot") }
         if !status.isDirectory { return .file }
         let whole = DataDirectory(path, wal: wal)
         let inner = DataDirectory(member: path, snapshots: path + "/snap", wal: wal.isEmpty ? path + "/wal" : wal)
@@ -207,7 +207,7 @@ struct KeySource: Sendable {
                 return try OfflineStore(database: $0 + "/db", keys: range, self)
             }
         }
-        if file.isJSON { throw badArguments("\(name) is no snapshot. An export is read by: etcdctl import \(name.shellWord) --dry-run") }
+        if file.isJSON { throw badArguments("\(name) is not a snapshot. To read an export: etcdctl import \(name.shellWord) --dry-run") }
         let store = try OfflineStore(database: name, keys: range, self)
         try check(
             file.isBareDatabase ? .nothing : showing("checking the hash", total: file.sizeBytes) { try file.copy(to: nil, didRead: $0) })

@@ -27,7 +27,7 @@ enum CheckCommand {
     private static let dataDirectory = Command(
         "data-dir",
         "<data dir>",
-        "Scrubs a data directory: checks whether a member can start on it, and whether its data are sound",
+        "Checks whether a member can start on a data directory, and whether the data is intact",
         flags: [
             Flag("wal-dir", nil, .string, "", "the log's directory (default: member/wal in the data directory)"),
             CertificateEnd.flag,

@@ -77,7 +77,7 @@ struct DataDirectoryChecks {
         case .ahead:
             .failed(
                 "order", "the log lacks entries that the database has applied, up to index \(applied)",
-                repair: "start this release, which goes on from the database. For Go etcd: \(remedy(.logDamaged))")
+                repair: "start this release, which continues from the database. For Go etcd: \(remedy(.logDamaged))")
         case .contradicted:
             .failed(
                 "order", "the log has lost entries that the database has applied, and has others in their place",

@@ -14,7 +14,7 @@ enum RevertCommitCommand {
     static let command: Command = Command(
         "revert-commit",
         "--data-dir {data dir}",
-        "Repairs a stopped member whose database has a torn last commit, from the member's own log",
+        "Repairs a stopped member whose database has a partly written last commit, using the member's own WAL",
         flags: [
             Flag("data-dir", nil, .string, "", "Required. The data directory of the stopped member"),
             Flag("wal-dir", nil, .string, "", "The log's directory (default: member/wal in the data directory)"),
@@ -42,7 +42,7 @@ enum RevertCommitCommand {
         do {
             revision = try OfflineStore(directory, readsPreviousCommit: true, call).view.latestRevision
         } catch {
-            throw failure("without its last commit, \(directory.path) is no better: \(error)\nNothing was changed")
+            throw failure("without its last commit, \(directory.path) is still unusable: \(error)\nNothing was changed")
         }
         let kept = try (1...).lazy.map { "\(directory.member)/db.torn-\($0)" }.first { try !call.disk.exists($0) } ?? ""
         do {
@@ -54,7 +54,7 @@ enum RevertCommitCommand {
             throw failure("cannot keep the old file: \(error). Nothing was changed")
         }
         _ = try Surgery.revertMeta(directory.database, fileSystem: call.disk)
-        Terminal.out("reverted the last commit. Start the member, which goes on to revision \(revision). The old file is \(kept)\n")
+        Terminal.out("reverted the last commit. Start the member, which recovers up to revision \(revision). The old file is \(kept)\n")
     }
 
     private static func isDamaged(_ directory: DataDirectory, _ call: Invocation) throws -> Bool {

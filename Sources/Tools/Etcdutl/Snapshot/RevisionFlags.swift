@@ -8,7 +8,8 @@ import EtcdThreads
 enum RevisionFlags {
     static let clockFlag: Flag = Flag(
         "bump-revision-by-clock", nil, .bool, "",
-        "For a cluster of one: raise the revision above those of earlier clusters, by the current time, and mark it as compacted")
+        "For a cluster of one: raise the revision above those of earlier clusters, to a number based on the clock, and mark it compacted"
+    )
     /// For scripts that also run with an etcdutl that lacks the flag. They give `--bump-revision`, too.
     static let clockVariable: String = "ETCDUTL_BUMP_REVISION_BY_CLOCK"
 
