@@ -17,7 +17,7 @@ package struct SingleRequest: Sendable {
     package init(_ method: String, host: String, port: Int, isSecure: Bool, path: String) throws(PeerRequestError) {
         let name: String = host.contains(":") && !host.hasPrefix("[") ? "[\(host)]" : host
         guard let server = PeerURL("\(isSecure ? "https" : "http")://\(name):\(port)") else {
-            throw PeerRequestError("\(name):\(port) is no address of HTTP")
+            throw PeerRequestError("\(name):\(port) is not an HTTP address")
         }
         self.init(method, server, path: path)
     }

@@ -71,7 +71,7 @@ package struct MetricsPage: Sendable {
         guard let url = URL(string: address), let host = url.host, let scheme = url.scheme,
             ["http", "https"].contains(scheme)
         else {
-            throw CommandExit(ExitCode.error, "fetch error: \(endpoint) is no address of HTTP")
+            throw CommandExit(ExitCode.error, "fetch error: \(endpoint) is not an HTTP address")
         }
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let certificateEnd = loop.makePromise(of: Int64?.self)

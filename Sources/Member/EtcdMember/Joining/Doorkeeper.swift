@@ -98,7 +98,7 @@ package struct Doorkeeper: Sendable {
     // MARK: Who may ask
 
     package func refusal(of request: JoinRequest, _ situation: JoinSituation) -> String? {
-        if situation.membership.local?.isLearner != false { return "is no voter" }
+        if situation.membership.local?.isLearner != false { return "is not a voter" }
         if request.token != token { return "has another --initial-cluster-token" }
         if !ClusterService.arePeerURLs(request.asker.peerURLs) { return "finds the peer URLs of this member invalid" }
         // Raft has no member 0, and uses the two highest IDs itself.

@@ -162,7 +162,7 @@ enum ImportCommand {
         do {
             return Set(try await cluster.state(at: cluster.latest).pairs(missing).compactMap { $0.map { Bytes($0.key) } })
         } catch let error as ClientError where error.matches(.compacted) {
-            writer.report.warn("a compaction hides which keys were deleted while this command ran. They are put all the same")
+            writer.report.warn("a compaction hides which keys were deleted while this command ran. They are put anyway")
             return []
         }
     }

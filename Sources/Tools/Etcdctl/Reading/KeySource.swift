@@ -233,7 +233,7 @@ struct KeySource: Sendable {
             problem = "\(name) is damaged: it does not have the sha256 hash that is recorded at its end"
         case .cut: problem = "\(name) is damaged: by its size, it is cut off, or bytes were added"
         }
-        let advice = call.command.flags.contains { $0.name == "skip-hash-check" } ? ". --skip-hash-check reads it all the same" : ""
+        let advice = call.command.flags.contains { $0.name == "skip-hash-check" } ? ". --skip-hash-check reads it anyway" : ""
         if skipsDamage { throw CommandExit(ExitCode.io, problem) }
         guard call.bool("skip-hash-check") else { throw CommandExit(ExitCode.io, problem + advice) }
         Terminal.error("Warning: \(problem)\n")

@@ -69,7 +69,7 @@ struct UndoRun {
         if try await writer.cluster.isCompacted(first - 1) {
             writer.report.warn(
                 "a compaction hides the changes up to revision \(start). "
-                    + "A key that was created and deleted again until then is put back all the same")
+                    + "A key that was created and deleted again until then is put back anyway")
         }
         return found
     }

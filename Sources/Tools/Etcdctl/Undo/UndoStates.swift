@@ -71,7 +71,7 @@ struct UndoStates {
     var warning: String? {
         if after.revision == last { return nil }
         return "neither the snapshot nor the cluster has revision \(last). "
-            + "Keys that were deleted later, up to revision \(after.revision), are put back all the same, "
+            + "Keys that were deleted later, up to revision \(after.revision), are put back anyway, "
             + "and those that were updated are listed as left"
     }
 
