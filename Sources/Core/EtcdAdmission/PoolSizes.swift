@@ -6,6 +6,8 @@ package struct PoolSizes: Sendable, Equatable {
     /// For responses, and again for events.
     package var reads = Limits.readMemoryBytes
     package var incompleteRequests = Limits.incompleteRequestBytes
+    /// Those of one connection. In a small pool, a connection gets this much only while the others keep little.
+    package var incompleteRequestsOfOne: Int = Limits.incompleteRequestBytes / 2
     package var uncommitted = Limits.uncommittedBytes
     package var followerEntries = Limits.followerEntryBytes
     package var unsaved: Int = Limits.unsavedBytes
@@ -27,7 +29,10 @@ package struct PoolSizes: Sendable, Equatable {
         requests = fit(requests)
         reads = fit(reads)
         // A connection gets half, and the JSON of a message may be eight times as large.
-        incompleteRequests = fit(incompleteRequests, messages: 17)
+        let wanted: Int = fit(incompleteRequests, messages: 17)
+        incompleteRequestsOfOne = wanted / 2
+        // Growing buffers need up to twice the bytes that they hold, and a member whose store is large has no room for that.
+        incompleteRequests = max(fit(incompleteRequests), min(wanted, (memoryBytes - Limits.programBytes) / 5))
         uncommitted = fit(uncommitted)
         followerEntries = fit(followerEntries)
         unsaved = fit(unsaved, messages: 2)

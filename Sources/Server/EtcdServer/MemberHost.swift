@@ -112,6 +112,7 @@ final class MemberHost {
             metrics.recordTick(at: Self.now(), due: Instant(nanoseconds: schedule.runningDue.uptimeNanoseconds), interval: heartbeat)
             findingMonitor?.tellMember()
             if state.replica.wantsViewsGone { threads.hurries.set() } else { threads.hurries.clear() }
+            clientLoops?.memory.resizeRequests(state.replica.consensus.pools)
             times.databaseWait = threads.databaseWait
             iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
         }

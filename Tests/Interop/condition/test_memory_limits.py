@@ -5,6 +5,7 @@ import os
 import random
 import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -60,6 +61,33 @@ def test_a_snapshot_reaches_a_member_whose_key_index_takes_half_its_limit(tmp_pa
         assert metric(behind, "etcd_snap_db_save_total_duration_seconds_count") == 1
 
 
+@pytest.mark.parametrize("mebibytes", [40, 60])
+def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        for number in itertools.count():
+            assert member.request("/v3/kv/txn", rounds.new_keys(number))[0] == 200
+            if number % 10 == 0 and metric(member, 'etcd_server_memory_store_bytes{part="index"}') > mebibytes * MIB:
+                break
+        with ThreadPoolExecutor(200) as threads:
+            results = list(threads.map(lambda _: rounds.attempt(member, "/v3/kv/put", rounds.LARGE_PUTS[0]), range(600)))
+        assert not cluster.killed() and any(results)
+
+
+def test_the_largest_delete_that_is_taken_fits(tmp_path):
+    with ConfinedCluster(tmp_path, 256, size=1) as cluster:
+        member, = cluster.members
+        for number in range(1100):
+            member.request("/v3/kv/txn", rounds.new_keys(number))
+        for end in range(100, 0, -1):
+            status, body = member.post("/v3/kv/deleterange", {"key": b64("/load/"), "range_end": b64(f"/load/{end * 99999:07}")})
+            if status == 200:
+                break
+            assert "delete smaller ranges" in body["message"]
+        assert int(body["deleted"]) > 90_000
+        assert ctl(member, "compaction", "--physical", body["header"]["revision"]).returncode == 0
+
+
 def test_a_list_is_refused_only_if_it_could_never_fit(tmp_path):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster:
         member, = cluster.members
@@ -100,6 +128,7 @@ def test_a_growing_store_warns_refuses_starts_and_follows_a_new_limit(tmp_path):
 
 def test_the_advised_compaction_frees_the_memory_of_old_revisions(tmp_path):
     with harness.Member(tmp_path / "data", extra=["--memory-limit=32MiB"]) as member:
+        assert "below the smallest supported" in member.log()
         same_keys = rounds.new_keys(0)
         while member.request("/v3/kv/txn", same_keys)[0] == 200:
             pass

@@ -49,6 +49,24 @@ struct ConnectionMemoryTests {
         #expect(!own.isOverloaded)
     }
 
+    @Test("the pool for requests shrinks with what the store leaves")
+    func shrinking() {
+        let all = ConnectionMemory(PoolSizes(memoryBytes: 128 << 20, messageBytes: 2 << 20))
+        func admitted() -> Int {
+            var connections = (0..<100).map { _ in all.requests.account() }
+            for index in connections.indices {
+                connections[index].record(1 << 20)
+                if connections[index].isOverloaded { connections[index].record(-(1 << 20)) }
+            }
+            let count = connections.count { $0.bytes > 0 }
+            for index in connections.indices { connections[index].record(-connections[index].bytes) }
+            return count
+        }
+        #expect(admitted() == 19)
+        all.resizeRequests(PoolSizes(memoryBytes: 50 << 20, messageBytes: 2 << 20))
+        #expect(admitted() == 8)
+    }
+
     @Test("the JSON of the largest request fits into the smallest pool")
     func smallest() {
         var connection = ConnectionMemory(PoolSizes(memoryBytes: 1, messageBytes: 2 << 20)).requests.account()

@@ -13,10 +13,15 @@ package struct ConnectionMemory: Sendable {
     let responses: SharedPool
 
     package init(_ sizes: PoolSizes = PoolSizes()) {
-        let total = sizes.incompleteRequests
-        requests = SharedPool(MemoryLimit(total: total, ceiling: total + total / 4), least: Limits.smallRequestBytes, most: total / 2)
-        responses = SharedPool(
-            MemoryLimit(total: sizes.reads, ceiling: sizes.reads), least: Limits.smallUnreadBytes, most: Limits.connectionUnreadBytes)
+        requests = SharedPool(
+            total: sizes.incompleteRequests, hasSurplus: true, least: Limits.smallRequestBytes, most: sizes.incompleteRequestsOfOne)
+        responses = SharedPool(total: sizes.reads, hasSurplus: false, least: Limits.smallUnreadBytes, most: Limits.connectionUnreadBytes)
+    }
+
+    /// Follows a growing store, or a new limit of memory.
+    package func resizeRequests(_ sizes: PoolSizes) {
+        requests.total.store(sizes.incompleteRequests, ordering: .relaxed)
+        requests.most.store(sizes.incompleteRequestsOfOne, ordering: .relaxed)
     }
 }
 
@@ -40,20 +45,32 @@ package final class SharedPool: Sendable {
         }
 
         /// Whether the connection keeps more than it may.
-        package var isOverloaded: Bool {
-            bytes > pool.least && (bytes > pool.most || !pool.limit.admitsConnection(used: pool.used.load(ordering: .relaxed), own: bytes))
-        }
+        package var isOverloaded: Bool { bytes > pool.least && !pool.admits(own: bytes) }
     }
 
-    private let limit: MemoryLimit
-    /// What a connection may keep when the pool is full, and when it is empty.
-    private let least, most: Int
+    fileprivate let total: Atomic<Int>
+    /// Whether connections that keep little get a quarter more than the total. While they keep no more, another one may keep `most`.
+    private let hasSurplus: Bool
+    /// What a connection may keep when the pool is full.
+    private let least: Int
+    /// What a connection may keep when the pool is empty.
+    fileprivate let most: Atomic<Int>
     private let used = Atomic(0)
 
-    fileprivate init(_ limit: MemoryLimit, least: Int, most: Int) {
-        self.limit = limit
+    fileprivate init(total: Int, hasSurplus: Bool, least: Int, most: Int) {
+        self.total = Atomic(total)
+        self.hasSurplus = hasSurplus
         self.least = least
-        self.most = most
+        self.most = Atomic(most)
+    }
+
+    private func admits(own: Int) -> Bool {
+        guard own <= most.load(ordering: .relaxed) else { return false }
+        let size: Int = total.load(ordering: .relaxed)
+        let all: Int = used.load(ordering: .relaxed)
+        let surplus: Int = hasSurplus ? size / 4 : 0
+        if hasSurplus, all - own <= surplus { return true }
+        return MemoryLimit(total: size, ceiling: size + surplus).admitsConnection(used: all, own: own)
     }
 
     package func account() -> Account { Account(self) }

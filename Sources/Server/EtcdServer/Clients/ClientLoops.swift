@@ -30,6 +30,7 @@ final class ClientLoops: Sendable {
 
     let group: MultiThreadedEventLoopGroup
     let loops: [Loop]
+    let memory: ConnectionMemory
     let tracer: Tracer?
     /// Whether authentication is enabled. The member updates the flag whenever users and roles may have changed.
     let isAuthEnabled: AuthFlag
@@ -53,6 +54,7 @@ final class ClientLoops: Sendable {
         let isAuthEnabled = AuthFlag()
         self.isAuthEnabled = isAuthEnabled
         let memory = ConnectionMemory(configuration.requests.pools)
+        self.memory = memory
         let accessLog = AccessLog.start(configuration.accessLog, logger, leaving: DiskReserve.accessLog(configuration))
         self.accessLog = accessLog
         group = MultiThreadedEventLoopGroup(numberOfThreads: configuration.requests.clientLoops)

@@ -34,7 +34,8 @@ package struct StoreView: Sendable {
     package func liveCount(_ range: KeyRange) -> Int { index.liveCount(in: range) }
 
     /// About the memory that deleting a range needs until its tombstones are in the file. They are a single revision, so that the change,
-    /// the row and the database's pages of all keys exist at once.
+    /// the row and the database's pages of all keys exist at once. Readers keep the index as it was before, so its leaves exist twice.
+    /// Peaks of the heap with keys of 20 to 3,000 bytes were at most 0.95 of this estimate.
     /// - Returns: 0 for a small range.
     package func deletionBytes(_ range: KeyRange) -> Int {
         let count: Int = liveCount(range)
@@ -44,7 +45,7 @@ package struct StoreView: Sendable {
             (sampled, keyBytes) = (sampled + 1, keyBytes + key.count)
             return sampled < 100
         }
-        return count * (270 + 4 * keyBytes / max(1, sampled))
+        return count * (400 + 11 * keyBytes / (2 * max(1, sampled)))
     }
 
     /// Whether the current row of a key can be read without waiting for the disk. Also true if there is no such key.
