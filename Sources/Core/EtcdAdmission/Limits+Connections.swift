@@ -31,6 +31,8 @@ extension Limits {
     package static let watcherMemoryBytes: Int = 400
     /// The lowest `--memory-limit`. A lower value is refused, because its unit was probably forgotten.
     package static let memoryLimitBytesMin: Int = 32 << 20
+    /// The smallest supported memory limit. With a lower limit, a member starts with a warning.
+    package static let supportedMemoryBytesMin: Int = 128 << 20
     /// Internal: A member has at most one event loop for each such part of its memory limit, and two arenas of the allocator.
     package static let loopMemoryBytes: Int = 64 << 20
     /// Internal: It has at most one event loop for so many tasks that its cgroup allows.

@@ -11,7 +11,8 @@ package struct MemoryRoom: Sendable {
         self.limitBytes = limitBytes
     }
 
-    package func finding(refusal: Refusal?, revision: Int64) -> Finding {
+    /// - Parameter revision: nil if a compaction has nothing to remove.
+    package func finding(refusal: Refusal?, revision: Int64?) -> Finding {
         let detail: String = (parts + [("limit", limitBytes)]).map { "\($0.name) \($0.bytes >> 20) MiB" }.joined(separator: ", ")
         let cause: String =
             switch refusal {

@@ -235,7 +235,8 @@ extension Remedy.Action {
                 + "check again to get the new revision, and then compact and defragment"
         case .freeMemory:
             "Raise the member's memory limit, which loses nothing. Or run a compaction. If that frees too little, "
-                + "delete keys that you no longer need, a few thousand at a time, and compact at the new revision"
+                + "delete keys that you no longer need, a few thousand at a time, and compact at the new revision. "
+                + "If leases or watchers use the memory, stop the clients that create them"
         case .freeVolume:
             "Enlarge the volume, or remove other programs' files from it, which loses nothing. Or run a compaction. If that frees too "
                 + "little, delete keys that you no longer need, a few thousand at a time, and compact at the new revision"
@@ -361,7 +362,8 @@ extension Circumstances {
         case .freeSpace:
             ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
                 + (code == .noSpaceAlarm ? ["etcdctl alarm disarm"] : [])
-        case .freeMemory, .freeVolume: ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")"]
+        // Without anything to compact, the next step is to find keys to delete.
+        case .freeMemory, .freeVolume: [revision.map { "etcdctl compaction --physical \($0)" } ?? "etcdctl du"]
         case .chooseCluster: ["etcdctl endpoint status -w fields | grep -E '\"(ClusterID|Revision|Endpoint)\"'"]
         case .chooseHistory, .inspectBackup, .abandonHistories, .placeFiles:
             ["etcdutl backup list" + argument(backupPath, backupAccess)]

@@ -31,13 +31,16 @@ package struct VolumeRoom: Sendable, Equatable {
         let fillsBeforeQuota: Bool = quotaBytes == 0 || spare < quotaBytes - databaseBytes
         isFilling = bytes < Self.fullBytes || logFreeBytes ?? freeBytes < cycle || fillsBeforeQuota && spare < databaseBytes / 4
         let log: String = logFreeBytes.map { ", \($0 >> 20) MiB free for the WAL" } ?? ""
-        detail = "\(freeBytes >> 20) MiB free\(log); database \(databaseBytes >> 20) MiB, WAL \(logBytes >> 20) MiB"
+        let kept: String = needsSegment ? ", and the WAL's next file needs \(segmentBytes >> 20) MiB" : ""
+        detail = "\(freeBytes >> 20) MiB free\(log)\(kept); database \(databaseBytes >> 20) MiB, WAL \(logBytes >> 20) MiB"
     }
 
     package var isFull: Bool { bytes < Self.fullBytes }
 
-    /// - Parameter refusesWrites: whether too few voters have room.
-    package func finding(refusesWrites: Bool, revision: Int64) -> Finding? {
+    /// - Parameters:
+    ///   - refusesWrites: whether too few voters have room.
+    ///   - revision: nil if a compaction has nothing to remove.
+    package func finding(refusesWrites: Bool, revision: Int64?) -> Finding? {
         guard isFilling else { return nil }
         let circumstances: Circumstances = Circumstances(revision: revision)
         if refusesWrites, isFull {

@@ -149,6 +149,11 @@ struct ConfigurationReader {
         configuration.requests.tasksMax = ControlGroups.tasks(readFile)
         let (memoryBytes, pools) = (configuration.requests.memory.sizingBytes, configuration.requests.pools)
         guard memoryBytes < Limits.fullSizeMemoryBytes else { return }
+        if let limit = configuration.requests.memory.limitBytes, limit < Limits.supportedMemoryBytesMin {
+            log(
+                .warn, "the memory limit is below the smallest supported one, so the member may be killed under load",
+                [.int("memory-limit-bytes", limit), .int("smallest-supported-bytes", Limits.supportedMemoryBytesMin)])
+        }
         log(
             .info, "sized memory pools for the limit of the cgroup",
             [

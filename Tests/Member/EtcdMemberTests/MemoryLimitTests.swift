@@ -64,6 +64,15 @@ struct MemoryLimitTests {
         #expect(try codes.isEmpty && !isRefused(put("new")))
     }
 
+    @Test("the advice names no compaction that would be refused")
+    func adviceAfterACompaction() throws {
+        try fill(500, bytes: 1)
+        try limit(room: try #require(host.state?.storeBytes))
+        #expect(host.state?.memoryFinding?.remedy.commands == ["etcdctl compaction --physical 501"])
+        #expect(try error(.compact, CompactionRequest(revision: 501).encoded()) == nil)
+        #expect(host.state?.memoryFinding?.remedy.commands == ["etcdctl du"])
+    }
+
     @Test("a flood of watchers is refused after a warning, and stops no writes", arguments: [0, 3000])
     func watchers(keyBytes: Int) throws {
         try limit(room: 1 << 20)

@@ -26,7 +26,7 @@ extension MemberState {
         let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes)
         guard level > .low, let limit = memory.budget.limitBytes else { return nil }
         let room = MemoryRoom(indexBytes: indexBytes, leaseBytes: leaseBytes, watcherBytes: memory.watcherBytes, limitBytes: limit)
-        return room.finding(refusal: level == .filling ? nil : level == .refusesPuts ? .puts : .newKeys, revision: latestRevision)
+        return room.finding(refusal: level == .filling ? nil : level == .refusesPuts ? .puts : .newKeys, revision: revisionToCompact)
     }
 
     func lacksMemory(forWatcherBytes bytes: Int) -> Bool {
@@ -50,7 +50,7 @@ extension MemberState {
         memory.refusedWrites += 1
         return EtcdError(
             code: .resourceExhausted,
-            message: "etcdserver: the delete needs about \(needed >> 20) MiB, and this member's memory limit leaves \(most >> 20) MiB; "
+            message: "etcdserver: the delete needs about \(needed >> 20 + 1) MiB, and this member's memory limit leaves \(most >> 20) MiB; "
                 + "nothing was deleted; delete smaller ranges, one after the other")
     }
 

@@ -3,13 +3,17 @@
 import EtcdBackend
 import EtcdBase
 import EtcdCondition
+import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
 import EtcdReplica
 import EtcdStateMachine
 
 extension MemberState {
-    var volumeFinding: Finding? { volume.own?.finding(refusesWrites: volume.isFull, revision: latestRevision) }
+    var volumeFinding: Finding? { volume.own?.finding(refusesWrites: volume.isFull, revision: revisionToCompact) }
+
+    /// Nil if the newest revision is compacted already, so that a compaction would be refused.
+    var revisionToCompact: Int64? { replica.apply.state.store.compactRevision < latestRevision ? latestRevision : nil }
 
     var waitsForVolume: Bool {
         volume.holdsWrites(appendedBytes: replica.appendedBytes, uncommittedBytes: replica.apply.state.backend.uncommittedBytes)

@@ -148,8 +148,9 @@ struct WriteReserve: SpaceReserve {
                 reserved += segmentBytes
             }
             if free >= bytes + reserved { return }
+            let needs: String = "the member needs \(humanizedBytes(reserved)) for its writes"
             throw InsufficientSpace(
-                description: "the disk has \(humanizedBytes(free)) free, and the member needs \(humanizedBytes(reserved)) for its writes")
+                description: "the rest of the new file does not fit: the disk has \(humanizedBytes(free)) free, and \(needs)")
         }
     }
 }
