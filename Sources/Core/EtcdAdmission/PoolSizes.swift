@@ -32,11 +32,12 @@ package struct PoolSizes: Sendable, Equatable {
         let wanted: Int = fit(incompleteRequests, messages: 17)
         incompleteRequestsOfOne = wanted / 2
         // Growing buffers need up to twice the bytes that they hold, and a member whose store is large has no room for that.
-        incompleteRequests = max(fit(incompleteRequests), min(wanted, (memoryBytes - Limits.programBytes) / 5))
-        uncommitted = fit(uncommitted)
-        followerEntries = fit(followerEntries)
+        incompleteRequests = max(fit(incompleteRequests, messages: 2), min(wanted, (memoryBytes - Limits.programBytes) / 5))
+        // A flood of large puts fills all of these at once. At their bounds, writes only wait.
+        uncommitted = fit(uncommitted, messages: 2)
+        followerEntries = fit(followerEntries, messages: 1)
         unsaved = fit(unsaved, messages: 2)
-        logQueue = fit(logQueue)
+        logQueue = fit(logQueue, messages: 2)
         followerWindow = fit(followerWindow, messages: 2)
         // Two followers may each have the log's slots full.
         forwardedWrites = max(fit(forwardedWrites), 2 * Limits.logBytesMax)

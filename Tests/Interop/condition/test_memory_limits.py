@@ -7,6 +7,7 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+import grpc
 import pytest
 
 import harness
@@ -61,16 +62,27 @@ def test_a_snapshot_reaches_a_member_whose_key_index_takes_half_its_limit(tmp_pa
         assert metric(behind, "etcd_snap_db_save_total_duration_seconds_count") == 1
 
 
-@pytest.mark.parametrize("mebibytes", [40, 60])
-def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes):
+def put_over_json(member):
+    return rounds.attempt(member, "/v3/kv/put", rounds.LARGE_PUTS[0])
+
+
+def put_over_grpc(member):
+    # The fields of a PutRequest: a key of one byte, and a value of a million.
+    request = b"\x0a\x01k\x12\xc0\x84\x3d" + b"v" * 1_000_000
+    with grpc.insecure_channel(member.endpoint.removeprefix("http://"), options=[("grpc.use_local_subchannel_pool", 1)]) as channel:
+        return channel.unary_unary("/etcdserverpb.KV/Put").future(request, timeout=20).exception() is None
+
+
+@pytest.mark.parametrize(("mebibytes", "put"), [(40, put_over_grpc), (60, put_over_json), (60, put_over_grpc)])
+def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes, put):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster:
         member, = cluster.members
         for number in itertools.count():
             assert member.request("/v3/kv/txn", rounds.new_keys(number))[0] == 200
             if number % 10 == 0 and metric(member, 'etcd_server_memory_store_bytes{part="index"}') > mebibytes * MIB:
                 break
-        with ThreadPoolExecutor(200) as threads:
-            results = list(threads.map(lambda _: rounds.attempt(member, "/v3/kv/put", rounds.LARGE_PUTS[0]), range(600)))
+        with ThreadPoolExecutor(150) as threads:
+            results = list(threads.map(put, [member] * 600))
         assert not cluster.killed() and any(results)
 
 

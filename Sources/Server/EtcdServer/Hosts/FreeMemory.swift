@@ -13,9 +13,11 @@ enum FreeMemory {
     private static let busySurplusBytesMax: UInt64 = 512 << 20
 
     /// Makes the allocator return blocks of 1 MiB or more to the system as soon as they are freed, such as large requests and
-    /// responses. A small limit gets fewer heaps, which keep less free memory.
+    /// responses. A small limit gets fewer heaps, which keep less free memory. It also returns smaller blocks, because each heap would
+    /// otherwise keep the most that a flood of large values has ever needed of it.
     static func configure(memoryBytes: Int) {
-        allocator_map_large_blocks(Int32(min(max(memoryBytes / 128, 1 << 20), 8 << 20)))
+        let blockBytes: Int = min(max(memoryBytes / 512, 128 << 10), 1 << 20)
+        allocator_map_large_blocks(Int32(blockBytes), Int32(min(max(memoryBytes / 128, 1 << 20), 8 << 20)))
         if memoryBytes < .max { allocator_limit_arenas(Int32(min(max(memoryBytes / Limits.loopMemoryBytes * 2, 4), 64))) }
     }
 
