@@ -37,7 +37,10 @@ extension MemberDirectory {
     fileprivate func removeStaged(_ path: String) throws {
         guard try disk.status(path)?.isDirectory == true, !disk.isLinkOrMountPoint(path) else { return try disk.removeTree(path) }
         // With `--wal-dir`, any folder may be that of the log.
-        let own: [String] = try MemberDirectory(DataDirectory(member: path, snapshots: path, wal: path), disk).ownNames(in: path)
+        let roles: [DataDirectory] = [
+            DataDirectory(member: path, snapshots: "", wal: ""), DataDirectory(member: "", snapshots: path, wal: path),
+        ]
+        let own: [String] = try roles.flatMap { try MemberDirectory($0, disk).ownNames(in: path) }
         for name in try disk.list(path) {
             let inner: String = join(path, name)
             if try own.contains(name) || name.hasSuffix(".tmp") || disk.status(inner)?.isDirectory == true { try removeStaged(inner) }
