@@ -101,7 +101,7 @@ struct ReplacementTests {
             return MemberReplacement.obstacle(toRemoving: voters[0].member, KnownDamage(all), all)
         }
         let (waiting, replica) = (member(9, "", "http://new", isLearner: true), member(8, "r", "http://r", isLearner: true))
-        #expect(obstacle(waiting)?.contains("Nothing was removed; make a place") == true && obstacle(replica) == nil)
+        #expect(obstacle(waiting)?.contains("Nothing was removed; make room") == true && obstacle(replica) == nil)
         // The field 1007 with the text "1".
         voters[1].status = try Etcdserverpb_StatusResponse(serializedBytes: [0xfa, 0x3e, 1, 0x31] as [UInt8])
         #expect(obstacle(replica)?.contains("--max-learners") == true && obstacle() == nil)
