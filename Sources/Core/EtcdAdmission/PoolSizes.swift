@@ -24,7 +24,9 @@ package struct PoolSizes: Sendable, Equatable {
 
     /// - Parameter messageBytes: the largest allowed request. No pool shrinks below a few of them, even if they do not fit.
     package init(memoryBytes: Int, messageBytes: Int) {
-        let part = Double(memoryBytes) / Double(Limits.fullSizeMemoryBytes)
+        // The pools get half of this. When little is left, that half must not include what the program and its buffers need.
+        let shared: Int = memoryBytes > 3 * Limits.programBytes ? memoryBytes : max(0, 2 * memoryBytes - 3 * Limits.programBytes)
+        let part = Double(shared) / Double(Limits.fullSizeMemoryBytes)
         func fit(_ size: Int, messages: Int = 4) -> Int { min(size, max(Int(Double(size) * part), messages * min(size, messageBytes))) }
         requests = fit(requests)
         reads = fit(reads)

@@ -64,7 +64,7 @@ struct ConnectionMemoryTests {
         }
         #expect(admitted() == 19)
         all.resizeRequests(PoolSizes(memoryBytes: 50 << 20, messageBytes: 2 << 20))
-        #expect(admitted() == 6)
+        #expect(admitted() == 4)
     }
 
     @Test("the JSON of the largest request fits into the smallest pool")
