@@ -5,7 +5,8 @@
 package enum Limits {
     // MARK: Memory
 
-    /// Memory for all unfinished requests. When half is used, clients that exceed their share get `too many requests`.
+    /// Memory for all unfinished requests. When half is used, that half is divided among the clients. A client that uses more than
+    /// its part gets `too many requests`.
     package static let requestMemoryBytes = 256 << 20
     /// The default of `--read-memory-budget`, the memory for responses. At the limit, large reads wait. Watch events have a separate budget
     /// of equal size.
@@ -60,7 +61,8 @@ package enum Limits {
 
     // MARK: Writes and the WAL
 
-    /// Writes that a member passes through Raft at once. Further writes wait. The limit can be lower while several clients write.
+    /// Writes that a member passes through Raft at once. Further writes wait. While several clients write, the member lowers the
+    /// limit, so that the writes of one client do not wait behind a long queue of another client.
     package static let logBytesMax = 8 << 20
     /// Internal: The least for several clients. Hundreds of small writes fit into it, and share one sync.
     package static let logBytesMin = 128 << 10

@@ -11,7 +11,7 @@ package enum Resource: Int, Sendable, CaseIterable {
     case incompleteRequests
     /// Calls exceed `requests-per-second` or `megabytes-per-second` of their client's rule in `--client-limits`.
     case clientRates
-    /// Calls exceed `connections` of that rule.
+    /// Calls are refused because their client has more connections than `connections` in its rule allows.
     case clientConnections
     /// Watches exceed `watches` of that rule.
     case clientWatches
@@ -57,10 +57,11 @@ package enum Resource: Int, Sendable, CaseIterable {
     case hashes
     /// Requests that only the leader can answer, such as lease renewals, wait for a connection to the leader.
     case forwarding
-    /// Watches wait to be notified, or for a scan of the history. A new watch on a long key is refused if the watched keys together use too
-    /// much memory.
+    /// Watches wait for the member to send them new events, or to read the older events that they have asked for. A new watch on a long key
+    /// is refused if the watched keys together use too much memory.
     case watches
-    /// A defragmentation is refused because running snapshots hold too many old database files.
+    /// A defragmentation replaces the database file, but a snapshot that a client is still downloading keeps the old file open. A further
+    /// defragmentation is refused while too many old files are open.
     case oldDatabases
 
     /// The name in metrics, in the log and in `etcdctl top`, such as `large_reads`.

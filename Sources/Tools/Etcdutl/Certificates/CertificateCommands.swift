@@ -70,6 +70,7 @@ enum CertificateCommands {
         let omitted: [CertificateHost] = try exitOnError { try folder.forbidden(among: implied) }
         let hosts = CertificateFolder.hosts(ofMember: name, adding: wanted).filter { !omitted.contains($0) }
         if hosts.isEmpty { throw failure("the authorities allow neither the member's name nor loopback: name its hosts with --hosts") }
+        let isRenewal: Bool = !formerHosts(target).isEmpty
         try issue(days: days) { try folder.issue(member: name, hosts: hosts, into: target, days: days, overwrites: call.bool("overwrite")) }
         let flags = CertificateFolder.memberFlags(folder: target).map { flag in flag.name + (flag.path.map { "=" + $0.shellWord } ?? "") }
         let lines = [flags.prefix(flags.count / 2), flags.dropFirst(flags.count / 2)].map { "  " + $0.joined(separator: " ") }
@@ -78,6 +79,7 @@ enum CertificateCommands {
             Terminal.out(
                 "Left out, because an authority's name constraints forbid them: \(omitted.map(\.description).joined(separator: ", "))\n")
         }
+        if isRenewal { return Terminal.out("Copy the files to the member's machine. A running member uses them without a restart.\n") }
         Terminal.out("Start the member with https URLs and:\n\(lines.joined(separator: " \\\n"))\n")
     }
 

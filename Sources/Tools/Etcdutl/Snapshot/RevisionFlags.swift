@@ -89,7 +89,8 @@ extension RevisionRaise {
                 + "Only a cluster of one can use --\(RevisionFlags.clockFlag.name)"
         }
         let again: String = "To prevent that, repeat the command with "
-        if doubtAboutClock(from: revision) == nil { return again + "--\(RevisionFlags.clockFlag.name), and without --bump-revision" }
+        let without: String = request == .nothing ? "" : ", and without --bump-revision"
+        if doubtAboutClock(from: revision) == nil { return again + "--\(RevisionFlags.clockFlag.name)" + without }
         if outcome.repeatsKnownRevisions { return again + number }
         return again + "--mark-compacted and a --bump-revision that leads above every revision that clients have seen"
     }
