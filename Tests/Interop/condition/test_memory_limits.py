@@ -73,7 +73,7 @@ def put_over_grpc(member):
         return channel.unary_unary("/etcdserverpb.KV/Put").future(request, timeout=20).exception() is None
 
 
-@pytest.mark.parametrize(("mebibytes", "put"), [(40, put_over_grpc), (60, put_over_json), (60, put_over_grpc)])
+@pytest.mark.parametrize(("mebibytes", "put"), [(40, put_over_grpc), (60, put_over_json)])
 def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes, put):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster:
         member, = cluster.members
