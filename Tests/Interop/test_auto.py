@@ -210,7 +210,7 @@ def test_a_voter_admits_only_those_who_may_ask(tmp_path):
         request = {
             "wish": "admission", "members": [], "name": "m9", "peerURLs": [asker.peer_url], "number": 7, "token": "etcd-cluster",
             "traits": {"learnersMax": 1, "wantsVote": True}, "version": "3.7.1"}
-        for change, reason in [({}, "reaches another process"), ({"peerURLs": ["m9:2380"]}, "invalid"), ({"number": 0}, "invalid")]:
+        for change, reason in [({}, "reaches another process"), ({"peerURLs": ["m9:2380"]}, "invalid"), ({"number": 0}, "member ID")]:
             assert reason in ask(voter, "/members/join", json.dumps(request | change).encode(), headers)[1]["refused"]
         assert [ask(voter, "/members/join", *more)[0] for more in [(), (b"{}",), (b"{}", headers)]] == [405, 412, 400]
 
