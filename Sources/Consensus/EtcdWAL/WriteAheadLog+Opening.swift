@@ -168,11 +168,12 @@ extension WriteAheadLog {
     package static func inspect(
         _ fileSystem: any FileSystem,
         _ directory: String,
-        after index: LogIndex
+        after index: LogIndex,
+        retention: EntryRetention? = nil
     ) throws(WALError) -> WALContents {
         let listing = try WALDirectory(fileSystem, directory)
         let start = WALSnapshot(index: index, term: 0)
-        return try read(fileSystem, listing, try listing.segments(from: index), from: start, wantsRecord: false)
+        return try read(fileSystem, listing, try listing.segments(from: index), from: start, wantsRecord: false, retention: retention)
     }
 
     private static func read(

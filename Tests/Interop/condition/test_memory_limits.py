@@ -62,6 +62,23 @@ def test_a_snapshot_reaches_a_member_whose_key_index_takes_half_its_limit(tmp_pa
         assert metric(behind, "etcd_snap_db_save_total_duration_seconds_count") == 1
 
 
+def test_a_start_compares_an_older_key_index_with_a_long_log(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        member.put("first", "v")
+        member.stop()
+        key_index = member.directory / "member/key-index"
+        older = key_index.read_bytes()
+        member.start()
+        for _ in range(170):
+            revision = member.put("large", "v" * 1_000_000)
+        member.kill()
+        # A crash can leave the file's journal behind the database.
+        key_index.write_bytes(older)
+        member.start()
+        assert member.put("last", "v") == revision + 1
+
+
 def put_over_json(member):
     return rounds.attempt(member, "/v3/kv/put", rounds.LARGE_PUTS[0])
 

@@ -23,8 +23,12 @@ extension KeyIndexReader {
         let changed: [Bucket] = try sums.differences(from: reader).filter((Bucket.authentication + [.lease]).contains)
         let meta: StoredMeta = try StoredMeta(reader)
         let (first, last): (LogIndex, LogIndex) = (min(summed, meta.consistentIndex), max(summed, meta.consistentIndex))
+        // The rest of the log may be far larger than the member's memory.
+        let retention = EntryRetention(applied: meta.consistentIndex, countMax: 0, bytesMax: 0) {
+            $0.index <= last && !$0.changedBuckets.isEmpty
+        }
         // The entries before a leader's snapshot may not be those that were applied.
-        guard let entries = try? WriteAheadLog.inspect(fileSystem, walDirectory, after: first).entries,
+        guard let entries = try? WriteAheadLog.inspect(fileSystem, walDirectory, after: first, retention: retention).entries,
             entries.last?.index ?? first >= last, entries.allSatisfy({ $0.index != meta.consistentIndex || $0.term == meta.term })
         else { return false }
         var explained: Set<Bucket> = Set(entries.lazy.filter { $0.index <= last }.flatMap(\.changedBuckets))
@@ -42,12 +46,12 @@ extension KeyIndexReader {
         let (revision, applied): (Int64, LogIndex) = (
             max(meta.scheduledCompactRevision, meta.finishedCompactRevision), meta.consistentIndex
         )
+        let retention = EntryRetention(applied: applied, countMax: 0, bytesMax: 0) { $0.index <= applied && $0.mayCompact(at: revision) }
         guard meta.scheduledCompactRevision != meta.finishedCompactRevision, sums?.stateID != reader.stateID,
             let known = compaction, known.revision < revision, known.applied <= applied,
-            let later = try? WriteAheadLog.inspect(fileSystem, walDirectory, after: known.applied).entries.prefix(while: {
-                $0.index <= applied
-            }),
-            later.count == applied - known.applied, later.last?.term ?? meta.term == meta.term,
+            let read = try? WriteAheadLog.inspect(fileSystem, walDirectory, after: known.applied, retention: retention),
+            case let later = read.entries.prefix(while: { $0.index <= applied }),
+            later.last?.index ?? known.applied == applied, later.last?.term ?? meta.term == meta.term,
             !later.contains(where: { $0.mayCompact(at: revision) })
         else { return }
         throw .changed(path: reader.path, reason: "it is compacted at revision \(revision), but the log has no such compaction")
