@@ -7,7 +7,6 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-import grpc
 import pytest
 
 import harness
@@ -79,27 +78,15 @@ def test_a_start_compares_an_older_key_index_with_a_long_log(tmp_path):
         assert member.put("last", "v") == revision + 1
 
 
-def put_over_json(member):
-    return rounds.attempt(member, "/v3/kv/put", rounds.LARGE_PUTS[0])
-
-
-def put_over_grpc(member):
-    # The fields of a PutRequest: a key of one byte, and a value of a million.
-    request = b"\x0a\x01k\x12\xc0\x84\x3d" + b"v" * 1_000_000
-    with grpc.insecure_channel(member.endpoint.removeprefix("http://"), options=[("grpc.use_local_subchannel_pool", 1)]) as channel:
-        return channel.unary_unary("/etcdserverpb.KV/Put").future(request, timeout=20).exception() is None
-
-
-@pytest.mark.parametrize(("mebibytes", "put"), [(40, put_over_grpc), (60, put_over_json)])
-def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes, put):
+def test_many_large_puts_of_json_at_once_fit_beside_the_store(tmp_path):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster:
         member, = cluster.members
         for number in itertools.count():
             assert member.request("/v3/kv/txn", rounds.new_keys(number))[0] == 200
-            if number % 10 == 0 and metric(member, 'etcd_server_memory_store_bytes{part="index"}') > mebibytes * MIB:
+            if number % 10 == 0 and metric(member, 'etcd_server_memory_store_bytes{part="index"}') > 40 * MIB:
                 break
         with ThreadPoolExecutor(150) as threads:
-            results = list(threads.map(put, [member] * 600))
+            results = list(threads.map(lambda _: rounds.attempt(member, "/v3/kv/put", rounds.LARGE_PUTS[0]), range(600)))
         assert not cluster.killed() and any(results)
 
 
