@@ -37,6 +37,12 @@ extension Limits {
     package static let loopMemoryBytes: Int = 64 << 20
     /// Internal: It has at most one event loop for so many tasks that its cgroup allows.
     package static let loopTasks: Int = 32
+    /// Internal: A busy connection keeps a buffer of this size for reading. NIO's default.
+    package static let readBufferBytesMax: Int = 64 << 10
+    /// Internal: The same under the smallest limits. A record of TLS, and a frame of HTTP/2.
+    package static let readBufferBytesMin: Int = 16 << 10
+    /// Internal: In between, the buffers of a thousand busy connections take an eighth of the limit.
+    package static let memoryPerReadByte: Int = 8192
     /// The newest Raft entries that a member keeps in memory. Older entries are read from the WAL, for example for a slow follower.
     package static let followerEntryBytes = 128 << 20
 

@@ -28,6 +28,9 @@ final class CallDispatcher {
     private let eventLoop: any EventLoop
     private let limits: RequestLimits
     private let post: ([ClientEvent]) -> Void
+    private let handed: HandedRequests
+    /// What `events` counts in `handed`.
+    private var batchBytes: Int = 0
     private var writers: [CallID: any CallResponder] = [:]
     private var probes: [CallID: (EtcdError?) -> Void] = [:]
     private var statusRequests: [CallID: (MemberStatus) -> Void] = [:]
@@ -39,8 +42,9 @@ final class CallDispatcher {
     private var lastID: CallID = 0
 
     /// - Parameter post: passes a batch of events to the member.
-    init(_ eventLoop: any EventLoop, _ limits: RequestLimits, post: @escaping ([ClientEvent]) -> Void) {
+    init(_ eventLoop: any EventLoop, _ limits: RequestLimits, _ handed: HandedRequests, post: @escaping ([ClientEvent]) -> Void) {
         self.eventLoop = eventLoop
+        self.handed = handed
         self.limits = limits
         self.post = post
     }
@@ -54,11 +58,27 @@ final class CallDispatcher {
     ) -> CallID {
         let id = newID()
         writers[id] = writer
+        if request.count > Limits.smallMessageBytes, rpc.isUnary, !handed.hasRoom(for: request.count) {
+            // The member refuses the call, so that the client does not try again before the member's thread runs.
+            add(.dropped(id, connection))
+            return id
+        }
+        count(request)
         add(.call(id, ClientCall(CheckedRequest(rpc, request, limits), metadata, connection: connection, trace: trace)))
         return id
     }
 
-    func request(_ id: CallID, _ rpc: RPC, _ request: Bytes) { add(.request(id, CheckedRequest(rpc, request, limits))) }
+    func request(_ id: CallID, _ rpc: RPC, _ request: Bytes) {
+        count(request)
+        add(.request(id, CheckedRequest(rpc, request, limits)))
+    }
+
+    /// Small requests need less memory than their streams, and a shared counter is slow.
+    private func count(_ request: Bytes) {
+        guard request.count > Limits.smallMessageBytes else { return }
+        handed.record(request.count)
+        batchBytes += request.count
+    }
 
     func bytesRead(_ id: CallID, total: Int) { add(.bytesRead(id, total: total)) }
 
@@ -112,6 +132,8 @@ final class CallDispatcher {
 
     private func flush() {
         isFlushScheduled = false
+        if batchBytes > 0 { events.append(.handed(bytes: batchBytes)) }
+        batchBytes = 0
         var batch: [ClientEvent] = []
         swap(&batch, &events)
         post(batch)
@@ -133,6 +155,7 @@ final class CallDispatcher {
             case .user(let id, let user): userRequests.removeValue(forKey: id)?(user)
             case .pause(let connection): pause(connection, true)
             case .resume(let connection): pause(connection, false)
+            case .taken(let bytes): handed.record(-bytes)
             }
         }
     }

@@ -117,7 +117,7 @@ package final class ClientListener {
         turns = LoopTurns(clock: clock)
         metricsPage = SharedPage(eventLoop, lifetime: .zero, clock: clock)
         self.clock = clock
-        let calls = CallDispatcher(eventLoop, settings.requestLimits) { [turns] events in
+        let calls = CallDispatcher(eventLoop, settings.requestLimits, memory.handed) { [turns] events in
             turns.socketsWereRead()
             post(events)
         }

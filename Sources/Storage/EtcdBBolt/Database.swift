@@ -405,7 +405,7 @@ package final class Database: Sendable {
             var start: UInt64 = 0
             var unsyncedBytes = 0
             for (page, bytes) in sorted {
-                if start + UInt64(buffer.count) != page * pageSize || buffer.count >= Self.writeBufferSize {
+                if start + UInt64(buffer.count) != page * pageSize || buffer.count + bytes.count > Self.writeBufferSize {
                     try flush(&buffer, at: start)
                     if unsyncedBytes >= syncInterval, !options.noSync {
                         try file.synchronizeData()
@@ -413,7 +413,12 @@ package final class Database: Sendable {
                     }
                     start = page * pageSize
                 }
-                buffer += bytes
+                if bytes.count > Self.writeBufferSize {
+                    // A page with large values takes megabytes, and is not copied.
+                    try file.write(Bytes(bytes), at: start)
+                } else {
+                    buffer += bytes
+                }
                 unsyncedBytes += bytes.count
             }
             try flush(&buffer, at: start)

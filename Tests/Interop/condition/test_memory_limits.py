@@ -7,6 +7,7 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+import grpc
 import pytest
 
 import harness
@@ -30,6 +31,13 @@ def metric(member, name):
     return next(float(line.split()[-1]) for line in page.splitlines() if line.startswith(name + " "))
 
 
+def fill_index(member, mebibytes):
+    for number in itertools.count():
+        assert member.request("/v3/kv/txn", rounds.new_keys(number))[0] == 200
+        if number % 10 == 0 and metric(member, 'etcd_server_memory_store_bytes{part="index"}') > mebibytes * MIB:
+            return
+
+
 def test_followers_fall_behind_and_join(tmp_path):
     with ConfinedCluster(tmp_path, 128) as cluster:
         cluster.lead(cluster.members[0])
@@ -48,10 +56,7 @@ def test_a_snapshot_reaches_a_member_whose_key_index_takes_half_its_limit(tmp_pa
     with ConfinedCluster(tmp_path, mebibytes, extra=["--snapshot-count=10", "--snapshot-catchup-entries=10"]) as cluster:
         leader, _, behind = cluster.members
         cluster.lead(leader)
-        for number in itertools.count():
-            assert leader.request("/v3/kv/txn", rounds.new_keys(number))[0] == 200
-            if number % 20 == 0 and metric(leader, 'etcd_server_memory_store_bytes{part="index"}') > mebibytes * MIB / 2:
-                break
+        fill_index(leader, mebibytes / 2)
         cluster.wait_equal()
         behind.stop()
         for number in range(200):
@@ -78,15 +83,25 @@ def test_a_start_compares_an_older_key_index_with_a_long_log(tmp_path):
         assert member.put("last", "v") == revision + 1
 
 
-def test_many_large_puts_of_json_at_once_fit_beside_the_store(tmp_path):
+def put_over_json(member):
+    return rounds.attempt(member, "/v3/kv/put", rounds.LARGE_PUTS[0])
+
+
+def put_over_grpc(member):
+    # The fields of a PutRequest: a key of one byte, and a value of a million.
+    request = b"\x0a\x01k\x12\xc0\x84\x3d" + b"v" * 1_000_000
+    with grpc.insecure_channel(member.endpoint.removeprefix("http://"), options=[("grpc.use_local_subchannel_pool", 1)]) as channel:
+        return channel.unary_unary("/etcdserverpb.KV/Put").future(request, timeout=20).exception() is None
+
+
+@pytest.mark.parametrize("put", [put_over_grpc, put_over_json])
+@pytest.mark.parametrize("mebibytes", [40, 60])
+def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes, put):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster:
         member, = cluster.members
-        for number in itertools.count():
-            assert member.request("/v3/kv/txn", rounds.new_keys(number))[0] == 200
-            if number % 10 == 0 and metric(member, 'etcd_server_memory_store_bytes{part="index"}') > 40 * MIB:
-                break
+        fill_index(member, mebibytes)
         with ThreadPoolExecutor(150) as threads:
-            results = list(threads.map(lambda _: rounds.attempt(member, "/v3/kv/put", rounds.LARGE_PUTS[0]), range(600)))
+            results = list(threads.map(put, [member] * 600))
         assert not cluster.killed() and any(results)
 
 

@@ -1,3 +1,4 @@
+import EtcdHTTP2
 import EtcdMember
 import NIOEmbedded
 import Testing
@@ -26,7 +27,7 @@ struct StreamFlowTests {
     func reports() {
         let loop = EmbeddedEventLoop()
         var totals: [Int] = []
-        let calls = CallDispatcher(loop, RequestLimits()) { events in
+        let calls = CallDispatcher(loop, RequestLimits(), ConnectionMemory().handed) { events in
             for case .bytesRead(_, let total) in events { totals.append(total) }
         }
         let buffer = Buffer()

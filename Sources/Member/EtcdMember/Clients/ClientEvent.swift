@@ -19,6 +19,10 @@ package enum ClientEvent: Sendable {
     case connected(ConnectionID, CallerName)
     /// A new call with its first request. Most calls have only one request.
     case call(CallID, ClientCall)
+    /// A new call whose request was dropped, because too many others were waiting for the member's thread.
+    case dropped(CallID, ConnectionID)
+    /// Ends a batch whose requests count as this many bytes, until the member responds with `taken`.
+    case handed(bytes: Int)
     /// Another request on a stream.
     case request(CallID, CheckedRequest)
     /// The number of bytes that the client has read of a stream's responses since the stream began.
@@ -73,6 +77,8 @@ package enum ClientResponse: Sendable {
     /// The client has too many waiting requests. No more may be read from this connection until `resume`.
     case pause(ConnectionID)
     case resume(ConnectionID)
+    /// The requests of a batch now count in the member's pools.
+    case taken(bytes: Int)
 }
 
 /// The member's state for the health and version pages.

@@ -11,17 +11,20 @@ package struct ConnectionMemory: Sendable {
     /// The member counts its large responses as well, to hold back the calls that it has already. It knows nothing of small responses,
     /// of pages, or of the size of JSON, and a proxy has no member.
     let responses: SharedPool
+    package let handed: HandedRequests
 
     package init(_ sizes: PoolSizes = PoolSizes()) {
         requests = SharedPool(
             total: sizes.incompleteRequests, hasSurplus: true, least: Limits.smallRequestBytes, most: sizes.incompleteRequestsOfOne)
         responses = SharedPool(total: sizes.reads, hasSurplus: false, least: Limits.smallUnreadBytes, most: Limits.connectionUnreadBytes)
+        handed = HandedRequests(total: sizes.requests)
     }
 
     /// Follows a growing store, or a new limit of memory.
     package func resizeRequests(_ sizes: PoolSizes) {
         requests.total.store(sizes.incompleteRequests, ordering: .relaxed)
         requests.most.store(sizes.incompleteRequestsOfOne, ordering: .relaxed)
+        handed.total.store(sizes.requests, ordering: .relaxed)
     }
 }
 

@@ -552,7 +552,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     private func recordBuffered(_ stream: ServerStream) {
         guard stream.isOpen else { return backlog.requests.record(stream.request.discard()) }
         let isWaiting = !stream.intake.isOpen
-        let change = stream.request.countChange(isPending: isWaiting || !stream.hasBegunRequest)
+        let change = stream.request.countChange(isPending: isWaiting || !stream.hasBegunRequest, isGRPC: stream.isGRPC)
         guard change != 0 else { return }
         backlog.requests.record(change)
         guard change > 0, backlog.hasTooManyRequests(isWaiting: isWaiting && stream.intake.waitsFor != .turn) else { return }

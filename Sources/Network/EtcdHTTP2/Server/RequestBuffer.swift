@@ -1,5 +1,7 @@
 // The bytes of a request that the application has not got yet.
 
+import EtcdAdmission
+
 /// Keeps messages that are incomplete or have to wait, and checks the length of the body that the client has announced.
 struct RequestBuffer {
     /// The prefix of a gRPC message: one byte that says whether the message is compressed, and four for its size.
@@ -65,10 +67,18 @@ struct RequestBuffer {
 
     /// Returns by how many bytes the memory for the request has changed since the last call.
     /// - Parameter isPending: whether the request is incomplete or waits. The memory of the stream itself then counts, too.
-    mutating func countChange(isPending: Bool) -> Int {
-        let count = headBytes + bytes.count + (isPending ? ServerStream.ownBytes : 0)
+    mutating func countChange(isPending: Bool, isGRPC: Bool = false) -> Int {
+        let count = headBytes + (isGRPC ? messageBytes : bytes.count) + (isPending ? ServerStream.ownBytes : 0)
         defer { countedBytes = count }
         return count - countedBytes
+    }
+
+    /// A large message counts as large from its first byte. Each connection may keep a small one even when the memory is used up, and
+    /// hundreds of connections would otherwise keep that much of a message that is refused a moment later.
+    private var messageBytes: Int {
+        guard bytes.count >= Self.frameSize else { return bytes.count }
+        let announced: Int = bytes.withUnsafeBytes { Self.messageSize($0) }
+        return announced > Limits.smallRequestBytes ? max(bytes.count, Limits.smallRequestBytes + 1) : bytes.count
     }
 
     /// Drops the bytes of a stream whose response is complete. Returns the same as `countChange`.

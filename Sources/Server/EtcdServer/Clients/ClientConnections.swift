@@ -1,5 +1,6 @@
 // Sets up the accepted connections of clients: TLS, and the detection of their protocol.
 
+import EtcdAdmission
 import EtcdClientListener
 import EtcdHTTP2
 import EtcdServerConfiguration
@@ -18,9 +19,12 @@ struct ClientConnections: Sendable {
     let group: MultiThreadedEventLoopGroup
     private let sharedByLoop: [ObjectIdentifier: NIOLoopBound<Shared>]
     private let logger: ServerLogger
+    private let readBuffers: AdaptiveRecvByteBufferAllocator
 
     /// Blocks until each event loop has read the certificates.
-    init(_ clients: ClientLoops, _ tls: TLSSettings?, _ logger: ServerLogger) throws {
+    init(_ clients: ClientLoops, _ tls: TLSSettings?, memoryBytes: Int, _ logger: ServerLogger) throws {
+        let readBytes: Int = min(max(memoryBytes / Limits.memoryPerReadByte, Limits.readBufferBytesMin), Limits.readBufferBytesMax)
+        readBuffers = AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: readBytes)
         let shared = try clients.loops.map { loop in
             try loop.eventLoop.submit {
                 let shared = Shared(listener: loop.listener.value, tls: try tls.map { try ServerTLS($0) })
@@ -41,6 +45,7 @@ struct ClientConnections: Sendable {
         // in the limits and the access log.
         if !port.url.isSocket, channel.remoteAddress == nil { throw ChannelError.ioOnClosedChannel }
         try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
+        try channel.syncOptions?.setOption(.recvAllocator, value: readBuffers)
         let prepare = { [logger, traffic = port.traffic] isSecure in
             try Self.prepare(channel, shared.listener, isSecure ? shared.tls : nil, traffic, logger)
         }

@@ -178,7 +178,7 @@ final class Clients: WorldPart {
             case .end(let number, let error): try ended(number, error, by: member)
             case .refused(let number, _): try ended(number, .limitExceeded, by: member)
             case .probed(let number, let error): member.sickness.passedProbes[number] = error == nil
-            case .handled, .status, .user, .pause, .resume: break
+            case .handled, .status, .user, .pause, .resume, .taken: break
             }
         }
     }
@@ -426,6 +426,7 @@ extension ClientResponse {
         case .message(let id, _), .parts(let id, _, _, _), .success(let id, _), .end(let id, _), .handled(let id, _), .probed(let id, _),
             .status(let id, _), .user(let id, _), .refused(let id, _), .pause(let id), .resume(let id):
             id
+        case .taken: 0
         }
     }
 }
