@@ -115,6 +115,8 @@ def test_a_torn_last_commit_needs_no_backup(tmp_path, kind):
 
     logless = tmp_path / "logless"
     shutil.copytree(member.directory, logless, ignore=shutil.ignore_patterns("wal"))
+    # This is how a volume looks that is not mounted.
+    (logless / "member/wal").mkdir()
     report = utl("check", "data-dir", logless).stdout
     assert "revert-commit" not in report and "first repeat this check with the member's --wal-dir" in report
     assert b"give --wal-dir" in run(None, "ls", "--from", logless, "--skip-damaged", code=6).stderr

@@ -9,6 +9,7 @@ import EtcdGoCompatibility
 import EtcdRestore
 import EtcdS3
 import EtcdServerLog
+import EtcdWAL
 
 struct KeySource: Sendable {
     enum Kind: Equatable {
@@ -162,7 +163,8 @@ struct KeySource: Sendable {
             let cause = (error as? CommandExit)?.message ?? "cannot read all of \(name): \(error)"
             Terminal.error("Warning: \(cause.split(separator: "\n").first ?? "")\n")
             if case .member(let directory) = kind {
-                let advice: String = try disk.exists(directory.wal) ? "" : ". If the log is not in \(directory.wal), give --wal-dir"
+                let hasLog: Bool = try WALDirectory.holdsLog(disk, directory.wal)
+                let advice: String = hasLog ? "" : ". If the log is not in \(directory.wal), give --wal-dir"
                 Terminal.error("Warning: only the database is read. Writes that only the log has are missing\(advice)\n")
             }
             return store

@@ -65,12 +65,13 @@ enum CertificateCommands {
         let given = try call.list("hosts").map { text in
             do { return try CertificateHost(text) } catch { throw badArguments("--hosts: \(error)") }
         }
-        let wanted: [CertificateHost] = call.changed.contains("hosts") ? given : formerHosts(target)
+        let former: [CertificateHost] = formerHosts(target)
+        let wanted: [CertificateHost] = call.changed.contains("hosts") ? given : former
         let implied: [CertificateHost] = CertificateFolder.hosts(ofMember: name, adding: []).filter { !wanted.contains($0) }
         let omitted: [CertificateHost] = try exitOnError { try folder.forbidden(among: implied) }
         let hosts = CertificateFolder.hosts(ofMember: name, adding: wanted).filter { !omitted.contains($0) }
         if hosts.isEmpty { throw failure("the authorities allow neither the member's name nor loopback: name its hosts with --hosts") }
-        let isRenewal: Bool = !formerHosts(target).isEmpty
+        let isRenewal: Bool = !former.isEmpty
         try issue(days: days) { try folder.issue(member: name, hosts: hosts, into: target, days: days, overwrites: call.bool("overwrite")) }
         let flags = CertificateFolder.memberFlags(folder: target).map { flag in flag.name + (flag.path.map { "=" + $0.shellWord } ?? "") }
         let lines = [flags.prefix(flags.count / 2), flags.dropFirst(flags.count / 2)].map { "  " + $0.joined(separator: " ") }

@@ -37,18 +37,19 @@ enum CheckCommand {
         _ = try OutputFormat(call)
         let directory = DataDirectory(call.arguments[0], wal: call.string("wal-dir"))
         if let obstacle = try? MemberDirectory(directory, call.disk).unfinishedRestore() { throw failure(obstacle.text(directory)) }
+        let hasLog: Bool = (try? WALDirectory.holdsLog(call.disk, directory.wal)) == true
         // Without a log either, the path is probably wrong.
-        if (try? WALDirectory.holdsLog(call.disk, directory.wal)) != true { try requireFile(directory.database) }
-        let findings = try contents(directory, call) + surroundings(directory, call)
+        if !hasLog { try requireFile(directory.database) }
+        let findings = try contents(directory, hasLog: hasLog, call) + surroundings(directory, call)
         Terminal.out(try findings.text(format: call.string("write-out")))
         try findings.requireSuccess()
     }
 
     // MARK: The log and the database
 
-    private static func contents(_ directory: DataDirectory, _ call: Invocation) throws(CommandExit) -> [CheckFinding] {
+    private static func contents(_ directory: DataDirectory, hasLog: Bool, _ call: Invocation) throws(CommandExit) -> [CheckFinding] {
         var checks = DataDirectoryChecks(path: directory.path)
-        checks.hasFoundLog = (try? WALDirectory.holdsLog(call.disk, directory.wal)) == true
+        checks.hasFoundLog = hasLog
         let file: SharedDatabase
         do throws(BBoltError) {
             file = try directory.openStartingDatabase(call).file
