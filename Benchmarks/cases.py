@@ -23,6 +23,8 @@ class Options:
     seconds: float = 0
     gigabytes: float = 0
     count: int = 0
+    # A regular expression that selects kinds of request.
+    kinds: str = ""
 
     @property
     def programs(self) -> tuple[Path, Path]:

@@ -11,6 +11,7 @@ import argparse
 import http.client
 import math
 import os
+import re
 import resource
 import signal
 import subprocess
@@ -23,6 +24,7 @@ from typing import Any
 import backups
 import confinement
 import full_load
+import kinds
 import large_store
 import machine
 import ordinary_load
@@ -39,6 +41,7 @@ GROUPS = {
     "standard cases, ordinary load on three members": ordinary_load.CASES,
     "standard cases, full load": full_load.CASES,
     "more full load": full_load.MORE_CASES,
+    "kinds of request": kinds.CASES,
     "large stores": large_store.CASES,
     "sizing": sizing.CASES | replicas.CASES,
     "limits of memory": confinement.CASES,
@@ -71,12 +74,24 @@ def make_parser() -> argparse.ArgumentParser:
     parser.add_argument("--directory", type=Path, default=Path(), help="an existing folder on a real disk; full load needs 15 GB or more")
     parser.add_argument("--kubernetes", type=Path, default=pages.ROOT / ".build-image/chart/node/bin", help="the folder of its programs")
     parser.add_argument("--bucket", default="", help="an empty s3://BUCKET/PREFIX, whose objects stay; AWS's variables name the server")
+    parser.add_argument("--kinds", default="", metavar="PATTERN", help="a regular expression, such as 'pods/watch|metrics'")
     sizes = parser.add_argument_group("sizes, whose defaults are listed with the cases")
     sizes.add_argument("--rounds", type=int)
     sizes.add_argument("--seconds", type=float, help="of each program in a round")
     sizes.add_argument("--gigabytes", type=float, help="of the store")
     sizes.add_argument("--count", type=int, help="of nodes, keys, clients, watchers or MiB")
     return parser
+
+
+def checked_kinds(parser: argparse.ArgumentParser, given: argparse.Namespace) -> str:
+    if given.kinds and not kinds.CASES.keys() & given.cases:
+        parser.error("none of these cases takes --kinds")
+    try:
+        if not kinds.selected(given.kinds):
+            parser.error(f"--kinds: no kind matches {given.kinds}")
+    except re.error as error:
+        parser.error(f"--kinds is no regular expression: {error}")
+    return str(given.kinds)
 
 
 def checked_options(parser: argparse.ArgumentParser, given: argparse.Namespace) -> Options:
@@ -97,7 +112,8 @@ def checked_options(parser: argparse.ArgumentParser, given: argparse.Namespace) 
         load=given.load.absolute(),
         directory=given.directory.absolute(),
         kubernetes=given.kubernetes.absolute(),
-        bucket=given.bucket)
+        bucket=given.bucket,
+        kinds=checked_kinds(parser, given))
 
 
 def checked_sizes(parser: argparse.ArgumentParser, given: argparse.Namespace) -> dict[str, float]:

@@ -125,7 +125,7 @@ class Member:
         self.process.kill()
         self.process.wait()
 
-    def wait(self, what: str, condition: Callable[[], Value], seconds: float = PATIENCE_SECONDS) -> Value:
+    def wait(self, what: str, condition: Callable[[], Value], seconds: float = PATIENCE_SECONDS, pause: float = 0.02) -> Value:
         """Returns the first true value. A call that fails is repeated."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
@@ -134,7 +134,7 @@ class Member:
             with contextlib.suppress(OSError, http.client.HTTPException):
                 if value := condition():
                     return value
-            time.sleep(0.02)
+            time.sleep(pause)
         raise OSError(f"{self.program}: waited {seconds:g} s in vain for {what}")
 
     def wait_ready(self) -> None:

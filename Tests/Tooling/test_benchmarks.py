@@ -2,6 +2,7 @@
 
 import socket
 import sys
+from collections.abc import Iterator
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
@@ -16,11 +17,17 @@ from support import ROOT
 sys.path.append(str(ROOT / "Benchmarks"))
 
 import compare
+import kinds
 import large_store
 import members
 import pages
+import plain_http
+import wire
 from cases import Options
+from pipeline import Messages, Pipeline, Tally, drive
 from ratios import Row, interleave, spread, summary
+from trial import Group, Kind
+from wire import frames
 
 PAGE = "before\n<!-- measured -->\nold\n<!-- /measured -->\nafter\n"
 GO = "etcd Version: 3.7.1\nGo Version: go1"
@@ -173,6 +180,9 @@ def test_a_case_that_fails_prevents_publishing(root: Path) -> None:
     ("--rounds=0", "above 0"),
     ("--seconds=nan", "above 0"),
     ("--gigabytes=1", "none of these cases takes --gigabytes"),
+    ("--kinds=pods", "none of these cases takes --kinds"),
+    ("--cases=kinds --kinds=pdos", "no kind matches pdos"),
+    ("--cases=kinds --kinds=(", "--kinds is no regular expression"),
     ("--cases=idel", "no case idel"),
     ("--cases=disk-5", "disk-5 needs root"),
     ("--ours=README.md", "--ours: README.md is no program"),
@@ -180,7 +190,119 @@ def test_a_case_that_fails_prevents_publishing(root: Path) -> None:
 ])
 def test_bad_arguments_are_refused(root: Path, capsys: pytest.CaptureFixture[str], flag: str, error: str) -> None:
     compare.CASES["disk-5"] = replace(compare.CASES["disk-5"], needs=[lambda _: "root"])
-    sys.argv.append(flag)
+    sys.argv += flag.split()
     with pytest.raises(SystemExit, match="2"):
         compare.main()
     assert error in capsys.readouterr().err
+
+
+def test_a_pattern_selects_kinds_by_group_and_name() -> None:
+    chosen = [(group.name, list(group.kinds)) for group in kinds.selected("small/list|metrics")]
+    assert chosen == [("small", ["list", "list-pages"]), ("other", ["metrics"])]
+
+
+def made_up_kind(our_seconds: float = 1, time_power: int = 1, heap_power: int = 1) -> Kind:
+    def run(trial: SimpleNamespace) -> None:
+        seconds = trial.count ** time_power * (our_seconds if trial.member.program == Path("ours") else 1)
+        trial.figures = {"work": trial.count, "seconds": seconds, "processor": 1, "client": 0.1, "heap": trial.count ** heap_power}
+
+    return run
+
+
+def install_kinds(monkeypatch: pytest.MonkeyPatch, **made_up_kinds: Kind) -> Options:
+    def prepared(_: Group, program: Path, count: int, *__: object) -> nullcontext[SimpleNamespace]:
+        return nullcontext(SimpleNamespace(member=SimpleNamespace(program=program), count=count, samples_heap=False))
+
+    monkeypatch.setattr(kinds, "GROUPS", [Group("g", made_up_kinds)])
+    monkeypatch.setattr(kinds, "prepared", prepared)
+    return Options(Path("ours"), Path("go"), Path(), Path(), Path(), "", rounds=2, count=100)
+
+
+def test_the_kinds_have_a_row_each_and_a_median(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    kinds.compare(install_kinds(monkeypatch, a=made_up_kind(0.25), b=made_up_kind(9), c=made_up_kind(0.5)))
+    lines = capsys.readouterr().out.splitlines()
+    assert lines[2] == "| g/a | 25,000 | 0.25 (0.25–0.25) | 1.00 (1.00–1.00) | 10% |"
+    assert lines[-1] == "The median of these 3 kinds takes 0.50 of Go's time, and 1.00 of its processor time."
+
+
+def test_a_kind_that_fails_keeps_the_other_rows(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    def refused(_: object) -> None:
+        raise OSError("too many requests")
+
+    with pytest.raises(OSError, match="no figures for g/a$"):
+        kinds.compare(install_kinds(monkeypatch, a=refused, b=made_up_kind()))
+    printed = capsys.readouterr()
+    assert printed.out.splitlines()[-1].startswith("| g/b |")
+    assert printed.err == "g/a has failed: ours, --count=100: too many requests\n"
+
+
+def test_only_growth_beyond_the_work_is_marked(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    kinds.growth(install_kinds(monkeypatch, a=made_up_kind(), b=made_up_kind(time_power=2), c=made_up_kind(heap_power=2)))
+    assert capsys.readouterr().out.splitlines()[2:] == [
+        "| g/a | 10.0 | 100,000 | 10.0 | 100 | 10.0 |  |",
+        "| g/b | 10.0 | 10,000,000 | 100.0 | 100 | 10.0 | **time** |",
+        "| g/c | 10.0 | 100,000 | 10.0 | 10,000 | 100.0 | **heap** |",
+    ]
+
+
+@pytest.mark.parametrize("size", [1, 3, 7, 1000])
+def test_responses_are_counted_wherever_frames_end(size: int) -> None:
+    data = wire.message(wire.field(1, b"/key/" * 30) + wire.field(4, 1 << 62)) + wire.message(b"")
+    tally = Tally(b"/key/")
+    messages = Messages()
+    for start in range(0, len(data), size):
+        for stream in (1, 3):
+            tally.feed(stream, data[start:start + size])
+            messages.feed(stream, data[start:start + size])
+    assert (tally.found, tally.size) == (60, 2 * len(data))
+    assert sorted(messages.decoded(), key=len) == [{}] * 2 + [{1: b"/key/" * 30, 4: 1 << 62}] * 2
+
+
+@pytest.fixture
+def ends() -> Iterator[tuple[Pipeline, socket.socket]]:
+    """A client with two calls in flight, and the server's end of its connection."""
+    with socket.create_server(("127.0.0.1", 0)) as listener, Pipeline(listener.getsockname()[1], in_flight=2) as link:
+        with listener.accept()[0] as server:
+            yield link, server
+
+
+def trailers(stream: int, text: bytes = b"") -> bytes:
+    return frames.frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, stream, text)
+
+
+def test_a_refused_call_cannot_look_fast(ends: tuple[Pipeline, socket.socket]) -> None:
+    link, server = ends
+    link.add_calls(wire.PUT, [b""])
+    server.sendall(trailers(1, b"too many requests"))
+    with pytest.raises(OSError, match="too many requests"):
+        drive([link], lambda: link.ended == 1)
+
+
+def test_a_call_begins_when_another_has_ended(ends: tuple[Pipeline, socket.socket]) -> None:
+    link, server = ends
+    link.add_calls(wire.PUT, [b""] * 5)
+    server.sendall(frames.frame(frames.DATA, 0, 1, wire.message(b"")) + trailers(1))
+    drive([link], lambda: link.ended == 1)
+    assert link.sent == 2
+    link.send()
+    assert link.sent == 3
+
+
+@pytest.mark.parametrize(("widened", "sent"), [([0], 0), ([1], 0), ([0, 1], 1)])
+def test_a_large_request_waits_for_both_windows(ends: tuple[Pipeline, socket.socket], widened: list[int], sent: int) -> None:
+    link, _ = ends
+    link.add_calls(wire.PUT, [bytes(70_000)])
+    link.send()
+    for stream in widened:
+        link.control(frames.WINDOW, 0, stream, frames.number(10_000))
+    link.send()
+    assert link.sent == sent
+
+
+@pytest.mark.parametrize("rest", [b"Content-Length: 2\r\n\r\nok", b"Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n"])
+def test_a_page_must_be_a_success_of_its_size(rest: bytes) -> None:
+    response = bytearray(b"HTTP/1.1 200 OK\r\n" + rest)
+    assert [size for size in range(len(response) + 1) if plain_http.is_complete(response[:size], 2)] == [len(response)]
+    for wrong, least_bytes in ((response, 100), (response.replace(b"200", b"503"), 2)):
+        with pytest.raises(OSError, match="expected a success"):
+            plain_http.is_complete(wrong, least_bytes)
