@@ -59,8 +59,9 @@ final class CallDispatcher {
         let id = newID()
         writers[id] = writer
         if request.count > Limits.smallMessageBytes, rpc.isUnary, !handed.hasRoom(for: request.count) {
-            // The member refuses the call, so that the client does not try again before the member's thread runs.
-            add(.dropped(id, connection))
+            // A call keeps its request until it ends, so the refusal cannot wait for the member.
+            eventLoop.assumeIsolated().execute { self.receive([.end(id, .requestTooManyRequests)]) }
+            add(.refused(connection))
             return id
         }
         count(request)

@@ -57,4 +57,13 @@ struct RequestBufferTests {
         let changes = [buffer.countChange(isPending: false), buffer.discard(), buffer.close(), buffer.close()]
         #expect(changes == [103, -3, -100, 0])
     }
+
+    @Test("a large message counts as large from its first byte")
+    mutating func largeMessage() {
+        append([0, 0, 1, 0, 0, 7])
+        #expect(buffer.countChange(isPending: false, isGRPC: true) == 6)
+        _ = buffer.discard()
+        append([0, 0, 1, 0, 1, 7])
+        #expect(buffer.countChange(isPending: false, isGRPC: true) == 65_537)
+    }
 }

@@ -56,9 +56,7 @@ package final class ClientCalls {
         switch event {
         case .connected(let id, let caller): if connections[id] == nil { connect(id, caller) }
         case .call(let id, let call): begin(id, call)
-        case .dropped(let id, let connection):
-            admission.meter.refuse(connections[connection]?.caller ?? .unknown, for: .requestMemory)
-            respond(.end(id, .requestTooManyRequests))
+        case .refused(let id): admission.meter.refuse(connections[id]?.caller ?? .unknown, for: .requestMemory)
         case .handed(let bytes): respond(.taken(bytes: bytes))
         case .request(let id, let request): pass(request, to: id)
         case .bytesRead(let id, let total):

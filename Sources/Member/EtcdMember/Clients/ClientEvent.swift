@@ -19,8 +19,8 @@ package enum ClientEvent: Sendable {
     case connected(ConnectionID, CallerName)
     /// A new call with its first request. Most calls have only one request.
     case call(CallID, ClientCall)
-    /// A new call whose request was dropped, because too many others were waiting for the member's thread.
-    case dropped(CallID, ConnectionID)
+    /// The event loop has refused a call, because too many requests were waiting for the member's thread.
+    case refused(ConnectionID)
     /// Ends a batch whose requests count as this many bytes, until the member responds with `taken`.
     case handed(bytes: Int)
     /// Another request on a stream.
