@@ -28,6 +28,10 @@ package struct DatabaseOptions: Sendable {
     /// The file grows in steps of this many bytes, so that not every commit changes its size.
     package var growStepBytes: UInt64 = 16 << 20
 
+    /// About the most bytes of remaining values that a transaction rewrites to remove their neighbours. It needs several times as much
+    /// memory.
+    package var rewrittenBytesMax: Int = .max
+
     /// Locks the file's pages in memory, again whenever the file grows. If the system does not allow that much locked
     /// memory, opening the file or committing fails.
     package var locksMemory = false

@@ -1,4 +1,5 @@
-// The backend writer's side of the database: commits all waiting batches in one write transaction.
+// The backend writer's side of the database: commits all waiting batches in one write transaction. Only the removals of a compaction
+// may need further ones.
 
 package import EtcdBBolt
 package import EtcdBase
@@ -103,7 +104,7 @@ package struct Committer: ~Copyable {
         if let last = batches.last {
             let transaction = try database.beginWrite()
             var sums = sums
-            try write(batches, to: transaction, &sums)
+            var rest: Removals = try write(batches, to: transaction, &sums)
             if last.consistentIndex > 0 {
                 let meta = try transaction.createBucketIfMissing(Bucket.meta.name)
                 for (key, number) in [(MetaKey.consistentIndex, last.consistentIndex), (MetaKey.term, last.term)] {
@@ -115,8 +116,34 @@ package struct Committer: ~Copyable {
             try transaction.commit(movesPages: mayShrink && Self.areSmall(batches), reached: reached)
             lastBatch = last.number
             self.sums = sums
+            while !rest.rows.isEmpty { try commit(&rest, reached: reached) }
         }
         return result()
+    }
+
+    /// What a transaction leaves of a compaction's slice. After a crash before the last of it, the compaction is unfinished, and goes on.
+    private struct Removals {
+        var rows: ArraySlice<RevisionKey>
+        /// The changes that say that a compaction has removed all its rows.
+        var endings: [SmallChange] = []
+    }
+
+    private mutating func commit(_ rest: inout Removals, reached: (CommitPhase) -> Void) throws(BBoltError) {
+        let transaction: WriteTransaction = try database.beginWrite()
+        var sums: BucketSums = sums
+        try remove(&rest.rows, from: try Self.keys(in: transaction))
+        for change in rest.rows.isEmpty ? rest.endings : [] {
+            try sums.write(change, to: try transaction.createBucketIfMissing(change.bucket.name), replacing: nil)
+        }
+        try transaction.commit(movesPages: false, reached: reached)
+        self.sums = sums
+    }
+
+    private static func keys(in transaction: WriteTransaction) throws(BBoltError) -> WriteBucket {
+        let keys: WriteBucket = try transaction.createBucketIfMissing(Bucket.key.name)
+        // Revisions only increase, so full pages never change again. They can be filled almost completely.
+        keys.fillPercent = 0.9
+        return keys
     }
 
     /// A commit with more changes moves no pages to shrink the file. With etcd's default of 10 commits a second, the file still
@@ -147,11 +174,12 @@ package struct Committer: ~Copyable {
         return CommitResult(through: lastBatch, consistentIndex: lastIndex, reader: reader, statistics: database.statistics, sums: sums)
     }
 
-    private mutating func write(_ batches: [SealedBatch], to transaction: WriteTransaction, _ sums: inout BucketSums) throws(BBoltError) {
+    private mutating func write(
+        _ batches: [SealedBatch], to transaction: WriteTransaction, _ sums: inout BucketSums
+    ) throws(BBoltError) -> Removals {
+        var rest = Removals(rows: batches.flatMap(\.removed)[...])
         if batches.contains(where: { !$0.rows.isEmpty || !$0.removed.isEmpty }) {
-            let keys = try transaction.createBucketIfMissing(Bucket.key.name)
-            // Revisions only increase, so full pages never change again. They can be filled almost completely.
-            keys.fillPercent = 0.9
+            let keys: WriteBucket = try Self.keys(in: transaction)
             for batch in batches {
                 // All keys of the batch are slices of one array.
                 var storage: [UInt8] = []
@@ -169,22 +197,31 @@ package struct Committer: ~Copyable {
                 }
             }
             // The removals come last, because compaction may remove a row that is in one of these batches.
-            for batch in batches where !batch.removed.isEmpty { try remove(batch.removed, from: keys) }
+            if !rest.rows.isEmpty { try remove(&rest.rows, from: keys) }
         }
         for batch in batches {
             for change in batch.changes {
+                if !rest.rows.isEmpty, change.bucket == .meta, change.key == MetaKey.finishedCompactRevision {
+                    rest.endings.append(change)
+                    continue
+                }
                 let old = change.bucket == .meta ? position.removeValue(forKey: change.key) : nil
                 try sums.write(change, to: try transaction.createBucketIfMissing(change.bucket.name), replacing: old)
             }
         }
+        return rest
     }
 
     /// Compacted rows are old, and so the least likely to be in memory. All new rows wait while a commit waits for the disk.
-    private func remove(_ rows: [RevisionKey], from keys: WriteBucket) throws(BBoltError) {
+    /// - Parameter rest: loses the rows that fit into this transaction, and at least one.
+    private func remove(_ rest: inout ArraySlice<RevisionKey>, from keys: WriteBucket) throws(BBoltError) {
+        let rows: ArraySlice<RevisionKey> = rest
         var ahead: LookupReadAhead? = try database.beginRead().bucket(Bucket.key.name).map(LookupReadAhead.init)
         for (position, row) in rows.enumerated() {
-            ahead?.willLookUp(position, of: rows.count) { rows[$0].bytes }
+            ahead?.willLookUp(position, of: rows.count) { rows[rows.startIndex + $0].bytes }
             try keys.delete(row.bytes)
+            rest.removeFirst()
+            if keys.rewrittenBytes > options.rewrittenBytesMax { return }
         }
     }
 

@@ -1,11 +1,15 @@
 """A member stays within its limit of memory: it slows down or refuses, and is never killed."""
 
+import contextlib
+import ctypes
 import itertools
 import os
 import random
 import re
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import grpc
 import pytest
@@ -19,6 +23,9 @@ from support.members import findings, finish, paste
 CTL = os.environ.get("CTL_UNDER_TEST", "")
 pytestmark = [needs_groups, pytest.mark.skipif(not CTL, reason="CTL_UNDER_TEST names no etcdctl to test")]
 SEEDS = [int(seed) for seed in os.environ.get("ETCD_MEMORY_SEEDS", "").split()] or range(1, 31)
+# The fields of a PutRequest: a key of one byte, and a value of a million.
+LARGE_PUT = b"\x0a\x01k\x12\xc0\x84\x3d" + b"v" * 1_000_000
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_FOR_THREADS = 17, 0x4206, 0x4207, 0x4000_0000
 
 
 def ctl(member, *words, stdin=None):
@@ -88,10 +95,8 @@ def put_over_json(member):
 
 
 def put_over_grpc(member):
-    # The fields of a PutRequest: a key of one byte, and a value of a million.
-    request = b"\x0a\x01k\x12\xc0\x84\x3d" + b"v" * 1_000_000
     with grpc.insecure_channel(member.endpoint.removeprefix("http://"), options=[("grpc.use_local_subchannel_pool", 1)]) as channel:
-        return channel.unary_unary("/etcdserverpb.KV/Put").future(request, timeout=20).exception() is None
+        return channel.unary_unary("/etcdserverpb.KV/Put").future(LARGE_PUT, timeout=20).exception() is None
 
 
 @pytest.mark.parametrize("put", [put_over_grpc, put_over_json])
@@ -103,6 +108,39 @@ def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes, put):
         with ThreadPoolExecutor(150) as threads:
             results = list(threads.map(put, [member] * 600))
         assert not cluster.killed() and any(results)
+
+
+@contextlib.contextmanager
+def stalled(member, thread_name):
+    """A signal would stop all threads."""
+    threads = Path(f"/proc/{member.process.pid}/task").iterdir()
+    thread = next(int(path.name) for path in threads if (path / "comm").read_text().strip() == thread_name)
+    ptrace = ctypes.CDLL(None).ptrace
+    assert ptrace(PTRACE_SEIZE, thread, None, None) == ptrace(PTRACE_INTERRUPT, thread, None, None) == 0
+    os.waitpid(thread, WAIT_FOR_THREADS)
+    try:
+        yield
+    finally:
+        # A thread that was killed meanwhile ends only when its tracer has seen that.
+        if ptrace(PTRACE_DETACH, thread, None, None) != 0:
+            os.waitpid(thread, WAIT_FOR_THREADS)
+
+
+def test_large_puts_do_not_pile_up_while_the_members_thread_stalls(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        with grpc.insecure_channel(member.endpoint.removeprefix("http://")) as channel:
+            put = channel.unary_unary("/etcdserverpb.KV/Put")
+            put(LARGE_PUT)
+            calls = []
+            with stalled(member, "etcd-member"):
+                for _ in range(200):
+                    calls.append(put.future(LARGE_PUT, timeout=60))
+                    # Puts that arrive side by side are refused while they are incomplete.
+                    time.sleep(0.01)
+            assert {call.details() for call in calls if call.exception()} == {"etcdserver: too many requests"}
+            put(LARGE_PUT)
+        assert not cluster.killed()
 
 
 def test_the_largest_delete_that_is_taken_fits(tmp_path):
@@ -117,6 +155,19 @@ def test_the_largest_delete_that_is_taken_fits(tmp_path):
             assert "delete smaller ranges" in body["message"]
         assert int(body["deleted"]) > 90_000
         assert ctl(member, "compaction", "--physical", body["header"]["revision"]).returncode == 0
+
+
+@pytest.mark.parametrize("kept", ["small", "large"])
+def test_a_compaction_between_values_that_stay_fits(tmp_path, kept):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        for number in range(150):
+            member.put(f"large-{number}" if kept == "large" else "large", "v" * 1_000_000)
+            revision = member.put(f"small-{number}" if kept == "small" else "small", "v")
+        # The removals wait for the compaction's hash, and so come in small parts, unless the next compaction has begun.
+        for at in [revision - 1, revision]:
+            assert member.post("/v3/kv/compaction", {"revision": at, "physical": at == revision})[0] == 200
+        assert not cluster.killed()
 
 
 def test_a_list_is_refused_only_if_it_could_never_fit(tmp_path):

@@ -92,6 +92,44 @@ struct CommitterTests {
         }
     }
 
+    /// Every second row is removed, so that each leaf has to be written again.
+    private static func compact(_ disk: SimulatedDisk) throws -> Int {
+        var options = smallOptions()
+        options.rewrittenBytesMax = 10_000
+        var committer = try Committer(path: "db", fileSystem: disk, options: options)
+        var backend = try Backend(reader: committer.beginRead())
+        let rows = (1...40).map { RevisionKey(Revision(main: $0)) }
+        for row in rows { backend.putRevision(row, value: Bytes([UInt8](repeating: 1, count: 3000))) }
+        backend.setConsistentIndex(1, term: 1)
+        let first = try committer.commit([backend.seal()].compactMap(\.self))
+        backend.committed(through: first.through, reader: first.reader)
+        for row in rows where row.revision.main % 2 == 0 { backend.removeRevision(row) }
+        backend.put(.meta, key: MetaKey.finishedCompactRevision, value: rows[39].bytes)
+        var transactions = 0
+        let result = try committer.commit([backend.seal()].compactMap(\.self)) { if $0 == .durable { transactions += 1 } }
+        try result.sums.check(result.reader)
+        return transactions
+    }
+
+    @Test("removals between large values take several transactions, and only the last one ends the compaction")
+    func largeRemovals() throws {
+        let whole = SimulatedDisk(seed: 1)
+        #expect(try (3...6).contains(Self.compact(whole)))
+        var counts: Set<Int> = []
+        for operation in 1...whole.operationCount + 1 {
+            let disk = SimulatedDisk(seed: 2, faults: DiskFaults(powerFailsAtOperation: operation, tearsSectors: true))
+            _ = try? Self.compact(disk)
+            guard let committer = try? Committer(path: "db", fileSystem: disk.possibleCrash(seed: 1), options: smallOptions()) else {
+                continue
+            }
+            let reader = committer.beginRead()
+            let count = try reader.rows(of: .key).count
+            #expect(try (StoredMeta(reader).finishedCompactRevision == 40) == (count == 20), "operation \(operation)")
+            counts.insert(count)
+        }
+        #expect(counts.count > 4 && counts.isSuperset(of: [20, 40]))
+    }
+
     @Test("after a failed sync, nothing more is written or reported as committed")
     func failingSynchronization() throws {
         let whole = SimulatedDisk(seed: 1)

@@ -149,6 +149,7 @@ extension BootstrapSettings {
         options.noSync = unsafeNoSync
         options.locksMemory = locksDatabaseMemory
         options.shrinking = databaseShrinking
+        options.rewrittenBytesMax = pools.commit
         if let step = databaseGrowStepBytes { options.growStepBytes = step }
         return options
     }

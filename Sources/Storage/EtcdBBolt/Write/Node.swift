@@ -124,6 +124,18 @@ final class Node {
         noteChange(at: index)
     }
 
+    /// Frees the copy of the page if most of it was removed. A small value would otherwise keep the megabytes of its neighbours.
+    /// - Returns: the size of the remaining elements.
+    func dropRemovedValues(pageSize: Int) -> Int {
+        let size: Int = size
+        guard pageCount > 1, size < Int(pageCount) * pageSize / 2 else { return size }
+        for index in inodes.indices {
+            inodes[index].key = inodes[index].key.detached()
+            inodes[index].value = inodes[index].value.detached()
+        }
+        return size
+    }
+
     /// Has to be called when the element at `index` was inserted, replaced or removed.
     func noteChange(at index: Int) {
         isChanged = true

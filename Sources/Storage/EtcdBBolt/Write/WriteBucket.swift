@@ -14,6 +14,10 @@ package final class WriteBucket {
     private var buckets: [Bytes: WriteBucket] = [:]
     /// The last leaf of the bucket, if the last put was there. A higher key can then be appended without a search.
     private var appendLeaf: Node?
+    /// The leaf of the last delete.
+    private var deletingLeaf: Node?
+    /// What is left in the leaves of the deletes before it, if these came in the order of keys. The commit has to write that again.
+    package private(set) var rewrittenBytes: Int = 0
 
     init(transaction: WriteTransaction, root: BucketRoot) {
         self.transaction = transaction
@@ -146,6 +150,9 @@ package final class WriteBucket {
         guard index < leaf.inodes.count, leaf.inodes[index].key == key else { return }
         if leaf.inodes[index].flags & PageLayout.bucketElementFlag != 0 { throw .incompatibleValue(key: key) }
         leaf.removeInode(at: index)
+        guard leaf !== deletingLeaf else { return }
+        if let last = deletingLeaf, !last.inodes.isEmpty { rewrittenBytes += last.dropRemovedValues(pageSize: source.pageSize) }
+        deletingLeaf = leaf
     }
 
     // MARK: Buckets
@@ -265,6 +272,7 @@ package final class WriteBucket {
 extension WriteBucket {
     func rebalance() throws(BBoltError) {
         appendLeaf = nil
+        deletingLeaf = nil
         for page in nodes.keys.sorted() {
             if let node = nodes[page] { try rebalance(node) }
         }
