@@ -49,8 +49,7 @@ package enum Limits {
     package static let largeTransactions = 4
     /// Small reads that read from the disk at once. Further reads that need the disk wait.
     package static let smallReads = 32
-    /// Password checks that run at once. Further checks wait. Hashing the store and decoding very large requests each have a separate limit
-    /// of equal size.
+    /// Hashes of the store that run at once. Further hashes wait. Decoding very large requests has a separate limit of equal size.
     package static let longJobs = 1
     /// Password checks that wait for one user. Further logins of the user get `too many requests`.
     package static let waitingPasswords = 1024

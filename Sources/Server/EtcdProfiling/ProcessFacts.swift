@@ -11,11 +11,14 @@ import Musl
 
 /// How much memory the process holds, and how much of it is in use.
 package enum ProcessMemory {
+    /// The resident bytes that belong to no file. Unlike `unused`, this does not walk the heap.
+    package static func own() -> UInt64? { ProcessFacts.memory().map { $0.resident - min($0.shared, $0.resident) } }
+
     /// The bytes that the allocator holds without using them, and the bytes in use. Nil if the system or the allocator does not
     /// report them.
     package static func unused() -> (bytes: UInt64, used: UInt64)? {
-        guard let memory = ProcessFacts.memory(), let heap = ProcessFacts.allocator() else { return nil }
-        let (own, used) = (memory.resident - min(memory.shared, memory.resident), heap.arena_used + heap.mapped)
+        guard let own = own(), let heap = ProcessFacts.allocator() else { return nil }
+        let used = heap.arena_used + heap.mapped
         return (own - min(used, own), used)
     }
 }

@@ -80,7 +80,7 @@ final class MemberHost {
         let reference = NIOLoopBoundBox(WeakReference(), eventLoop: eventLoop)
         threads = MemberThreads(
             log: Guarded(log), commit: Guarded(commit), authenticator: authenticator, diskMeter: diskMeter,
-            commitBytesMax: configuration.requests.pools.commit
+            commitBytesMax: configuration.requests.pools.commit, passwordChecks: configuration.requests.passwordChecks
         ) {
             eventLoop.execute { reference.value.host?.messagesArrived() }
         }
@@ -107,12 +107,16 @@ final class MemberHost {
     }
 
     private func startTimers() {
+        let host = NIOLoopBound(self, eventLoop: eventLoop)
+        let housekeeper = Housekeeper(configuration, logger) { [eventLoop] budget in eventLoop.execute { host.value.follow(budget) } }
         let heartbeat = Duration.milliseconds(configuration.raft.heartbeatMilliseconds)
         schedule.every(TimeAmount(heartbeat)) { [self] in
             metrics.recordTick(at: Self.now(), due: Instant(nanoseconds: schedule.runningDue.uptimeNanoseconds), interval: heartbeat)
             findingMonitor?.tellMember()
-            if state.replica.wantsViewsGone { threads.hurries.set() } else { threads.hurries.clear() }
+            let isHurried: Bool = state.replica.wantsViewsGone || state.replica.apply.isCompactionAwaited
+            if isHurried { threads.hurries.set() } else { threads.hurries.clear() }
             clientLoops?.memory.resizeRequests(state.replica.consensus.pools)
+            housekeeper.watchMemory(state.memory.budget, applied: appliedIndex)
             times.databaseWait = threads.databaseWait
             iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
         }
@@ -142,8 +146,6 @@ final class MemberHost {
             schedule.every(compactCheck) { self.peerComponents?.corruption.checkCompactions(self.services.compactionHashes.hashes) }
         }
         if downgradeCheck > .zero { schedule.every(downgradeCheck) { self.peerComponents?.versions.endDowngrade() } }
-        let host = NIOLoopBound(self, eventLoop: eventLoop)
-        let housekeeper = Housekeeper(configuration, logger) { [eventLoop] budget in eventLoop.execute { host.value.follow(budget) } }
         schedule.every(Housekeeper.interval) { housekeeper.step(requests: self.metrics.clientEvents, applied: self.appliedIndex) }
         if configuration.tracing.enabled { schedule.every(Self.spanDelay) { self.flushSpans() } }
     }

@@ -29,6 +29,7 @@ extension MemberSettings {
         settings.quota.alarmClearPercent = configuration.storage.quotaAlarmClearPercent
         settings.readMemoryBudget = requests.pools.reads
         settings.requestMemoryBytes = requests.pools.requests
+        settings.passwordChecks = requests.passwordChecks
         settings.slowReadNanoseconds = UInt64(max(0, requests.warningApplyDuration.nanoseconds))
         settings.tracedNanoseconds = RequestTrace.threshold
         settings.renewsBeforeApplied = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)

@@ -164,8 +164,7 @@ def clear(cluster, prefix="/load/"):
         for digit in range(10):
             clear(cluster, f"{prefix}{digit}")
     elif "deleted" in body:
-        # A round may write a gigabyte, which the compaction's hash reads from the disk, with pauses.
-        cluster.ctl("compaction", "--physical", "--command-timeout=50s", body["header"]["revision"])
+        cluster.ctl("compaction", "--physical", body["header"]["revision"])
 
 
 def play(cluster, rounds):

@@ -106,7 +106,7 @@ final class AdmissionControl {
         largeTxns = Slots(.largeTransactions, meter, capacity: Limits.largeTransactions, keyMax: 1)
         hashes = Slots(.hashes, meter, capacity: Limits.longJobs)
         requestChecks = Slots(.requestChecks, meter, capacity: Limits.longJobs)
-        passwords = Slots(.passwords, meter, capacity: Limits.longJobs)
+        passwords = Slots(.passwords, meter, capacity: settings.passwordChecks)
         watchStreams = WorkQueue(.eventMemory, meter)
         memory = ClientMemory(settings, meter)
         parkedCalls = MemoryPool(.parkedCalls, meter, MemoryLimit(total: 0))

@@ -29,6 +29,8 @@ package struct ServiceSettings: Sendable {
     package var readMemoryBudget = Limits.readMemoryBytes
     /// The memory for all unfinished calls.
     package var requestMemoryBytes = Limits.requestMemoryBytes
+    /// How many passwords are checked at once. The host needs as many threads.
+    package var passwordChecks: Int = 1
     /// The feature gate `FastLeaseKeepAlive`: the leader renews leases that it knows even while it has committed entries to apply.
     package var renewsBeforeApplied = true
     /// The feature gate `PriorityRequest`: allows twice as many unapplied entries for revocations of leases as for other writes.

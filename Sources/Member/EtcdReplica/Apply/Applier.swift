@@ -315,6 +315,8 @@ package struct Applier: ~Copyable {
     /// How many rows compactions have removed since the start.
     package var compactedRows: UInt64 { state.store.compactedRows }
     package var isCompacting: Bool { !isReplaced && state.store.isCompacting }
+    /// Whether a client waits for the end of a compaction.
+    package var isCompactionAwaited: Bool { !compactionWaiters.isEmpty }
 
     /// Removes a limited number of compacted rows. Does nothing while the removals of the previous slice are not committed, or
     /// while an unfinished entry keeps batches from being sealed.

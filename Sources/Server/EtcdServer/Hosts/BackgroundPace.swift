@@ -17,7 +17,7 @@ final class BackgroundPace: Sendable {
     /// - Parameters:
     ///   - pauseFactor: how many times longer than the work each pause is.
     ///   - isStopping: set when somebody waits for the end of the work. There are no more pauses then.
-    ///   - hurries: set for a while, if the work keeps memory that the member needs.
+    ///   - hurries: set for a while, if the work keeps memory that the member needs, or a client waits for it.
     init(pauseFactor: Int = Limits.backgroundPausePerWork, until isStopping: Flag, unless hurries: Flag = Flag()) {
         self.hurries = hurries
         self.pauseFactor = pauseFactor

@@ -21,6 +21,8 @@ final class Housekeeper {
     private let logger: ServerLogger
     private let readMemory: @Sendable () -> MemoryBudget
     private let isAtWork = Flag()
+    private let isWatchingMemory: Flag = Flag()
+    private var watchedIndex: LogIndex = 0
     /// It stays, because a full limit of tasks would allow no new one.
     private let thread: WorkerThreads<@Sendable () -> Void> = WorkerThreads(name: "etcd-keeper", count: 1, isUrgent: true) { $0() }
     private var steps: (count: Int, requests: UInt64) = (0, 0)
@@ -77,6 +79,16 @@ final class Housekeeper {
             }
             FreeMemory.giveBack(isIdle: isIdle, memoryBytes: readMemory().sizingBytes)
             isAtWork.clear()
+        }
+    }
+
+    /// Never blocks. Called on the member's event loop, with each tick.
+    /// - Parameter applied: the last applied index. Without writes, the next cleaning step is early enough.
+    func watchMemory(_ budget: MemoryBudget, applied: LogIndex) {
+        guard let limit = budget.limitBytes, exchange(&watchedIndex, with: applied) != applied, isWatchingMemory.take() else { return }
+        thread.post { [isWatchingMemory] in
+            FreeMemory.giveBackIfShort(limitBytes: limit)
+            isWatchingMemory.clear()
         }
     }
 

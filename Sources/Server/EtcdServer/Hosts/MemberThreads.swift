@@ -38,7 +38,7 @@ final class MemberThreads: Sendable {
     private let commitThread: WriterThread<CommitRequest>
     /// Set when `stop` waits for the jobs under way. They pause no more then.
     let isStopping = Flag()
-    /// Set while background work should give its views of the key index back soon.
+    /// Set while background work should give its views of the key index back soon, or while a client waits for a compaction.
     let hurries: Flag = Flag()
     /// Nil unless batches are being written. Other work of that thread may take any time.
     private let commitBegun: SharedInstant = SharedInstant()
@@ -51,7 +51,7 @@ final class MemberThreads: Sendable {
     /// - Parameter wake: called when `inbox` has messages that must be taken.
     init(
         log walWriter: Guarded<WALWriter>, commit backendWriter: Guarded<BackendWriter>, authenticator: Authenticator,
-        diskMeter: DiskMeter, commitBytesMax: Int = PoolSizes().commit, wake: @escaping @Sendable () -> Void
+        diskMeter: DiskMeter, commitBytesMax: Int = PoolSizes().commit, passwordChecks: Int = 1, wake: @escaping @Sendable () -> Void
     ) {
         let inbox = Mailbox<LoopMessage>(wake: wake)
         self.inbox = inbox
@@ -100,7 +100,8 @@ final class MemberThreads: Sendable {
         }
         let kinds = JobKind.allCases.map { [isStopping, hurries] kind in
             let threads = WorkerThreads<(UInt64, Job)>(
-                name: kind.threadName, count: kind.threadCount, isUrgent: kind == .entry || kind == .log, stackBytes: kind.stackBytes
+                name: kind.threadName, count: kind.threadCount(passwordChecks: passwordChecks), isUrgent: kind == .entry || kind == .log,
+                stackBytes: kind.stackBytes
             ) { token, job in
                 if job.needsMuchMemory { FreeMemory.giveBackAll() }
                 let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
@@ -216,13 +217,14 @@ extension JobKind {
         }
     }
 
-    fileprivate var threadCount: Int {
+    fileprivate func threadCount(passwordChecks: Int) -> Int {
         switch self {
         // There are several threads, so that a long read does not delay the reads of other clients.
         case .read: max(2, min(Processors.usable, 4))
         // Small reads mostly wait for the disk, which serves several of them at a time. The number of cores therefore does not
         // matter.
         case .smallRead: 4
+        case .password: passwordChecks
         default: 1
         }
     }
