@@ -135,17 +135,24 @@ package struct RowReader {
         ahead?.willLookUp(position, of: count) { RevisionKey(revision($0)).bytes }
     }
 
-    /// Calls `body` with the value of the row at `revision`, which must not be a tombstone. False if there is no such row.
+    /// Calls `body` with the value of the row at `revision`. False if there is no such row.
     package mutating func withValue(
-        at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Void
+        at revision: Revision, isTombstone: Bool = false, _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(BBoltError) -> Bool {
         if let firstUnwritten, firstUnwritten <= revision, let value = view.unwrittenValue(at: revision) {
             value.withUnsafeBytes(body)
             return true
         }
-        guard try find(revision), let value = cursor?.value else { return false }
+        guard try isTombstone ? findTombstone(revision) : find(revision), let value = cursor?.value else { return false }
         body(value)
         return true
+    }
+
+    private mutating func findTombstone(_ revision: Revision) throws(BBoltError) -> Bool {
+        let wanted = RevisionKey(revision, isTombstone: true)
+        let isFound: Bool = try cursor?.seek(wanted.bytes) == true && cursor.flatMap { RevisionKey($0.key) } == wanted
+        lastRevision = isFound ? revision : nil
+        return isFound
     }
 
     private mutating func find(_ revision: Revision) throws(BBoltError) -> Bool {

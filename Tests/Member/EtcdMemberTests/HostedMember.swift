@@ -134,7 +134,7 @@ final class HostedMember {
             queries += effects.queries
             messages += effects.messages
             jobKinds += effects.jobs.map(\.1.kind)
-            for case .history(_, let requests, _) in effects.jobs.map(\.1) { scanSizes.append(requests.count) }
+            for case .history(_, let requests, _, _) in effects.jobs.map(\.1) { scanSizes.append(requests.count) }
             pausedJobs += effects.jobs
             if !areJobsPaused {
                 for (token, job) in pausedJobs { events.append(.finished(token, job.run(NoPasswords()))) }

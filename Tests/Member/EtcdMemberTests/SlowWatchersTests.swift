@@ -30,9 +30,8 @@ struct SlowWatchersTests {
         #expect(responses.map(\.watchID) == Array(0..<20))
         #expect(responses.allSatisfy { $0.events.count == 2 })
         #expect(host.watches?.counts.slow == 0)
-        // The first watcher was alone. Then the member tried all others, and learned that there is room for one or two.
-        #expect(host.scanSizes.prefix(2) == [1, 19])
-        #expect(host.scanSizes.dropFirst(2).allSatisfy { $0 <= 2 })
+        // Each watcher fills the stream, so no events are read in vain.
+        #expect(host.scanSizes == Array(repeating: 1, count: 20))
     }
 
     @Test("watchers of a slow client get every event once and in order", arguments: [1, 2, 3] as [UInt64])

@@ -68,7 +68,7 @@ struct StreamedRangeTests {
         for (id, _) in streams {
             for _ in 0..<4 where !hasEnded(id, host) {
                 var bytes = 0
-                for case .message(id, let message) in host.responses { bytes += message.count }
+                for case .parts(id, let head, let body, _) in host.responses { bytes += head.count + body.count }
                 try host.run([.clients(loop: 0, [.bytesRead(id, total: bytes)])])
             }
             #expect(hasEnded(id, host))

@@ -185,7 +185,7 @@ struct TurnsTests {
             let puts = TxnRequest(success: (0..<100).map { .put(PutRequest(key: Bytes("\($0)"), value: "v")) })
             _ = try host.response(to: .txn, puts.encoded())
         }
-        let create = WatchRequest.create(WatchCreateRequest(key: "k", startRevision: 2)).encoded()
+        let create = WatchRequest.create(WatchCreateRequest(key: "0", rangeEnd: "l", startRevision: 2)).encoded()
         host.endsWithMore = true
         try host.run([.clients(loop: 0, (0..<20).map { _ in host.call(.watch, create).event })])
         #expect(host.watches?.counts.watchers == 4)

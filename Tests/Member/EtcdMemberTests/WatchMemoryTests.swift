@@ -46,7 +46,7 @@ struct WatchMemoryTests {
         let host = try HostedMember()
         let clients = (0..<20).map { _ in RecordingClient() }
         for client in clients {
-            host.watches?.received(.create(WatchCreateRequest(key: "k")), CallMetadata(), client)
+            host.watches?.received(.create(WatchCreateRequest(key: "0", rangeEnd: "l")), CallMetadata(), client)
             client.hasEventMemory = false
         }
         _ = try host.response(to: .put, PutRequest(key: "k").encoded())

@@ -157,4 +157,33 @@ struct HistoryModel {
     var leases: [Bytes: LeaseID] {
         lastRows(through: current).compactMapValues { $0.pair?.lease }.filter { $0.value != 0 }
     }
+
+    /// The events that a watcher gets, up to the newest revision.
+    func events(_ request: HistoryRequest) -> [Event] {
+        rows.compactMap { row in
+            let (main, isDelete) = (row.revision.main, row.pair == nil)
+            guard main >= request.from, request.range.contains(row.key), !(isDelete ? request.skipsDeletes : request.skipsPuts) else {
+                return nil
+            }
+            let previous = request.wantsPrevious && main > compacted ? pair(row.key, at: main - 1) : nil
+            return Event(
+                type: EventType(rawValue: isDelete ? 1 : 0), kv: row.pair ?? KeyValue(key: row.key, modRevision: main), prevKV: previous)
+        }
+    }
+}
+
+extension StoreView {
+    /// Scans until all watchers have caught up.
+    /// - Returns: the events of each, and the rows that were read for all.
+    func catchUp(_ requests: [HistoryRequest], bytesMax: Int = scanBytesMax) throws -> (events: [[Event]], cost: ReadCost) {
+        var (requests, events) = (requests, requests.map { _ in [Event]() })
+        var cost = ReadCost(bytesMax: .max)
+        while requests.contains(where: { $0.from <= latestRevision }) {
+            for (number, part) in try history(requests, bytesMax: bytesMax, cost: &cost).enumerated() {
+                events[number] += try WatchResponse(decoding: part.events).events.map { try Event(decoding: $0) }
+                requests[number].from = part.next
+            }
+        }
+        return (events, cost)
+    }
 }

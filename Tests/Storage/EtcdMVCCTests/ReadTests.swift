@@ -182,10 +182,10 @@ struct ReadTests {
             var request = all
             change(&request)
             requests.append(request)
-            // The response has only one pair, but all pairs are read.
-            request.limit = 1
-            if !request.keysOnly, request.sortTarget != .value || request.sortOrder != .none { requests.append(request) }
         }
+        // These responses have at most one pair, but all keys are examined.
+        requests += [SortTarget.value, .mod].map { RangeRequest(key: "k", rangeEnd: "l", limit: 1, sortOrder: .descend, sortTarget: $0) }
+        requests.append(RangeRequest(key: "k", rangeEnd: "l", limit: 1, maxModRevision: 1))
         for request in requests {
             #expect(try isWithin(request, keys: 400), "\(request)")
             #expect(try !isWithin(request, keys: 199), "\(request)")
@@ -201,7 +201,7 @@ struct ReadTests {
     @Test("the size of a large sorted read is that of its response, not that of all examined rows")
     func costOfSelection() throws {
         let (view, _) = try Self.view(keys: 200)
-        let request = RangeRequest(key: "k", rangeEnd: "l", limit: 1, sortOrder: .descend, sortTarget: .mod)
+        let request = RangeRequest(key: "k", rangeEnd: "l", limit: 1, sortOrder: .descend, sortTarget: .value)
         var cost = ReadCost()
         let response = try view.range(request, head: nil, cost: &cost)
         #expect(response.pairCount == 1 && cost.bytes == 0)
@@ -361,5 +361,26 @@ struct ReadTests {
         // Go etcd 3.7.1 has returned the first hash after the compaction at revision 8.
         #expect(try view.hashKV(8, isCompaction: true) == HashKVResult(hash: 2_501_946_255, compactRevision: 4, revision: 8))
         #expect(try view.hashKV(8) == HashKVResult(hash: 2_106_106_543, compactRevision: 4, revision: 8))
+    }
+
+    @Test("a sorted or filtered range reads only the values that it returns")
+    func valuesRead() throws {
+        let (view, model) = try Self.view(keys: 999)
+        for (key, end) in [("k", "l"), ("k123", "k877"), ("k500", "\0"), ("k9", "k1")] as [(Bytes, Bytes)] {
+            var requests = [SortTarget.key, .mod, .create, .version].map { target in
+                RangeRequest(key: key, rangeEnd: end, limit: 150, sortOrder: .descend, sortTarget: target)
+            }
+            requests += [RangeRequest(key: key, rangeEnd: end, minModRevision: 1800)]
+            requests += [RangeRequest(key: key, rangeEnd: end, sortOrder: .descend, maxCreateRevision: 600)]
+            for request in requests {
+                var cost = ReadCost()
+                let response = try RangeResponse(decoding: view.range(request, head: nil, cost: &cost).body)
+                #expect(try response == model.range(request))
+                #expect(cost.bytes + cost.otherBytes == response.kvs.reduce(0) { $0 + $1.count + StoreView.rowOverhead })
+            }
+        }
+        var cost = ReadCost()
+        _ = try view.range(RangeRequest(key: "k", rangeEnd: "l", limit: 1, sortOrder: .descend), head: nil, cost: &cost)
+        #expect(cost.keys == 2)
     }
 }

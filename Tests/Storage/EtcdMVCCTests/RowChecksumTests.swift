@@ -147,8 +147,12 @@ struct RowChecksumTests {
             }
             sample.backend.removeRevision(key)
             let view = try sample.view()
-            let watch = HistoryRequest(range: KeyRange(key: "other"), from: 14, wantsPrevious: false, skipsPuts: false, skipsDeletes: false)
-            #expect(throws: MVCCError.corruptRow(key.revision)) { try view.history([watch]) }
+            // A watcher that skips the puts gets the later rows from the index.
+            for skipsPuts in [false, true] {
+                let watch = HistoryRequest(
+                    range: KeyRange(prefix: ""), from: 14, wantsPrevious: false, skipsPuts: skipsPuts, skipsDeletes: false)
+                #expect(throws: MVCCError.corruptRow(key.revision)) { try view.history([watch]) }
+            }
             #expect(view.damagedRows().map(\.rowKey) == [key])
         }
     }

@@ -160,6 +160,17 @@ struct StoreModelTests {
         }
     }
 
+    private static func expectSameEvents(_ view: StoreView, _ model: HistoryModel, _ random: inout SeededRandom) throws {
+        let requests = (0...Int.random(in: 0...3, using: &random)).map { _ in
+            HistoryRequest(
+                range: range(&random), from: Int64.random(in: max(1, model.compacted)...model.current + 1, using: &random),
+                wantsPrevious: Bool.random(using: &random), skipsPuts: Int.random(in: 0..<5, using: &random) == 0,
+                skipsDeletes: Int.random(in: 0..<5, using: &random) == 0)
+        }
+        let events = try view.catchUp(requests, bytesMax: Bool.random(using: &random) ? 500 : 1 << 20).events
+        #expect(events == requests.map(model.events), "\(requests)")
+    }
+
     private static func expectSameHash(_ view: StoreView, _ model: HistoryModel, _ random: inout SeededRandom) throws {
         let revision = Int64.random(in: max(1, model.compacted)...model.current, using: &random)
         for revision in [0, revision] {
@@ -301,6 +312,9 @@ struct StoreModelTests {
             for pinned in pinnedViews { Self.expectSameResponses(pinned.view, pinned.model, &random, 1) }
             if Int.random(in: 0..<10, using: &random) == 0 {
                 try Self.expectSameHash(member.view, model, &random)
+                // A generator of its own leaves the operations of each seed as they are.
+                var other = SeededRandom(seed: seed &+ UInt64(step))
+                for _ in 0..<5 { try Self.expectSameEvents(member.view, model, &other) }
                 for pinned in pinnedViews { try Self.expectSameHash(pinned.view, pinned.model, &random) }
             }
         }

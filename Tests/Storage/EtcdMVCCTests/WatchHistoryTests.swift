@@ -69,7 +69,7 @@ struct WatchHistoryTests {
         let view = try Self.view([keys], valueSize: 1 << 20)
         // Each gets one event less than the one before.
         let requests = keys.map { Self.request($0, "l", from: 2) }
-        let parts = try view.history(requests)
+        let parts = try view.history(requests, bytesMax: 64 << 20)
         // 16 + 15 + 14 + 13 + 12 MiB. The last watcher needs no copy.
         #expect(parts.map(\.isPostponed) == (0..<16).map { (5..<15).contains($0) })
         #expect(parts.map(\.next) == parts.map { $0.isPostponed ? 2 : 3 })
@@ -85,6 +85,35 @@ struct WatchHistoryTests {
         let parts = try view.history(requests, cost: &cost)
         #expect(parts.map(\.next) == [1002, 1102] && parts.map(\.ends.count) == [1200, 1200])
         // Each fifth revision has two rows. The store has 1,800.
-        #expect(cost.keys == 1322)
+        #expect(cost.keys == 1321)
+    }
+
+    @Test("a hundred watchers that scan one after the other read little more than one watcher of all their keys")
+    func disjointRanges() throws {
+        let view = try Self.view((0..<5000).map { [Bytes("\(100 + $0 % 100)/\($0)")] }, valueSize: 100)
+        let one = try view.catchUp([Self.request("1", "2", from: 2)])
+        let hundred = try (100..<200).map { try view.catchUp([Self.request(Bytes("\($0)/"), Bytes("\($0)0"), from: 2)]) }
+        #expect(one.events[0].count == 6000 && hundred.flatMap { $0.events[0] }.count == 6000)
+        #expect(hundred.reduce(0) { $0 + $1.cost.bytes } < 2 * one.cost.bytes)
+    }
+
+    @Test("responses that come from the index end between revisions, and miss nothing", arguments: [1, 7, 2500])
+    func longSparseHistory(keysInRevision: Int) throws {
+        let others = (0..<400).map { [Bytes("a\($0 % 3)")] }
+        let watched = (0..<5000 / keysInRevision).map { number in (0..<keysInRevision).map { Bytes("k\((number + $0) % 2500)") } }
+        let view = try Self.view(others + watched, valueSize: 1)
+        let requests = [Self.request("k", "l", from: 2), Self.request("k1", "k2", from: 2), Self.request("k", "l", from: 403)]
+        let all = try view.catchUp([Self.request("a", "z", from: 2)]).events[0]
+        for (request, events) in zip(requests, try view.catchUp(requests).events) {
+            let expected = all.filter { request.range.contains($0.kv?.key ?? "") && $0.kv?.modRevision ?? 0 >= request.from }
+            #expect(events == expected && !events.isEmpty)
+        }
+    }
+
+    @Test("a scan keeps to its memory")
+    func boundedScan() throws {
+        let view = try Self.view((0..<100).map { [Bytes("k\($0)")] }, valueSize: 10_000)
+        let parts = try view.history((0..<100).map { Self.request(Bytes("k\($0)"), from: 2) }, bytesMax: 95_000)
+        #expect(parts.count { !$0.ends.isEmpty } == 10 && parts.allSatisfy { $0.next == 12 })
     }
 }

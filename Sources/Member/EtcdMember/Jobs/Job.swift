@@ -41,7 +41,7 @@ package enum Job: Sendable {
     /// - Parameter pause: called after each megabyte.
     case saveKeyIndex(KeyIndexCheckpoint, to: KeyIndexFile, pause: @Sendable () -> Void)
     case snapshotPiece(SnapshotStream)
-    case history(StoreView, [HistoryRequest], ReadSize)
+    case history(StoreView, [HistoryRequest], ReadSize, bytesMax: Int)
     /// Adds up all keys by their prefix.
     case prefixUsage(StoreView, depth: Int, WatchedKeys)
     case hashPassword(String)
@@ -77,7 +77,7 @@ package enum Job: Sendable {
         case .readLog: .log
         // Later entries may have to wait, so that decoded responses cannot pile up.
         case .response(let unfinished, _, _, _) where !unfinished.hasReads: .entry
-        case .range(_, _, _, .small, _), .history(_, _, .small): .smallRead
+        case .range(_, _, _, .small, _), .history(_, _, .small, _): .smallRead
         case .txn(let txn, _) where !txn.isLarge: .smallRead
         case .response(let unfinished, _, _, _) where !unfinished.isLarge: .smallRead
         default: .read
@@ -123,7 +123,7 @@ package enum JobResult: Sendable {
     case rowSum(UInt64)
     case range(Result<RangeResult, MVCCError>)
     /// One piece of a range: the streamer that reads the next piece, and the message with this one.
-    case rangeStream(RangeStreamer, Result<Bytes, MVCCError>)
+    case rangeStream(RangeStreamer, Result<RangeResult, MVCCError>)
     /// One part of a read-only transaction: the transaction with its progress, and its result, which is nil if more parts follow.
     case txn(ReadOnlyTxn, Result<TxnResult?, EtcdError>)
     case response(Result<Bytes, MVCCError>)
@@ -179,7 +179,7 @@ extension Job {
             var cost = size == .small ? ReadCost.small : ReadCost(allowance: allowance)
             return .range(result { () throws(MVCCError) in try view.range(request, head: head, cost: &cost) })
         case .rangeStream(let view, var streamer, let head):
-            let piece = result { () throws(MVCCError) in try streamer.message(on: view, head: head) }
+            let piece = result { () throws(MVCCError) in try streamer.next(on: view, head: head) }
             return .rangeStream(streamer, piece)
         case .txn(var txn, let head):
             let response = result { () throws(EtcdError) in
@@ -212,8 +212,8 @@ extension Job {
         case .snapshotPiece(var stream):
             let messages = stream.next(newDigest: credentials.newSnapshotDigest)
             return .snapshotPiece(stream, messages: messages)
-        case .history(let view, let requests, _):
-            return .history(result { () throws(MVCCError) in try view.history(requests) })
+        case .history(let view, let requests, _, let bytesMax):
+            return .history(result { () throws(MVCCError) in try view.history(requests, bytesMax: bytesMax) })
         case .prefixUsage(let view, let depth, let watched):
             return .prefixUsage(result { () throws(MVCCError) in try view.prefixUsage(depth: depth, watched) })
         case .hashPassword(let password): return .passwordHash(credentials.hash(password))

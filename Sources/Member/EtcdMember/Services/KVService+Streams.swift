@@ -51,12 +51,16 @@ extension KVService {
     func finishStream(_ writer: any ResponseWriter, with outcome: Result<RangeResult, MVCCError>) {
         switch outcome {
         case .success(let result):
-            var field: WireWriter = WireWriter()
-            field.header(1, length: result.body.count)
-            writer.send(field.bytes, result.body, Bytes())
+            send(piece: result, to: writer)
             writer.finish(nil)
         case .failure(let error): writer.finish(EtcdError(error))
         }
+    }
+
+    private func send(piece: RangeResult, to writer: any ResponseWriter) {
+        var field: WireWriter = WireWriter()
+        field.header(1, length: piece.body.count)
+        writer.send(field.bytes, piece.body, Bytes())
     }
 
     /// Begins a stream when there is memory for it.
@@ -83,11 +87,11 @@ extension KVService {
         jobs.run(.rangeStream(member.view, stream.streamer, member.responseHead), for: writer.caller, then: .streamPiece(stream, memory))
     }
 
-    func send(_ piece: Result<Bytes, MVCCError>, of stream: RangeStream, _ memory: StreamMemory) {
+    func send(_ piece: Result<RangeResult, MVCCError>, of stream: RangeStream, _ memory: StreamMemory) {
         defer { admission.leave(\.streamPieces) }
         switch piece {
-        case .success(let message):
-            stream.writer.send(message)
+        case .success(let result):
+            send(piece: result, to: stream.writer)
             if !stream.streamer.isFinished { return sendPieces(of: stream, memory) }
             memory.release()
             stream.writer.finish(member.isOutdated(stream.stamp) ? .authOldRevision : nil)

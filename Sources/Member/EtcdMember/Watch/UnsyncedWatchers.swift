@@ -71,6 +71,8 @@ final class UnsyncedWatchers {
     private func scan(_ queue: ReadSize, for scannedWatchers: [Watcher], isRequested: Bool = false) {
         let requests = scannedWatchers.map(\.request)
         var size = queue
+        // A scan's events exist twice until it ends, and count in their pool only when they are sent.
+        let bytesMax: Int = min(StoreView.scanBytesMax, admission.memory.events.limit.total / 2)
         if queue == .small {
             var cost = ReadCost.small
             defer {
@@ -81,7 +83,7 @@ final class UnsyncedWatchers {
                 }
             }
             do throws(MVCCError) {
-                return scanned(scannedWatchers, .success(try member.viewInMemory.history(requests, cost: &cost)))
+                return scanned(scannedWatchers, .success(try member.viewInMemory.history(requests, bytesMax: bytesMax, cost: &cost)))
             } catch {
                 switch error {
                 // Even a short history may be large, because a single revision may have any number of changes.
@@ -92,7 +94,7 @@ final class UnsyncedWatchers {
             }
         }
         runningScans.insert(queue)
-        jobs.run(.history(member.view, requests, size), then: .history(scannedWatchers, queue: queue))
+        jobs.run(.history(member.view, requests, size, bytesMax: bytesMax), then: .history(scannedWatchers, queue: queue))
     }
 
     func scanFinished(_ queue: ReadSize, for scannedWatchers: [Watcher], _ outcome: Result<[HistoryPart], MVCCError>) {
@@ -149,8 +151,11 @@ final class UnsyncedWatchers {
                     refused.append(watcher)
                 } else {
                     servedCount += 1
-                    watcher.stream.scanWatchersMax = min(watcher.stream.scanWatchersMax + 1, Limits.watchersPerTurn)
                     deliver(part, to: watcher, newest: newest)
+                    // The events of further watchers would be read in vain.
+                    let isFilled: Bool = !part.ends.isEmpty && watcher.stream.isFull
+                    let more: Int = min(watcher.stream.scanWatchersMax + 1, Limits.watchersPerTurn)
+                    watcher.stream.scanWatchersMax = isFilled ? servedCount : more
                 }
             }
             putBack(refused)

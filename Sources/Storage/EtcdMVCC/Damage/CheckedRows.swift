@@ -26,11 +26,11 @@ extension StoreView {
         if !isSound { throw damageLog.record(.corruptRow(mark.revision)) }
     }
 
-    /// The same for one of many rows.
+    /// The same for one of many rows, which may be a tombstone.
     func withRow(_ mark: RevisionMark, from reader: inout RowReader, _ body: (UnsafeRawBufferPointer) -> Void) throws(MVCCError) {
         var isSound = false
         _ = try reading { () throws(BBoltError) in
-            try reader.withValue(at: mark.revision) { row in
+            try reader.withValue(at: mark.revision, isTombstone: mark.isTombstone) { row in
                 isSound = mark.matches(row)
                 if isSound { body(row) }
             }

@@ -151,6 +151,13 @@ struct KeyHistory: Sendable, Equatable {
         body(latest)
     }
 
+    /// Calls `body` with the changes from a main revision on, oldest first, until it returns false.
+    func forEachMark(from main: Int64, _ body: (RevisionMark) -> Bool) {
+        guard latest.main >= main else { return }
+        for index in olderCount(through: main - 1)..<older.count where !body(older[index]) { return }
+        _ = body(latest)
+    }
+
     /// The number of elements of `older` with a main revision of at most `main`.
     private func olderCount(through main: Int64) -> Int {
         var (low, high) = (0, older.count)

@@ -149,6 +149,31 @@ package struct KeyIndex: Sendable {
         return true
     }
 
+    /// The same as `forEach`, from the last key to the first.
+    func forEachBackwards(_ range: KeyRange, _ body: (UnsafeRawBufferPointer, KeyHistory) -> Bool) {
+        if range.isSingleKey { return forEach(range, body) }
+        range.key.withUnsafeBytes { start in
+            range.end.withUnsafeBytes { _ = Self.forEachBackwards(root, from: start, below: range.isUnbounded ? nil : $0, body) }
+        }
+    }
+
+    private static func forEachBackwards(
+        _ node: IndexNode, from start: UnsafeRawBufferPointer?, below end: UnsafeRawBufferPointer?,
+        _ body: (UnsafeRawBufferPointer, KeyHistory) -> Bool
+    ) -> Bool {
+        if node.isLeaf {
+            let first: Int = start.map { node.keys.search($0).index } ?? 0
+            let last: Int = end.map { node.keys.search($0).index } ?? node.histories.count
+            return (first..<max(first, last)).reversed().allSatisfy { index in node.keys.withKey(index) { body($0, node.histories[index]) }
+            }
+        }
+        let first: Int = start.map { node.childIndex($0) } ?? 0
+        let last: Int = end.map { node.childIndex($0) } ?? node.children.count - 1
+        return (first..<max(first, last + 1)).reversed().allSatisfy { index in
+            forEachBackwards(node.children[index], from: index == first ? start : nil, below: index == last ? end : nil, body)
+        }
+    }
+
     /// Calls `body` for all keys in order, until it returns false. This includes the empty key, which is in no range.
     func forEachKey(_ body: (UnsafeRawBufferPointer, KeyHistory) -> Bool) {
         _ = Self.forEach(root, from: nil, below: nil, false, body)

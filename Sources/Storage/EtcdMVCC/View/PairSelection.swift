@@ -1,4 +1,4 @@
-// Selects the pairs of a filtered or sorted response from all pairs that are read.
+// Selects the pairs of a filtered or sorted response from all pairs that are read. For what `IndexSelection` cannot decide.
 
 import EtcdBase
 import EtcdMessages
@@ -38,7 +38,7 @@ struct PairSelection {
     /// - Returns: false if the row is malformed.
     mutating func offer(_ row: UnsafeRawBufferPointer) -> Bool {
         guard let pair = StoredPair(row) else { return false }
-        guard request.matchesFilters(pair) else { return true }
+        guard request.matchesFilters(modRevision: pair.modRevision, createRevision: pair.createRevision) else { return true }
         count += 1
         if let lastRank, !isBefore(pair, lastRank) { return true }
         keep(pair)
@@ -119,14 +119,5 @@ struct PairSelection {
     mutating func finish() -> [KeyValue] {
         cut()
         return kept.map(\.pair)
-    }
-}
-
-extension RangeRequest {
-    fileprivate func matchesFilters(_ pair: StoredPair) -> Bool {
-        (maxModRevision == 0 || pair.modRevision <= maxModRevision)
-            && (minModRevision == 0 || pair.modRevision >= minModRevision)
-            && (maxCreateRevision == 0 || pair.createRevision <= maxCreateRevision)
-            && (minCreateRevision == 0 || pair.createRevision >= minCreateRevision)
     }
 }

@@ -1,6 +1,6 @@
 // Responses to a `RangeRequest`, with limits, filters and sort orders applied as in etcd, including its quirks.
 //
-// A request in key order without a filter copies rows from the file into the response without decoding them.
+// The key index chooses the rows wherever it can. They are then copied from the file into the response without being decoded.
 
 import EtcdBBolt
 import EtcdBackend
@@ -24,8 +24,15 @@ extension RangeRequest {
         minModRevision != 0 || maxModRevision != 0 || minCreateRevision != 0 || maxCreateRevision != 0
     }
 
-    /// Whether the request can be read in key order. This is true for order NONE with any target, although `PairSelection` may
-    /// sort its result later.
+    func matchesFilters(modRevision: Int64, createRevision: Int64) -> Bool {
+        (maxModRevision == 0 || modRevision <= maxModRevision)
+            && (minModRevision == 0 || modRevision >= minModRevision)
+            && (maxCreateRevision == 0 || createRevision <= maxCreateRevision)
+            && (minCreateRevision == 0 || createRevision >= minCreateRevision)
+    }
+
+    /// Whether the request can be read in key order. This is true for order NONE with any target, although the result may
+    /// be sorted later.
     var canReadInKeyOrder: Bool {
         sortOrder == .none || (sortTarget == .key && sortOrder == .ascend)
     }
@@ -90,12 +97,10 @@ extension StoreView {
             return finish(&encoder, 0, more: false, count: count)
         }
         if let response = try keysOnlyResponse(request, at: revision, head, countsAll, &cost) { return response }
+        let isPlain: Bool = request.canReadInKeyOrder && request.sortTarget == .key && !request.hasRevisionFilter
+        if !isPlain, let response = try selectInIndex(request, at: revision, head, &cost) { return response }
         let (found, count) = try revisions(range, at: revision, limit: request.readLimit, countsAll: countsAll, cost: &cost)
-        let sortsByNone = request.sortOrder == .none && request.sortTarget != .key
-        if request.canReadInKeyOrder, !sortsByNone, !request.hasRevisionFilter, !request.keysOnly {
-            return try stream(found, request, count, head, &cost)
-        }
-        return try select(found, request, count, head, &cost)
+        return try isPlain && !request.keysOnly ? stream(found, request, count, head, &cost) : select(found, request, count, head, &cost)
     }
 
     /// The total size of the pairs in a range, in bytes. This is the size of a response without limit and filter.
@@ -137,7 +142,7 @@ extension StoreView {
         return RangeResult(body: writer.bytes, revision: currentRevision, pairCount: pairs)
     }
 
-    /// Creates a response in the order of keys. The rows are copied without decoding, because a row is an encoded `KeyValue`.
+    /// Creates a response with the rows of `found`, up to the limit. The rows are copied without decoding, because a row is an encoded `KeyValue`.
     private func stream(
         _ found: [RevisionMark], _ request: RangeRequest, _ count: Int, _ head: MessageHead?, _ cost: inout ReadCost
     ) throws(MVCCError) -> RangeResult {
@@ -209,6 +214,37 @@ extension StoreView {
         try cost.checkAllowance()
         let count = try isCutOff && countsAll ? count(request.range, at: revision, cost: &cost) : shown
         return finish(&encoder, shown, more: isCutOff, count: count)
+    }
+
+    /// Filters and sorts without reading rows.
+    /// - Returns: nil if the index does not know enough.
+    private func selectInIndex(
+        _ request: RangeRequest, at revision: Int64, _ head: MessageHead?, _ cost: inout ReadCost
+    ) throws(MVCCError) -> RangeResult? {
+        guard var selection = IndexSelection(request) else { return nil }
+        let (readLimit, walksBackwards): (Int, Bool) = (request.readLimit, selection.walksBackwards)
+        var (seen, wantsMore): (Int, Bool) = (0, true)
+        func visit(_ key: UnsafeRawBufferPointer, _ history: KeyHistory) -> Bool {
+            guard cost.countKey() else { return false }
+            guard let mark = history.mark(at: revision) else { return true }
+            seen += 1
+            wantsMore = selection.offer(key, mark, history) && seen != readLimit
+            return wantsMore && selection.memoryBytes <= cost.allowance.bytes
+        }
+        if walksBackwards { index.forEachBackwards(request.range, visit) } else { index.forEach(request.range, visit) }
+        try cost.check()
+        if selection.lacksDetails { return nil }
+        if selection.memoryBytes > cost.allowance.bytes { throw .exceedsMemory(bytes: selection.memoryBytes) }
+        let count: Int = try wantsMore ? seen : count(request.range, at: revision, cost: &cost)
+        let chosen: [IndexSelection.Choice] = selection.finish()
+        guard request.keysOnly else { return try stream(chosen.map(\.mark), request, count, head, &cost) }
+        let pairs: [Bytes] = chosen.prefix(request.limit > 0 ? Int(clamping: request.limit) : .max).compactMap(\.pair)
+        let bytes: Int = pairs.reduce(0) { $0 + $1.count + Self.rowOverhead }
+        cost.countRow(bytes)
+        try cost.check()
+        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: bytes + Self.responseOverhead))
+        for pair in pairs { encoder.append(encoded: pair) }
+        return finish(&encoder, pairs.count, more: chosen.count > pairs.count, count: count)
     }
 
     /// Reads and filters all rows, and returns the first ones in the requested order.

@@ -2,7 +2,7 @@
 
 import EtcdBBolt
 import EtcdBackend
-package import EtcdBase
+import EtcdBase
 package import EtcdMessages
 import EtcdWireFormat
 
@@ -57,16 +57,9 @@ package struct RangeStreamer: Sendable {
             return last(RangeResponse(kvs: response.kvs, more: response.more), head)
         }
         limit = max(limit, 2 * Int64(response.kvs.count))
-        return RangeResult(
-            body: RangeResponse(kvs: response.kvs).encoded(), revision: headerRevision, pairCount: response.kvs.count)
-    }
-
-    /// The next part as an encoded message of the stream.
-    package mutating func message(on view: StoreView, head: MessageHead) throws(MVCCError) -> Bytes {
-        let piece = try next(on: view, head: head)
-        var writer = WireWriter(capacity: piece.body.count + 8)
-        writer.explicit(1, piece.body)
-        return writer.bytes
+        // The pairs come first, so that they need no copy.
+        let endingBytes: Int = RangeResponse(more: response.more, count: response.count).encoded().count
+        return RangeResult(body: reply.body[0..<reply.body.count - endingBytes], revision: headerRevision, pairCount: response.kvs.count)
     }
 
     private mutating func last(_ response: RangeResponse, _ head: MessageHead?) -> RangeResult {

@@ -46,6 +46,8 @@ package struct ReadCost: Sendable {
         return keys <= keysMax
     }
 
+    mutating func countKeys(_ count: Int) { keys += count }
+
     @inline(__always)
     mutating func countRow(_ size: Int) { bytes += size }
 

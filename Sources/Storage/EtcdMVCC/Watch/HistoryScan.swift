@@ -6,12 +6,14 @@ import EtcdBase
 struct HistoryScan {
     /// The maximal number of revisions in one response, as in etcd.
     static let revisionsMax: Int = 1000
-    /// How many bytes of events one watcher's response may have. It may exceed this by one revision, because revisions are not split.
+    /// How many bytes of events one watcher's response may have at most.
     private static let partBytesMax: Int = 4 << 20
 
     final class Watcher: WatchTableMember {
         let range: KeyRange
         let request: HistoryRequest
+        /// The number of the request.
+        let position: Int
         var slot: Int = 0
         /// The watcher's events, as numbers in `SharedEvents`.
         fileprivate var events: [Int32] = []
@@ -22,7 +24,8 @@ struct HistoryScan {
         var end: Int64 = .max
         fileprivate(set) var isFull: Bool = false
 
-        init(_ request: HistoryRequest) {
+        init(position: Int, _ request: HistoryRequest) {
+            self.position = position
             range = request.range
             self.request = request
         }
@@ -30,6 +33,9 @@ struct HistoryScan {
 
     private let view: StoreView
     private let bytesMax: Int
+    /// The share of each watcher, so that those which are far behind leave room for the others. A response may exceed it by one
+    /// revision, because revisions are not split.
+    private let partBytes: Int
     private let all: [Watcher]
     private var table: WatchTable<Watcher> = WatchTable()
     private var events: SharedEvents = SharedEvents()
@@ -44,7 +50,8 @@ struct HistoryScan {
     init(_ view: StoreView, _ requests: [HistoryRequest], bytesMax: Int) {
         self.view = view
         self.bytesMax = bytesMax
-        all = requests.map(Watcher.init)
+        partBytes = min(Self.partBytesMax, bytesMax / 2 / max(1, requests.count))
+        all = requests.enumerated().map { Watcher(position: $0.offset, $0.element) }
         end = view.latestRevision + 1
         for watcher in open {
             table.insert(watcher)
@@ -91,7 +98,7 @@ struct HistoryScan {
 
     private mutating func hasRoom(_ watcher: Watcher, for main: Int64) -> Bool {
         if main == watcher.lastRevision { return true }
-        if watcher.revisions < Self.revisionsMax, watcher.bytes <= Self.partBytesMax {
+        if watcher.revisions < Self.revisionsMax, watcher.bytes <= partBytes {
             watcher.revisions += 1
             watcher.lastRevision = main
             return true

@@ -1,4 +1,5 @@
-// Reads past events for unsynced watchers. One scan over the rows serves many watchers.
+// Reads past events for unsynced watchers. One scan over the rows serves many watchers. Where most rows concern none
+// of them, the key index names those that do.
 
 import EtcdBBolt
 import EtcdBackend
@@ -37,116 +38,90 @@ package struct HistoryPart: Sendable {
 }
 
 extension StoreView {
-    /// The maximal number of revisions in one response, as in etcd.
-    private static let revisionsMax = 1000
-    /// How many bytes of events one watcher's response and a whole scan may have. Both may exceed this by one revision, because
-    /// revisions are not split.
-    private static let partBytesMax = 4 << 20, scanBytesMax = 64 << 20
-
-    private final class UnsyncedWatcher: WatchTableMember {
-        let range: KeyRange
-        let request: HistoryRequest
-        var slot = 0
-        /// The watcher's events, as numbers in `SharedEvents`.
-        var events: [Int32] = []
-        var bytes = 0
-        var lastRevision: Int64 = 0
-        var revisions = 0
-        /// The revision to continue with if this watcher's response is full.
-        var next: Int64?
-
-        init(_ request: HistoryRequest) {
-            range = request.range
-            self.request = request
-        }
-    }
+    /// The most bytes of events in one scan, unless memory is short. The scan needs twice as much.
+    package static let scanBytesMax: Int = 16 << 20
+    /// Reading and checking a row takes about as long as visiting this many keys of the index.
+    private static let keysPerRow: Int = 32
+    /// Fewer rows than this are read sooner than the index is asked.
+    private static let skippedRowsMin: Int = 8
 
     /// The past events for each request, up to the newest revision or until the response is full.
-    package func history(_ requests: [HistoryRequest]) throws(MVCCError) -> [HistoryPart] {
+    package func history(_ requests: [HistoryRequest], bytesMax: Int = scanBytesMax) throws(MVCCError) -> [HistoryPart] {
         var cost = ReadCost(bytesMax: .max)
-        return try history(requests, cost: &cost)
+        return try history(requests, bytesMax: bytesMax, cost: &cost)
     }
 
     /// - Parameter cost: limits the number of rows that are examined, because a single revision may have a million.
-    package func history(_ requests: [HistoryRequest], cost: inout ReadCost) throws(MVCCError) -> [HistoryPart] {
-        let watchers = requests.map(UnsyncedWatcher.init)
-        var table = WatchTable<UnsyncedWatcher>()
-        var first = Int64.max
-        var watchersWithRoom = 0
-        for watcher in watchers where watcher.request.from >= compactRevision {
-            table.insert(watcher)
-            watchersWithRoom += 1
-            first = min(first, watcher.request.from)
-        }
-        var events = SharedEvents()
-        var (bytes, stoppedAt): (Int, Int64?) = (0, nil)
+    package func history(
+        _ requests: [HistoryRequest], bytesMax: Int = scanBytesMax, cost: inout ReadCost
+    ) throws(MVCCError) -> [HistoryPart] {
+        var scan = HistoryScan(self, requests, bytesMax: bytesMax)
+        if scan.first <= latestRevision, let rest = try readRows(into: &scan, &cost) { try read(rest, into: &scan, &cost) }
+        return scan.finish()
+    }
+
+    /// Reads one row after the other. Nobody knows in advance how many of them are events. So the index takes over as soon as the
+    /// rows that were none have cost as much as visiting the watched keys does, and the scan costs little more than the better way.
+    /// - Returns: the changes that are left; nil if the scan is complete.
+    private func readRows(into scan: inout HistoryScan, _ cost: inout ReadCost) throws(MVCCError) -> WatchedChanges? {
+        var sequence = RowSequence(self, from: scan.first)
+        var (skipped, nextTry): (Int, Int) = (0, max(Self.skippedRowsMin, scan.openCount))
+        var last: Int64 = scan.first
+        var rest: WatchedChanges?
         var failure: MVCCError?
-        if !table.isEmpty, first <= latestRevision {
-            var sequence = RowSequence(self, from: first)
-            try reading { () throws(BBoltError) in
-                try rows.forEachRow(from: RevisionKey(Revision(main: first))) { key, _, row in
-                    let main = key.revision.main
-                    if main > latestRevision { return false }
-                    cost.countRow(row.count)
-                    guard cost.countKey(), !cost.isExceeded else { return false }
-                    if bytes > Self.scanBytesMax, stoppedAt == nil { stoppedAt = main + 1 }
-                    if let stoppedAt, main >= stoppedAt { return false }
-                    let pair: StoredPair
-                    do throws(MVCCError) {
-                        guard let accepted = try sequence.accept(key, row, &cost) else { return true }
-                        pair = accepted
-                    } catch {
-                        failure = error
-                        return false
-                    }
-                    let (isDelete, isCreate) = (key.isTombstone, pair.version == 1)
-                    let name = Bytes(copying: pair.key)
-                    var (plain, withPrevious): (Int32?, Int32?) = (nil, nil)
-                    table.forEach(watching: name) { watcher in
-                        guard watcher.next == nil, main >= watcher.request.from,
-                            !(isDelete ? watcher.request.skipsDeletes : watcher.request.skipsPuts)
-                        else { return }
-                        if main != watcher.lastRevision {
-                            if watcher.revisions == Self.revisionsMax || watcher.bytes > Self.partBytesMax {
-                                watcher.next = main
-                                watchersWithRoom -= 1
-                                if watchersWithRoom == 0 { stoppedAt = main }
-                                return
-                            }
-                            watcher.revisions += 1
-                            watcher.lastRevision = main
-                        }
-                        let wantsPrevious = watcher.request.wantsPrevious && !isCreate
-                        let event: Int32
-                        if let known = wantsPrevious ? withPrevious : plain {
-                            event = known
-                        } else {
-                            var previous: Bytes?
-                            if wantsPrevious {
-                                do throws(MVCCError) { previous = try self.pair(name, before: main) } catch { failure = error }
-                            }
-                            event = events.add(row, isDelete: isDelete, modRevision: main, previous: previous)
-                            if wantsPrevious { withPrevious = event } else { plain = event }
-                        }
-                        watcher.events.append(event)
-                        watcher.bytes += events.size(of: event)
-                        bytes += events.size(of: event)
-                    }
-                    return failure == nil
+        try reading { () throws(BBoltError) in
+            try rows.forEachRow(from: RevisionKey(Revision(main: scan.first))) { key, _, row in
+                let main: Int64 = key.revision.main
+                if main >= scan.end { return false }
+                if skipped >= nextTry, main > last {
+                    var keysLeft: Int = skipped * Self.keysPerRow
+                    rest = WatchedChanges(scan.open, in: last + 1..<scan.end, index, keysLeft: &keysLeft)
+                    cost.countKeys(skipped - keysLeft / Self.keysPerRow)
+                    if rest != nil { return false }
+                    nextTry = 2 * skipped
+                }
+                last = main
+                cost.countRow(row.count)
+                guard cost.countKey(), !cost.isExceeded else { return false }
+                do throws(MVCCError) {
+                    guard let pair = try sequence.accept(key, row, &cost) else { return true }
+                    if try !scan.take(key, row, pair) { skipped += 1 }
+                } catch {
+                    failure = error
+                }
+                return failure == nil
+            }
+        }
+        if let failure { throw failure }
+        try cost.check()
+        try sequence.end(before: Revision(main: rest == nil ? scan.end : last + 1), &cost)
+        return rest
+    }
+
+    private func read(_ rest: WatchedChanges, into scan: inout HistoryScan, _ cost: inout ReadCost) throws(MVCCError) {
+        for group in rest.groups {
+            for watcher in group.watchers { watcher.end = group.end }
+        }
+        var reader: RowReader = try rowReader()
+        var last: RevisionMark?
+        for (position, (mark, group)) in rest.changes.enumerated() {
+            if mark.main >= scan.end { return }
+            if mark == last || rest.groups[group].watchers.allSatisfy(\.isFull) { continue }
+            last = mark
+            reader.willRead(position, of: rest.changes.count) { rest.changes[$0].mark.revision }
+            var failure: MVCCError?
+            try withRow(mark, from: &reader) { row in
+                cost.countRow(row.count)
+                guard cost.countKey(), !cost.isExceeded else { return }
+                do throws(MVCCError) {
+                    guard let pair = StoredPair(row) else { throw damageLog.record(.corruptRow(mark.revision)) }
+                    _ = try scan.take(mark.rowKey, row, pair)
+                } catch {
+                    failure = error
                 }
             }
             if let failure { throw failure }
             try cost.check()
-            try sequence.end(before: Revision(main: stoppedAt ?? latestRevision + 1), &cost)
-        }
-        return watchers.map { watcher in
-            if watcher.request.from < compactRevision { return HistoryPart(next: watcher.request.from, isCompacted: true) }
-            let next = max(watcher.next ?? stoppedAt ?? (latestRevision + 1), watcher.request.from)
-            if watcher.events.isEmpty { return HistoryPart(next: next) }
-            guard let joined = events.joined(watcher.events, bytesMax: Self.scanBytesMax) else {
-                return HistoryPart(next: watcher.request.from, isPostponed: true)
-            }
-            return HistoryPart(events: joined.bytes, ends: joined.ends, next: next)
         }
     }
 }
