@@ -439,6 +439,15 @@ def test_an_interrupted_password_prompt_turns_the_echo_on_again():
 # Commands that keep running
 
 
+def test_the_long_lines_of_several_watches_do_not_mix(ours):
+    revision = json.loads(ctl(ours, "put", "long lines", "v" * 100_000, "-w", "json"))["header"]["revision"]
+    for _ in range(9):
+        ctl(ours, "put", "long lines", "v" * 100_000)
+    with Running(ours, "watch", "-i", "-w", "json") as watch:
+        watch.type("\n".join([f"watch 'long lines' --rev {revision}"] * 20))
+        assert [len(json.loads(line)["Events"]) for line in watch.lines(20)] == [10] * 20
+
+
 def test_interactive_watch(ours):
     with Running(ours, "watch", "-i") as watch:
         watch.type("watch 'i w' --rev 1 --prev-kv")

@@ -13,8 +13,11 @@ import Musl
 
 package enum Terminal {
     package static func out(_ text: String) { out(bytes: text.rawBytes) }
-    package static func out(bytes: [UInt8]) { if !write(bytes, to: 1) { endByBrokenPipe() } }
+    package static func out(bytes: [UInt8]) { if !writingOutput.withLock({ _ in write(bytes, to: 1) }) { endByBrokenPipe() } }
     package static func error(_ text: String) { if !write(text.rawBytes, to: 2) { endByBrokenPipe() } }
+
+    /// A pipe takes a long text in parts, between which the text of another task could get.
+    private static let writingOutput: Mutex<Void> = Mutex(())
 
     /// The error number of the first failed write to standard output; 0 if all have succeeded.
     private static let outputError = Atomic<Int32>(0)

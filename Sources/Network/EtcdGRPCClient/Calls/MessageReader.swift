@@ -1,9 +1,13 @@
 // Assembles the messages of a response. gRPC sends each message with its length in front, and splits it into frames of any size.
 
+import EtcdBase
+
 struct MessageReader {
     private static let prefixBytes = 5
-    /// No more memory than this is reserved at once, whatever length a message announces.
+    /// No more memory than this is reserved at first, whatever length a message announces.
     private static let reservedBytesMax = 1 << 20
+    /// Later, this many times as much as has arrived. Each step copies the message.
+    private static let growthMax: Int = 16
 
     /// The largest message that is accepted.
     let bytesMax: Int
@@ -29,7 +33,8 @@ struct MessageReader {
                 guard try readPrefix(&rest) else { return }
             }
             let step = min(missing ?? 0, rest.count)
-            message.append(contentsOf: rest[..<step])
+            if message.count + step > message.capacity { grow(by: step) }
+            message.append(contentsOf: UnsafeRawBufferPointer(rebasing: rest[..<step]))
             rest = UnsafeRawBufferPointer(rebasing: rest[step...])
             missing = (missing ?? 0) - step
             guard missing == 0 else { return }
@@ -39,6 +44,13 @@ struct MessageReader {
             deliver(isCompressed ? try inflated(whole) : whole)
             if rest.isEmpty { return }
         }
+    }
+
+    private mutating func grow(by step: Int) {
+        message.reserveCapacity(min(message.count + (missing ?? 0), Self.growthMax * (message.count + step)))
+        let capacity: Int = message.capacity
+        // SAFETY: the array owns `capacity` bytes from its start on, and the advice changes none of them.
+        message.withUnsafeBytes { if let start = $0.baseAddress { useHugePages(start, capacity: capacity) } }
     }
 
     /// - Returns: whether the prefix is complete.

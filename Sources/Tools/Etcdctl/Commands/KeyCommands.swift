@@ -53,8 +53,20 @@ enum KeyCommands {
             }
             printer.valueOnly = true
         }
-        context.emit(try printer.get(response))
+        guard printer.format == .simple else { return context.emit(try printer.get(response)) }
+        // The whole output at once would need as much fresh memory again as the response.
+        var lines: [UInt8] = []
+        for pair in response.kvs {
+            lines += printer.pair(pair)
+            guard lines.count >= outputBytesMin else { continue }
+            context.emit(lines)
+            lines.removeAll(keepingCapacity: true)
+        }
+        context.emit(lines)
     }
+
+    /// The size of a pipe's buffer.
+    private static let outputBytesMin: Int = 64 << 10
 
     /// Combines the parts of a streamed response.
     private static func stream(_ request: Etcdserverpb_RangeRequest, _ context: Context) async throws

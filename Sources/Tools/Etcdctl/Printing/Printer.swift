@@ -57,9 +57,13 @@ package struct Printer: Sendable {
     // MARK: Parts of responses
 
     package func pair(_ pair: Mvccpb_KeyValue) -> [UInt8] {
-        let key = isHex ? hexText(pair.key) : Array(pair.key)
-        let value = isHex ? hexText(pair.value) : Array(pair.value)
-        return (valueOnly ? [] : key + [10]) + value + [10]
+        var lines: [UInt8] = []
+        lines.reserveCapacity(pair.key.count + pair.value.count + 2)
+        for data in valueOnly ? [pair.value] : [pair.key, pair.value] {
+            if isHex { lines += hexText(data) } else { lines += data }
+            lines.append(UInt8(ascii: "\n"))
+        }
+        return lines
     }
 
     func id(_ number: UInt64) -> String { isHex ? hex(number) : "\(number)" }
