@@ -2,6 +2,7 @@
 // table.
 #include "CEtcdChecksum.h"
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <string.h>
 
@@ -53,13 +54,55 @@ uint32_t cchecksum_crc32c_portable(uint32_t crc, const void *data, size_t length
 
 #if defined(__x86_64__)
 
+// The instruction needs three cycles for its result, but can begin in each. So three neighbouring blocks are summed side by side.
+enum { block_bytes = 128 };
+
+// What a block of zeros makes of each byte of the state. A CRC is linear, so this suffices to join the sums of two blocks.
+static uint32_t after_block[4][256];
+static pthread_once_t after_block_once = PTHREAD_ONCE_INIT;
+
+__attribute__((target("sse4.2"))) static void build_after_block(void) {
+    for (int position = 0; position < 4; position++) {
+        for (uint32_t byte = 0; byte < 256; byte++) {
+            uint64_t state = byte << 8 * position;
+            for (int done = 0; done < block_bytes; done += 8) {
+                state = __builtin_ia32_crc32di(state, 0);
+            }
+            after_block[position][byte] = (uint32_t)state;
+        }
+    }
+}
+
+static inline uint32_t skip_block(uint64_t state) {
+    return after_block[0][state & 0xFF] ^ after_block[1][(state >> 8) & 0xFF] ^ after_block[2][(state >> 16) & 0xFF]
+        ^ after_block[3][(state >> 24) & 0xFF];
+}
+
+static inline uint64_t word_at(const uint8_t *bytes) {
+    uint64_t word;
+    memcpy(&word, bytes, 8);
+    return word;
+}
+
 __attribute__((target("sse4.2"))) static uint32_t crc32c_sse42(uint32_t crc, const void *data, size_t length) {
     const uint8_t *bytes = data;
     uint64_t state = (uint32_t)~crc;
+    if (length >= 3 * block_bytes) {
+        pthread_once(&after_block_once, build_after_block);
+    }
+    while (length >= 3 * block_bytes) {
+        uint64_t second = 0, third = 0;
+        for (int at = 0; at < block_bytes; at += 8) {
+            state = __builtin_ia32_crc32di(state, word_at(bytes + at));
+            second = __builtin_ia32_crc32di(second, word_at(bytes + block_bytes + at));
+            third = __builtin_ia32_crc32di(third, word_at(bytes + 2 * block_bytes + at));
+        }
+        state = skip_block(skip_block(state) ^ second) ^ third;
+        bytes += 3 * block_bytes;
+        length -= 3 * block_bytes;
+    }
     while (length >= 8) {
-        uint64_t word;
-        memcpy(&word, bytes, 8);
-        state = __builtin_ia32_crc32di(state, word);
+        state = __builtin_ia32_crc32di(state, word_at(bytes));
         bytes += 8;
         length -= 8;
     }

@@ -65,5 +65,9 @@ package enum Resource: Int, Sendable, CaseIterable {
     case oldDatabases
 
     /// The name in metrics, in the log and in `etcdctl top`, such as `large_reads`.
-    package var name: String { "\(self)".map { $0.isUppercase ? "_" + $0.lowercased() : String($0) }.joined() }
+    package var name: String { Self.names[self] ?? "" }
+
+    /// Reflection is too slow for each page of metrics.
+    private static let names: [Resource: String] = Dictionary(
+        uniqueKeysWithValues: allCases.map { ($0, "\($0)".map { $0.isUppercase ? "_" + $0.lowercased() : String($0) }.joined()) })
 }

@@ -72,16 +72,17 @@ public struct Histogram: Sendable {
         return bounds.last
     }
 
-    func write(_ name: String, _ labels: String, to page: inout String) {
+    func write(_ name: String, _ labels: String, to page: inout [UInt8]) {
         var running: UInt64 = 0
-        let prefix = labels.isEmpty ? "" : labels + ","
+        let start: String = "\(name)_bucket{\(labels)\(labels.isEmpty ? "" : ",")le=\""
         for (index, count) in counts.enumerated() {
             running += count
             let bound = index < bounds.count ? metricNumber(bounds[index]) : "+Inf"
-            page += "\(name)_bucket{\(prefix)le=\"\(bound)\"} \(running)\n"
+            page.append(words: start, bound, "\"} ", String(running), "\n")
         }
         let braces = labels.isEmpty ? "" : "{\(labels)}"
-        page += "\(name)_sum\(braces) \(metricNumber(sum))\n\(name)_count\(braces) \(running)\n"
+        page.append(words: name, "_sum", braces, " ", metricNumber(sum), "\n")
+        page.append(words: name, "_count", braces, " ", String(running), "\n")
     }
 }
 
@@ -129,6 +130,7 @@ public struct HistogramFamily<Key: Hashable & Sendable>: Sendable {
 
 /// The number as Go prints a float: whole numbers have no fraction.
 package func metricNumber(_ value: Double) -> String {
+    if value == 0 { return "0" }
     if value == .infinity { return "+Inf" }
     if value == value.rounded(), value.magnitude < 1e6 { return String(Int64(value)) }
     // From 1e+06 on, Go prints an exponent with at least two digits.

@@ -1,7 +1,9 @@
 // A page of metrics in Prometheus' text format.
 
 package struct MetricPage: ~Copyable {
-    private var blocks: [(name: String, text: String)] = []
+    private static let usualBlockBytes: Int = 512
+
+    private var blocks: [(name: String, text: [UInt8])] = []
     private let help: [String: String]
 
     /// - Parameter help: the help text of each metric, by name.
@@ -12,7 +14,10 @@ package struct MetricPage: ~Copyable {
     /// The page with all metrics, ordered by name.
     package consuming func text() -> String {
         blocks.sort { $0.name < $1.name }
-        return blocks.map(\.text).joined()
+        var page: [UInt8] = []
+        page.reserveCapacity(blocks.reduce(0) { $0 + $1.text.count })
+        for block in blocks { page += block.text }
+        return String(decoding: page, as: UTF8.self)
     }
 
     /// A label, such as `method="Put"`. Its value may be any text, also one that a client has chosen.
@@ -29,8 +34,11 @@ package struct MetricPage: ~Copyable {
         return "\(name)=\"\(escaped)\""
     }
 
-    private func head(_ name: String, _ type: String) -> String {
-        "# HELP \(name) \(help[name] ?? "")\n# TYPE \(name) \(type)\n"
+    private func head(_ name: String, _ type: String) -> [UInt8] {
+        var text: [UInt8] = []
+        text.reserveCapacity(Self.usualBlockBytes)
+        text.append(words: "# HELP ", name, " ", help[name] ?? "", "\n# TYPE ", name, " ", type, "\n")
+        return text
     }
 
     package mutating func gauge(_ name: String, _ value: some BinaryInteger) { gauge(name, Double(value)) }
@@ -39,7 +47,9 @@ package struct MetricPage: ~Copyable {
     package mutating func counter(_ name: String, _ value: Double) { single(name, "counter", value) }
 
     private mutating func single(_ name: String, _ type: String, _ value: Double) {
-        blocks.append((name, head(name, type) + "\(name) \(metricNumber(value))\n"))
+        var text: [UInt8] = head(name, type)
+        text.append(words: name, " ", metricNumber(value), "\n")
+        blocks.append((name, text))
     }
 
     /// Adds a metric with one line for each set of labels. If `members` is empty, the page omits the metric, as with Go's
@@ -47,7 +57,7 @@ package struct MetricPage: ~Copyable {
     package mutating func family(_ name: String, _ type: String, _ members: [(labels: String, value: Double)]) {
         guard !members.isEmpty else { return }
         var text = head(name, type)
-        for member in members { text += "\(name){\(member.labels)} \(metricNumber(member.value))\n" }
+        for member in members { text.append(words: name, "{", member.labels, "} ", metricNumber(member.value), "\n") }
         blocks.append((name, text))
     }
 
@@ -66,5 +76,13 @@ package struct MetricPage: ~Copyable {
         var text = head(name, "histogram")
         for (labels, histogram) in members { histogram.write(name, labels, to: &text) }
         blocks.append((name, text))
+    }
+}
+
+extension [UInt8] {
+    /// A page has thousands of lines, and building each as a `String` takes several times as long.
+    @inline(__always)
+    mutating func append(words: String...) {
+        for var word in words { word.withUTF8 { append(contentsOf: $0) } }
     }
 }

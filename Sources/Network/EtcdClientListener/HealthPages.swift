@@ -121,7 +121,7 @@ struct HealthChecks {
             if !unknown.isEmpty { listener.healthEvent(.unknownChecks(unknown)) }
         }
         let isVerbose = !request.query("verbose").isEmpty
-        run(wanted[...], listener, HealthReport()) { report in
+        run(wanted, listener) { report in
             if report.isPassed { return responder.text(200, (isVerbose ? report.lines : report.remarks) + "ok\n") }
             listener.healthEvent(.checksFailed(path: path, reason: report.lines))
             // As in Go, the text of an error response ends with an additional line break.
@@ -129,27 +129,34 @@ struct HealthChecks {
         }
     }
 
-    /// Runs the checks one after the other.
-    private func run(
-        _ names: ArraySlice<String>, _ listener: ClientListener, _ report: HealthReport, _ finish: @escaping (HealthReport) -> Void
-    ) {
-        guard let name = names.first else { return finish(report) }
-        var report = report
-        let next: (String?) -> Void = { reason in
-            listener.healthChecks[HealthCheck(group: group, name: name), default: HealthRecord()]
-                .record(isPassed: reason == nil, at: listener.clock())
-            report.add(name, reason)
-            run(names.dropFirst(), listener, report, finish)
+    /// Runs the checks side by side, because each hand-over to the member's thread costs more than a check.
+    private func run(_ names: [String], _ listener: ClientListener, _ finish: @escaping (HealthReport) -> Void) {
+        if names.isEmpty { return finish(HealthReport()) }
+        var results: [(reason: String?, remark: String?)?] = names.map { _ in nil }
+        for (position, name) in names.enumerated() {
+            check(name, listener) { reason, remark in
+                listener.healthChecks[HealthCheck(group: group, name: name), default: HealthRecord()]
+                    .record(isPassed: reason == nil, at: listener.clock())
+                results[position] = (reason, remark)
+                guard results.allSatisfy({ $0 != nil }) else { return }
+                var report = HealthReport()
+                for (name, result) in zip(names, results) {
+                    if let remark = result?.remark { report.remark(remark) }
+                    report.add(name, result?.reason)
+                }
+                finish(report)
+            }
         }
+    }
+
+    /// - Parameter finish: gets why the check failed, and what the member lacks in any case.
+    private func check(_ name: String, _ listener: ClientListener, _ finish: @escaping (_ reason: String?, _ remark: String?) -> Void) {
         switch name {
         case "data_corruption":
-            listener.calls.status { status in
-                // The check passes with a damaged file: if it failed, a balancer would stop using a cluster in which all members have one.
-                if let damage = status.databaseDamage { report.remark(damage) }
-                next(status.alarms.contains(.corrupt) ? "alarm activated: CORRUPT" : status.readRefusal)
-            }
-        case "non_learner": listener.calls.status { next($0.isLearner ? "not supported for learner" : nil) }
-        default: listener.calls.probe(isSerializable: name == "serializable_read") { next($0?.message) }
+            // The check passes with a damaged file: if it failed, a balancer would stop using a cluster in which all members have one.
+            listener.calls.status { finish($0.alarms.contains(.corrupt) ? "alarm activated: CORRUPT" : $0.readRefusal, $0.databaseDamage) }
+        case "non_learner": listener.calls.status { finish($0.isLearner ? "not supported for learner" : nil, nil) }
+        default: listener.calls.probe(isSerializable: name == "serializable_read") { finish($0?.message, nil) }
         }
     }
 }

@@ -160,7 +160,9 @@ package final class EtcdServer {
         }.wait()
         acceptPeers(limit: descriptors.peerLimit())
         let service = ClientService(
-            ports: clientPorts, connections: try ClientConnections(try startClientLoops(), clientTLS, memoryBytes: configuration.requests.memory.sizingBytes, logger),
+            ports: clientPorts,
+            connections: try ClientConnections(
+                try startClientLoops(), clientTLS, memoryBytes: configuration.requests.memory.sizingBytes, logger),
             descriptors: descriptors, configuration: configuration, logger: logger, whenServing: callbacks.serving)
         // `WaitingPorts` answers until the member serves clients, because only it can say what the member waits for.
         let hasWaited = waitingPorts.hasClientPorts

@@ -229,6 +229,7 @@ extension MemberMetrics {
         func family(_ name: String, _ count: (RPC) -> UInt64) {
             page.family(name, "counter", all.map { ($0.labels, Double(count($0.rpc))) })
         }
+        let codeLabels = Dictionary(uniqueKeysWithValues: GRPCStatusCode.allCases.map { ($0, "grpc_code=\"\($0.name)\",") })
         family("grpc_server_started_total", statistics.started(_:))
         family("grpc_server_msg_received_total", statistics.messagesReceived(_:))
         family("grpc_server_msg_sent_total", statistics.messagesSent(_:))
@@ -237,7 +238,7 @@ extension MemberMetrics {
             all.flatMap { (rpc: RPC, text: String) -> [(String, Double)] in
                 let showsAll: Bool = Self.isAlwaysShown(rpc)
                 return GRPCStatusCode.allCases.filter { showsAll || statistics.handled(rpc, code: $0.rawValue) > 0 }.map { code in
-                    ("grpc_code=\"\(code.name)\",\(text)", Double(statistics.handled(rpc, code: code.rawValue)))
+                    (codeLabels[code, default: ""] + text, Double(statistics.handled(rpc, code: code.rawValue)))
                 }
             })
         if member.configuration.monitoring.extensiveMetrics {
@@ -335,7 +336,9 @@ private struct ProcessUsage {
         openFilesMax = UInt64(Self.limit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue)) ?? 0)
         virtualBytesMax = Self.limit(__rlimit_resource_t(RLIMIT_AS.rawValue)).map(Double.init) ?? Double(UInt64.max)
         guard let network = try? String(contentsOfFile: "/proc/self/net/netstat", encoding: .utf8) else { return }
-        let lines = network.split(separator: "\n").filter { $0.hasPrefix("IpExt:") }.map { $0.split(separator: " ") }
+        // The file has kilobytes of other lines, which are not walked as characters.
+        let lines = network.utf8.split(separator: UInt8(ascii: "\n")).filter { $0.starts(with: "IpExt:".utf8) }
+            .map { Substring($0).split(separator: " ") }
         guard lines.count == 2 else { return }
         for (name, value) in zip(lines[0], lines[1]) {
             if name == "InOctets" { networkReceived = UInt64(value) ?? 0 }

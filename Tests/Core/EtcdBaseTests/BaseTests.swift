@@ -9,7 +9,7 @@ struct BaseTests {
         #expect(CRC32C.checksum("123456789") == 0xe306_9283)
         #expect(CRC32C.checksum("") == 0)
         var random = SeededRandom(seed: 1)
-        for size in [0, 1, 7, 8, 9, 63, 64, 1000] {
+        for size in [0, 1, 7, 8, 9, 63, 64, 383, 384, 385, 768, 1000, 100_003] {
             let bytes = (0..<size).map { _ in UInt8.random(in: 0...255, using: &random) }
             let split = size / 3
             var pieces = CRC32C()
