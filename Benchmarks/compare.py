@@ -86,9 +86,11 @@ def make_parser() -> argparse.ArgumentParser:
 def checked_kinds(parser: argparse.ArgumentParser, given: argparse.Namespace) -> str:
     if given.kinds and not kinds.CASES.keys() & given.cases:
         parser.error("none of these cases takes --kinds")
+    if "kinds-growth" in given.cases and given.count is not None and given.count < 10:
+        parser.error("kinds-growth needs a --count of at least 10")
     try:
         if not kinds.selected(given.kinds):
-            parser.error(f"--kinds: no kind matches {given.kinds}")
+            parser.error(f"--kinds: no kind matches {given.kinds!r}. The kinds have names such as pods/list, and {pages.MANUAL} has the groups")
     except re.error as error:
         parser.error(f"--kinds is no regular expression: {error}")
     return str(given.kinds)

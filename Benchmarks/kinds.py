@@ -111,7 +111,7 @@ def growth_of(row: Row, name: str) -> float:
 
 def growth(options: Options) -> None:
     print(GROWTH_HEAD)
-    for row in rows(options, [(options.ours, options.count), (options.ours, max(1, options.count // 10))], samples_heap=True):
+    for row in rows(options, [(options.ours, options.count), (options.ours, options.count // 10)], samples_heap=True):
         work, time, heap = (growth_of(row, name) for name in ("work", "seconds", "heap"))
         marks = ", ".join(f"**{name}**" for name, factor in (("time", time), ("heap", heap)) if factor > CLEARLY_FASTER * work)
         print(f"| {row.title} | {work:.1f} | {milliseconds(row)} | {time:.1f} | {row.medians('heap')[0]:,.0f} | {heap:.1f} | {marks} |")
