@@ -6,8 +6,8 @@ package enum Resource: Int, Sendable, CaseIterable {
     case eventLoop
     /// Large JSON of the gateway waits to be converted.
     case json
-    /// Calls are refused because too much of their client's input waits in memory. The client has begun many requests without finishing
-    /// them, or keeps sending requests without reading the responses.
+    /// Calls are refused because too much input waits in memory. Many large requests are arriving at once, or a client keeps sending
+    /// requests without reading the responses.
     case incompleteRequests
     /// Calls exceed `requests-per-second` or `megabytes-per-second` of their client's rule in `--client-limits`.
     case clientRates
@@ -34,7 +34,8 @@ package enum Resource: Int, Sendable, CaseIterable {
     /// Before a member denies a write, it waits for the newest changes of users and roles, which might permit the write. If too many such
     /// writes wait, further ones get `too many requests`. Look for a client that lacks a permission.
     case refusedWrites
-    /// Passwords wait to be checked. Too many for one user are refused. Clients should keep their tokens.
+    /// Passwords wait to be checked, on at most half of the processors. Too many for one user are refused. Clients should keep their
+    /// tokens.
     case passwords
     /// Very large requests wait to be decoded.
     case requestChecks
