@@ -16,6 +16,9 @@ extension Replica {
     package var awaitsViews: Bool { copies.areTooMany(bytes: apply.state.store.retiredBytes) }
     package var wantsViewsGone: Bool { apply.isReplaced || copies.areMany(bytes: apply.state.store.retiredBytes) }
 
+    /// Whether the leader has committed entries that this member has not applied.
+    package var isBehind: Bool { stall.knownCommit > apply.appliedIndex }
+
     package var unsavedBytes: Int { backlog.unsavedBytes }
     /// The size of all entries since the start.
     package var appendedBytes: Int { backlog.appendedBytes }

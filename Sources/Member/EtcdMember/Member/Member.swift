@@ -236,7 +236,12 @@ package struct Member: ~Copyable {
     private mutating func compactionSlice() {
         guard state.replica.apply.isCompacting, state.condition.allows(.compact), !state.replica.awaitsViews else { return }
         let begun = state.clock()
-        state.replica.apply.compactionSlice(before: services.hasher.firstNeededRow)
+        // The leader took the later writes when it had freed this memory. A member that catches up gets them at once.
+        let slices: Int = state.memory.budget.isLimited && state.replica.isBehind ? Limits.catchingUpSlices : 1
+        for _ in 0..<slices {
+            state.replica.apply.compactionSlice(before: services.hasher.firstNeededRow)
+            guard state.replica.apply.state.store.isCompactingIndex, !state.replica.awaitsViews else { break }
+        }
         effects.measurements.compaction = CompactionSlice(
             nanoseconds: state.clock().nanoseconds &- begun.nanoseconds, isLast: !state.replica.apply.isCompacting)
     }

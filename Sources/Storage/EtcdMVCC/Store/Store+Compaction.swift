@@ -29,6 +29,8 @@ extension Store {
 
     /// Whether compacted rows still have to be removed.
     package var isCompacting: Bool { removal != nil }
+    /// Whether some of them are still in the key index.
+    package var isCompactingIndex: Bool { removal?.isIndexDone == false }
 
     /// Removes the next part of the compacted rows.
     ///
