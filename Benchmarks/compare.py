@@ -90,7 +90,7 @@ def checked_kinds(parser: argparse.ArgumentParser, given: argparse.Namespace) ->
         parser.error("kinds-growth needs a --count of at least 10")
     try:
         if not kinds.selected(given.kinds):
-            parser.error(f"--kinds: no kind matches {given.kinds!r}. The kinds have names such as pods/list, and {pages.MANUAL} has the groups")
+            parser.error(f"--kinds: no kind matches {given.kinds!r}. {pages.MANUAL} lists the kinds, such as pods/list")
     except re.error as error:
         parser.error(f"--kinds is no regular expression: {error}")
     return str(given.kinds)

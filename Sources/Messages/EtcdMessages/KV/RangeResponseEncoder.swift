@@ -30,15 +30,17 @@ package struct RangeResponseEncoder: Sendable {
         guard size > writer.array.capacity else { return }
         // No message is larger, and the system refuses to reserve much more than it has.
         let expected = min(size / (position + 1) * count, Int(Int32.max))
-        writer.array.reserveCapacity(min(max(expected + expected / 16, size + size / 4), Self.growthMax * size))
+        let growth: Int = position < Self.typicalPairs ? Self.growthMax : Self.growthMax * Self.growthMax
+        writer.array.reserveCapacity(min(max(expected + expected / 16, size + size / 4), growth * size))
         let capacity = writer.array.capacity
         guard capacity >= Self.largeBytes else { return }
         writer.array.withUnsafeBytes { if let start = $0.baseAddress { useHugePages(start, capacity: capacity) } }
     }
 
-    /// The first pairs may be much larger than the others, so the buffer grows by this factor at most. Capacity takes no memory until it
-    /// is used, but each step copies the response.
-    private static let growthMax = 64
+    /// The first pairs may be much larger than the others, so the buffer grows by this factor at most.
+    private static let growthMax = 8
+    /// The mean of this many pairs says enough to take two such steps at once, and so to save a copy.
+    private static let typicalPairs: Int = 1000
     /// Buffers from this size on get huge pages.
     private static let largeBytes = 8 << 20
 
