@@ -100,7 +100,7 @@ final class MemberThreads: Sendable {
         }
         let kinds = JobKind.allCases.map { [isStopping, hurries] kind in
             let threads = WorkerThreads<(UInt64, Job)>(
-                name: kind.threadName, count: kind.threadCount(passwordChecks: passwordChecks), isUrgent: kind == .entry || kind == .log,
+                name: kind.threadName, count: kind.threadCount(passwordChecks: passwordChecks), isUrgent: kind.isUrgent,
                 stackBytes: kind.stackBytes
             ) { token, job in
                 if job.needsMuchMemory { FreeMemory.giveBackAll() }
@@ -201,6 +201,10 @@ extension WALWriter {
 extension JobKind {
     /// An entry may have hundreds of nested messages, and a member that cannot decode it would never start again.
     fileprivate var stackBytes: Int { self == .entry ? 8 << 20 : 1 << 20 }
+
+    /// With a low priority, a login on a busy machine takes longer than clients wait for their connection. The number of threads
+    /// limits what a flood of passwords gets.
+    fileprivate var isUrgent: Bool { self == .entry || self == .log || self == .password }
 
     fileprivate var threadName: String {
         switch self {
