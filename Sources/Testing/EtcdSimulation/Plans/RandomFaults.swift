@@ -143,6 +143,7 @@ final class RandomFaults: WorldPart {
 
     private func partition(_ running: [SimulatedMember]) {
         world.counts.partitions += 1
+        world.partitionedAt = now
         world.network.heal()
         let isOneWay = Int.random(in: 0..<3, using: &rng) == 0
         var groups: [Int: Bool] = [:]

@@ -167,7 +167,8 @@ extension Scripts {
             let voters: [SimulatedMember] = world.servingMembers.filter(\.isVoter)
             for member in voters { try clients.send(.put(PutRequest(key: clients.randomKey(), value: clients.newValue())), of: member) }
             try run(until: now + .milliseconds(500))
-            try honesty.check(diagnosis, lastWrites: voters.map { ($0.name, $0.sickness.lastWrite) }, now: now)
+            let lastWrites: [(name: String, time: VirtualTime)] = voters.map { ($0.name, $0.sickness.lastWrite) }
+            try honesty.check(diagnosis, lastWrites: lastWrites, partitionedAt: world.partitionedAt, now: now)
         }
         // The medians have forgotten the faults by then.
         try run(until: world.faultsEnd + .milliseconds(8000))

@@ -24,6 +24,7 @@ final class World {
     var nextNumber: UInt64 = 0
     var faultsBegin: VirtualTime = 0
     var isHealed: Bool = false
+    var partitionedAt: VirtualTime = 0
     var areClientsPaused: Bool = false
     /// When a request that goes through the log last got its response.
     var lastAcknowledged: VirtualTime = 0
