@@ -8,6 +8,7 @@ package struct ObservedCluster: Sendable {
     /// The members that each alarm names.
     package var noSpaceAlarms: Set<MemberID> = []
     package var corruptAlarms: Set<MemberID> = []
+    /// The one to compact; nil if the newest is compacted already.
     package var revision: Int64?
     package var learnersMax: Int?
     /// The clusters that have answered at addresses which should all belong to this one.

@@ -59,7 +59,7 @@ package struct ObservedMember: Sendable {
     ///   - errors: those of its status.
     ///   - damage: its own verdict on its data, if it has one.
     package mutating func inferFindings(
-        errors: [String], damage: Finding.Code?, room: StoreRoom, revision: Int64, backupProblem: String?, entriesBehind: UInt64
+        errors: [String], damage: Finding.Code?, room: StoreRoom, revision: Int64?, backupProblem: String?, entriesBehind: UInt64
     ) {
         guard links == nil else { return }
         let error: String? =

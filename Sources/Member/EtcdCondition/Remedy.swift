@@ -360,7 +360,7 @@ extension Circumstances {
             .alignKeys:
             ["etcdctl check cluster"]
         case .freeSpace:
-            ["etcdctl compaction --physical \(revision.map { "\($0)" } ?? "REVISION")", "etcdctl defrag --cluster"]
+            (revision.map { ["etcdctl compaction --physical \($0)"] } ?? []) + ["etcdctl defrag --cluster"]
                 + (code == .noSpaceAlarm ? ["etcdctl alarm disarm"] : [])
         // Without anything to compact, the next step is to find keys to delete.
         case .freeMemory, .freeVolume: [revision.map { "etcdctl compaction --physical \($0)" } ?? "etcdctl du"]

@@ -10,7 +10,8 @@ package struct StoreRoom: Sendable {
     /// - Parameter quotaBytes: 0 if there is none, or if it is unknown.
     package init(sizeBytes: UInt64, quotaBytes: UInt64) { (self.sizeBytes, self.quotaBytes) = (sizeBytes, quotaBytes) }
 
-    package func finding(refusesWrites: Bool, revision: Int64) -> Finding? {
+    /// - Parameter revision: the one to compact; nil if the newest is compacted already.
+    package func finding(refusesWrites: Bool, revision: Int64?) -> Finding? {
         let circumstances: Circumstances = Circumstances(revision: revision)
         if refusesWrites { return Finding(.storeFull, cause: Self.refusalText, circumstances) }
         let percent: Double = quotaBytes == 0 ? 0 : min(100, 100 * Double(sizeBytes) / Double(quotaBytes))

@@ -132,6 +132,16 @@ def test_the_commands_for_a_full_database_end_the_alarm(tmp_path):
         assert value(member) == "x" * 50000 and member.put("later", "v")
 
 
+def test_the_commands_for_a_full_database_work_after_a_compaction(tmp_path):
+    with Member(tmp_path / "m", extra=["--quota-backend-bytes=1000000", "--max-request-bytes=100000"]) as member:
+        while call(member, "kv/put", key="aw==", value=harness.b64("x" * 50000)):
+            assert call(member, "maintenance/hash")
+        finish(paste(wait_findings(member, ["nospace-alarm"])[1]["nospace-alarm"]["commands"][0], member))
+        _, found = wait_findings(member, ["nospace-alarm"])
+        finish(paste(" && ".join(found["nospace-alarm"]["commands"]), member))
+        wait_findings(member, [])
+
+
 def test_members_of_go_etcd_are_checked_too(tmp_path):
     with Cluster(tmp_path, ("ours", "go", "go")) as cluster:
         code, found = wait_findings(cluster.members[1], ["cannot-repair"])

@@ -18,7 +18,7 @@ extension MemberState {
         let refusesWrites = quota.refusesWrites || quota.policy.admission(of: SpaceDemand(bytes: 1), statistics) == .reserved
         let behind = replica.hasStoppedApplying ? nil : vitals.entriesBehind(applied: appliedIndex)
         let found: [Finding?] = [
-            stalledDisk ?? slowDisk, starvation, room.finding(refusesWrites: refusesWrites, revision: latestRevision), memoryFinding,
+            stalledDisk ?? slowDisk, starvation, room.finding(refusesWrites: refusesWrites, revision: revisionToCompact), memoryFinding,
             volumeFinding,
             isAside ? Finding(.callsFail, cause: "it refuses calls until its disk answers, because it can apply no more entries") : nil,
             replica.stall.isQuorumStalled
@@ -66,7 +66,7 @@ extension MemberState {
         }
         cluster.noSpaceAlarms = Set(alarms.list(.noSpace).map(\.memberID))
         cluster.corruptAlarms = Set(alarms.list(.corrupt).map(\.memberID))
-        (cluster.revision, cluster.learnersMax) = (latestRevision, learnersMax)
+        (cluster.revision, cluster.learnersMax) = (revisionToCompact, learnersMax)
         return cluster
     }
 

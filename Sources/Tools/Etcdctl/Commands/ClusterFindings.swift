@@ -17,8 +17,16 @@ extension ObservedCluster {
         places = endpoints + responding.map { ($0.endpoint ?? $0.name, $0.status.cluster) }
         noSpaceAlarms = Set(errors.compactMap { KnownDamage.member(with: "NOSPACE", in: $0) })
         corruptAlarms = Set(errors.compactMap { KnownDamage.member(with: "CORRUPT", in: $0) })
-        revision = responding.map(\.status.header.revision).max()
+        revision = MemberReport.revisionToCompact(responding)
         learnersMax = reports.flatMap { $0.status.extra(FindingReport.learnersMaxField) }.compactMap { Int($0.description) }.min()
+    }
+}
+
+extension MemberReport {
+    /// The newest revision; nil if it is compacted already, so that a compaction would be refused.
+    static func revisionToCompact(_ reports: [MemberReport]) -> Int64? {
+        let compacted: Double = reports.compactMap { $0.page?.value(of: "etcd_debugging_mvcc_compact_revision") }.max() ?? 0
+        return reports.map(\.status.header.revision).filter { Double($0) > compacted }.max()
     }
 }
 
@@ -45,7 +53,7 @@ extension ObservedMember {
         inferFindings(
             errors: status.errors, damage: report.code,
             room: StoreRoom(sizeBytes: UInt64(clamping: status.dbSize), quotaBytes: quota ?? UInt64(clamping: status.dbSizeQuota)),
-            revision: status.header.revision, backupProblem: report.page?.backupProblem,
+            revision: MemberReport.revisionToCompact([report]), backupProblem: report.page?.backupProblem,
             entriesBehind: report.failure == nil ? applied - min(applied, status.raftAppliedIndex) : 0)
     }
 

@@ -218,7 +218,7 @@ enum UpgradeChecks {
 
     private static func freeing(_ reports: [MemberReport]) -> String {
         var circumstances = Circumstances(name: "", others: .unknown)
-        circumstances.revision = reports.map(\.status.header.revision).max()
+        circumstances.revision = MemberReport.revisionToCompact(reports)
         return Remedy(.noSpaceAlarm, circumstances).line
     }
 
