@@ -21,7 +21,7 @@ private func quoting(_ bytes: [UInt8]) -> String {
         }
         let scalar: Unicode.Scalar? = byte < 0x80 ? nil : firstScalar(of: bytes[position...])
         let end: Int = position + (scalar.map(UTF8.width) ?? 1)
-        if scalar.map(isPrintable) != true {
+        if scalar?.isPrintableInGo != true {
             output += bytes[begin..<position]
             if let scalar { appendEscape(of: scalar, to: &output) } else { appendEscape(of: byte, to: &output) }
             begin = end
@@ -40,12 +40,15 @@ private func firstScalar(of bytes: ArraySlice<UInt8>) -> Unicode.Scalar? {
     return UTF8.decode(encoded)
 }
 
-/// Whether Go considers a character printable: letters, marks, numbers, punctuation and symbols. Go also prints ASCII's
-/// space, which the caller handles.
-private func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
-    switch scalar.properties.generalCategory {
-    case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator, .spaceSeparator: false
-    default: true
+extension Unicode.Scalar {
+    /// Whether Go considers the character printable: letters, marks, numbers, punctuation, symbols and ASCII's space.
+    package var isPrintableInGo: Bool {
+        switch properties.generalCategory {
+        case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator: false
+        case .spaceSeparator: self == " "
+        // Go 1.26 has the tables of Unicode 15.0.
+        default: properties.age.map { $0 <= (15, 0) } == true
+        }
     }
 }
 

@@ -75,6 +75,8 @@ import Testing
             ([0xFF, 0x61], "\"\\xffa\""), (Array("é€😀".utf8), "\"é€😀\""),
             (Array("\u{200B}\u{85}\u{E000}".utf8), "\"\\u200b\\u0085\\ue000\""), ([0xE2, 0x82], "\"\\xe2\\x82\""),
             (Array("\u{10FFFF}".utf8), "\"\\U0010ffff\""),
+            // Of Unicode 15.0, 15.1 and 16.0.
+            (Array("\u{1FAE8}\u{2FFC}\u{1FAE9}".utf8), "\"\u{1FAE8}\\u2ffc\\U0001fae9\""),
         ] as [([UInt8], String)]
     )
     func quoting(bytes: [UInt8], text: String) { #expect(bytes.quoted == text) }

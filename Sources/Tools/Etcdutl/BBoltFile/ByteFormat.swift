@@ -30,13 +30,7 @@ enum ByteFormat: String {
 
     static func isPrintable(_ bytes: [UInt8]) -> Bool {
         guard let text = String(validating: bytes, as: UTF8.self) else { return false }
-        return text.unicodeScalars.allSatisfy { scalar in
-            switch scalar.properties.generalCategory {
-            case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator: false
-            case .spaceSeparator: scalar == " "
-            default: true
-            }
-        }
+        return text.unicodeScalars.allSatisfy(\.isPrintableInGo)
     }
 
     /// Parses the bytes of an argument in an input format.
