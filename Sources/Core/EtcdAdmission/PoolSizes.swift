@@ -19,6 +19,9 @@ package struct PoolSizes: Sendable, Equatable {
 
     /// The rows of one transaction of the database, which needs several times as much memory.
     package var commit: Int { uncommitted / 8 }
+    /// The entries that wait for the connection to one peer. Raft's window, and the writes of a member's own clients, fit with room
+    /// to spare. So only repetitions are dropped.
+    package var peerQueue: Int { 2 * max(followerWindow, Limits.logBytesMax) }
 
     package init() {}
 

@@ -1,5 +1,6 @@
 // How this member identifies itself to the others, and its timeouts. The default durations are etcd's; tests use shorter ones.
 
+import EtcdAdmission
 package import EtcdBase
 import EtcdRaftMessages
 package import NIOCore
@@ -41,6 +42,8 @@ package struct PeerTransportSettings: Sendable {
     package var probeReportInterval: TimeAmount = .seconds(5)
     /// The time between two reports of a peer's probes while the peer is healthy.
     package var probeQuietInterval: TimeAmount = .seconds(30)
+    /// The entries that may wait for one route to a peer.
+    package var queueBytesMax: Int = PoolSizes().peerQueue
 
     package init(localID: MemberID, clusterID: ClusterID, peerURLs: [String]) {
         self.localID = localID

@@ -1,6 +1,7 @@
 // The connections to the other members: their messages and events, and changes of the membership.
 
 import Dispatch
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBase
 import EtcdCondition
@@ -68,6 +69,7 @@ extension MemberHost {
         settings.writeTimeout = TimeAmount(configuration.raft.peerWriteTimeout)
         settings.dialTimeout = .seconds(1) + .milliseconds(Int64(configuration.raft.electionMilliseconds))
         settings.localAddress = address
+        settings.queueBytesMax = configuration.requests.pools.peerQueue
         settings.origin = state.identity.origin
         settings.role = state.settings.role.text
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)

@@ -73,6 +73,24 @@ struct StreamTests {
         try await loop.stop(a, b)
     }
 
+    @Test("entries beyond the queue's limit in bytes are dropped, and the queue takes more when it has sent them")
+    func overflowInBytes() async throws {
+        let (a, b) = try await loop.pair()
+        let count = try await loop.run { _ in a.value.transport.settings.queueBytesMax / 1_000_000 + 1 }
+        let large = Self.append(0, count: 1, size: 1_000_000)
+        try await loop.run { _ in
+            a.value.transport.send([Self.append(0, count: 4, size: 4_000_000)])
+            a.value.transport.send(Array(repeating: large, count: count + 3))
+            #expect(a.value.recorder.unreachable.count == 3)
+            a.value.transport.send([Message(type: .append, to: 2, from: 1, term: 3)])
+            #expect(a.value.recorder.unreachable.count == 3)
+        }
+        try await loop.wait(b) { $0.received.count == count + 2 }
+        try await loop.run { _ in a.value.transport.send([large]) }
+        try await loop.wait(b) { $0.received.count == count + 3 }
+        try await loop.stop(a, b)
+    }
+
     @Test("a member that restarts is connected again")
     func reconnect() async throws {
         let (a, b) = try await loop.pair()

@@ -11,12 +11,13 @@ final class Pipeline {
     static let boundPath: String = "/raft/bound"
 
     private let peer: Peer
-    private var queue = CircularBuffer<Message>()
+    private var queue: MessageQueue
     private var posting = 0
     private var isStopped = false
 
     init(_ peer: Peer) {
         self.peer = peer
+        queue = MessageQueue(countMax: PeerLimit.pipelineMessages, bytesMax: peer.settings.queueBytesMax)
     }
 
     func start() {
@@ -33,8 +34,7 @@ final class Pipeline {
 
     /// Adds a message to the queue. Returns false if the queue is full.
     func enqueue(_ message: Message) -> Bool {
-        guard !isStopped, queue.count < PeerLimit.pipelineMessages else { return false }
-        queue.append(message)
+        guard !isStopped, queue.append(message) else { return false }
         work()
         return true
     }

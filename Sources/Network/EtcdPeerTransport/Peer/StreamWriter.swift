@@ -20,7 +20,7 @@ final class StreamWriter {
     /// The place of HTTP's encoder in the pipeline. Chunks are written from there, because the handlers of HTTP need more time for a
     /// small one than Raft does.
     private var chunks: ChannelHandlerContext?
-    private var queue = CircularBuffer<Message>()
+    private var queue: MessageQueue
     private var messageEncoder = MessageStreamEncoder()
     private var appendEncoder = AppendStreamEncoder()
     private var heartbeat: Scheduled<Void>?
@@ -39,6 +39,7 @@ final class StreamWriter {
     init(_ kind: StreamKind, _ peer: Peer) {
         self.kind = kind
         self.peer = peer
+        queue = MessageQueue(countMax: PeerLimit.streamMessages, bytesMax: peer.settings.queueBytesMax)
     }
 
     var isWorking: Bool { channel != nil }
@@ -69,11 +70,7 @@ final class StreamWriter {
     private var writerField: KeyValuePairs<String, PeerLogLine.Value> { ["stream-writer-type": .text(kind.description)] }
 
     /// Adds a message to the queue. Returns false if the queue is full.
-    func enqueue(_ message: Message) -> Bool {
-        guard queue.count < PeerLimit.streamMessages else { return false }
-        queue.append(message)
-        return true
-    }
+    func enqueue(_ message: Message) -> Bool { queue.append(message) }
 
     /// Writes the waiting messages, as many as the connection takes.
     func flush() {
