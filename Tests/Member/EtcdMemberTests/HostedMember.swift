@@ -2,6 +2,7 @@ import EtcdAuth
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
+import EtcdMVCC
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -51,6 +52,8 @@ final class HostedMember {
     var messages: [Message] = []
     /// The number of watchers in each scan of the history on another thread, in order.
     private(set) var scanSizes: [Int] = []
+    /// The size of the rows that these scans have read. Counted only once a test has set it.
+    var scannedBytes: Int?
     /// Whether the key index came from its file.
     private(set) var hasStoredKeyIndex = false
     /// Whether newer rows of the database had to be added to the stored key index.
@@ -66,7 +69,7 @@ final class HostedMember {
     init(
         _ disk: SimulatedDisk = SimulatedDisk(seed: 1), quotaBytes: UInt64 = 0, requestBytesMax: Int = 1 << 20,
         startMilliseconds: UInt64 = 1, readMemoryBudget: Int = 256 << 20, tokenKind: TokenKind = .simple, repairs: Bool = false,
-        comparisonInterval: Duration? = nil
+        comparisonInterval: Duration? = nil, passwordChecks: Int = 1
     ) throws {
         self.disk = disk
         try disk.createDirectory("d", mode: 0o700)
@@ -88,6 +91,7 @@ final class HostedMember {
             transactionOperationsMax: 128, requestTimeout: .seconds(7), quotaBytes: quotaBytes, electionTimeout: .seconds(1),
             watchProgressInterval: .seconds(600), startMilliseconds: startMilliseconds)
         services.readMemoryBudget = readMemoryBudget
+        services.passwordChecks = passwordChecks
         var settings = MemberSettings(
             services, name: "a", clientURLs: ["http://127.0.0.1:2379"], walDirectory: "d/member/wal", tokenKind: tokenKind)
         (settings.repairsDatabase, settings.comparisonInterval) = (repairs, comparisonInterval)
@@ -134,7 +138,12 @@ final class HostedMember {
             queries += effects.queries
             messages += effects.messages
             jobKinds += effects.jobs.map(\.1.kind)
-            for case .history(_, let requests, _, _) in effects.jobs.map(\.1) { scanSizes.append(requests.count) }
+            for case .history(let view, let requests, _, let bytesMax) in effects.jobs.map(\.1) {
+                scanSizes.append(requests.count)
+                var cost = ReadCost()
+                if scannedBytes != nil { _ = try view.history(requests, bytesMax: bytesMax, cost: &cost) }
+                scannedBytes? += cost.bytes
+            }
             pausedJobs += effects.jobs
             if !areJobsPaused {
                 for (token, job) in pausedJobs { events.append(.finished(token, job.run(NoPasswords()))) }

@@ -34,6 +34,33 @@ struct SlowWatchersTests {
         #expect(host.scanSizes == Array(repeating: 1, count: 20))
     }
 
+    @Test("100 watchers that share the history on one stream read about as many rows as one watcher of everything")
+    func rowsForManyWatchers() throws {
+        let host = try HostedMember()
+        host.watches?.shortHistoryRevisions = 5
+        let value = Bytes([UInt8](repeating: 1, count: 4000))
+        for round in 0..<30 {
+            let puts = (100..<200).map { PutRequest(key: Bytes("\($0)/\(round)"), value: value) }
+            try host.run([.clients(loop: 0, puts.map { host.call(.put, $0.encoded()).event })])
+        }
+        func bytesRead(watching ranges: [(Bytes, Bytes)]) throws -> Int {
+            host.scannedBytes = 0
+            let client = SlowClient()
+            for (key, end) in ranges {
+                host.watches?.received(.create(WatchCreateRequest(key: key, rangeEnd: end, startRevision: 2)), CallMetadata(), client)
+            }
+            for _ in 0..<200 {
+                try host.run([])
+                client.readAll(host)
+            }
+            #expect(try client.responses().reduce(0) { $0 + $1.events.count } == 3000)
+            return host.scannedBytes ?? 0
+        }
+        let one = try bytesRead(watching: [("1", "2")])
+        let many = try bytesRead(watching: (100..<200).map { (Bytes("\($0)/"), Bytes("\($0)0")) })
+        #expect(one >= 3000 * value.count && many < 2 * one, "\(one) and \(many) bytes")
+    }
+
     @Test("watchers of a slow client get every event once and in order", arguments: [1, 2, 3] as [UInt64])
     func newEvents(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)

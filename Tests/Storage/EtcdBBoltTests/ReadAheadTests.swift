@@ -100,6 +100,12 @@ struct ReadAheadTests {
         for _ in 0..<20 { _ = try cursor.next() }
         let bytes = disk.pagesReadAhead.reduce(0) { $0 + $1.range.count }
         #expect(bytes > 0 && bytes < 256 << 10)
+
+        disk.startTrace()
+        cursor = bucket.cursor()
+        _ = try cursor.first()
+        for _ in 0..<150 { _ = try cursor.next() }
+        #expect(disk.pagesReadAhead.reduce(0) { $0 + $1.range.count } < 1 << 20)
     }
 
     @Test("a scan reads only some megabytes ahead, however large the values are")

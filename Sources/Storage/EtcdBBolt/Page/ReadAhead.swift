@@ -84,10 +84,12 @@ extension PageView {
 
 /// Requests leaves before a cursor reaches them, if it moves from one leaf to the next.
 ///
-/// The first requests are small, because most cursors end soon. The size doubles as long as the cursor moves on.
+/// The first requests are small, because most cursors end soon. The size grows with the way that the cursor has come, so that a
+/// cursor never causes much more work than it has done itself.
 struct CursorReadAhead {
     private static let bytesMin = 64 << 10
     private static let bytesMax = 8 << 20
+    private static let aheadPerPassed: Int = 8
     /// More is requested as soon as the cursor has passed this much. Syncs of the log wait behind each burst of requests.
     private static let burstBytes: Int = 1 << 20
     /// How many branches directly above the leaves are requested in advance.
@@ -97,6 +99,7 @@ struct CursorReadAhead {
     private var bytes: Int
     /// The number of requested bytes that the cursor has not passed yet.
     private var ahead = 0
+    private var passed: Int = 0
     /// The branch two levels above the leaves, or the root if that is directly above the leaves.
     private var top: PageID = 0
     /// The first leaf that was not requested is child `leaf` of child `branch` of `top`.
@@ -115,7 +118,9 @@ struct CursorReadAhead {
     mutating func entered(
         _ leaf: PageView, at index: Int, of branch: PageView, at position: Int, of parent: PageView?, in source: PageSource
     ) {
-        ahead = max(0, ahead - (source.extent(ofLeaf: leaf.id, before: branch.next(index))?.count ?? 0))
+        let leafBytes: Int = source.extent(ofLeaf: leaf.id, before: branch.next(index))?.count ?? 0
+        ahead = max(0, ahead - leafBytes)
+        passed += leafBytes
         let top = parent ?? branch
         if self.top != top.id {
             self.top = top.id
@@ -153,7 +158,7 @@ struct CursorReadAhead {
             }
         }
         source.readAhead(parts)
-        bytes = min(Self.bytesMax, 2 * bytes)
+        bytes = min(Self.bytesMax, max(bytes, Self.aheadPerPassed * passed))
     }
 
     private mutating func readBranchesAhead(_ parent: PageView, _ source: PageSource) {

@@ -142,7 +142,7 @@ extension StoreView {
         return RangeResult(body: writer.bytes, revision: currentRevision, pairCount: pairs)
     }
 
-    /// Creates a response with the rows of `found`, up to the limit. The rows are copied without decoding, because a row is an encoded `KeyValue`.
+    /// Creates a response with the rows of `found`, up to the limit. A row is an encoded `KeyValue`, so it is copied as it is.
     private func stream(
         _ found: [RevisionMark], _ request: RangeRequest, _ count: Int, _ head: MessageHead?, _ cost: inout ReadCost
     ) throws(MVCCError) -> RangeResult {
