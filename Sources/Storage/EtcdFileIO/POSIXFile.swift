@@ -48,13 +48,29 @@ final class POSIXFile: File {
     }
 
     func write(_ pieces: [Bytes], at offset: UInt64) throws(FileError) {
-        // Copies the pieces into one buffer for one call. They are frames of a few hundred bytes, for which a gathering
-        // write (`pwritev`) costs more than copying.
+        // Small pieces are copied into one buffer for one call. Most are frames of a few hundred bytes, for which a gathering
+        // write (`pwritev`) costs more than copying. Large ones go by themselves, so that they are not in memory twice.
+        var (rest, offset): (ArraySlice<Bytes>, UInt64) = (pieces[...], offset)
+        while let first = rest.first {
+            var (end, size): (Int, Int) = (rest.startIndex + 1, first.count)
+            while end < rest.endIndex, size + rest[end].count <= Self.joinedBytesMax {
+                size += rest[end].count
+                end += 1
+            }
+            try write(joining: rest[..<end], size: size, at: offset)
+            rest = rest[end...]
+            offset += UInt64(size)
+        }
+    }
+
+    private static let joinedBytesMax: Int = 1 << 20
+
+    private func write(joining pieces: ArraySlice<Bytes>, size: Int, at offset: UInt64) throws(FileError) {
         if pieces.count == 1, let only = pieces.first {
             return try only.withUnsafeBytes { (buffer) throws(FileError) in try write(buffer, at: offset) }
         }
         var joined: [UInt8] = []
-        joined.reserveCapacity(pieces.reduce(0) { $0 + $1.count })
+        joined.reserveCapacity(size)
         for piece in pieces { piece.withUnsafeBytes { joined.append(contentsOf: $0) } }
         try joined.withUnsafeBufferPointer { (buffer) throws(FileError) in
             try write(UnsafeRawBufferPointer(buffer), at: offset)

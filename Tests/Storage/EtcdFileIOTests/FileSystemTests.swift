@@ -34,6 +34,17 @@ struct TestFileSystem: CustomTestStringConvertible {
         }
     }
 
+    @Test func writesSmallAndLargePiecesInOrder() throws {
+        let sizes = [0, 3, 2 << 20, 0, 5, 600_000, 600_000, 7, 1 << 20]
+        let pieces = sizes.enumerated().map { [UInt8](repeating: UInt8($0.offset), count: $0.element) }
+        try onBoth { disk, root in
+            let file = try disk.open(root + "/file", .createNew)
+            defer { file.close() }
+            try file.write(pieces.map { Bytes($0) }, at: 9)
+            #expect(try file.read(count: 8 << 20, at: 9) == pieces.flatMap(\.self))
+        }
+    }
+
     @Test func readsWhatWasWritten() throws {
         try onBoth { disk, root in
             let file = try disk.open(root + "/file", .createNew)

@@ -35,12 +35,14 @@ struct BlockPosition: Sendable {
     }
 
     /// Moves behind a block.
+    /// - Parameter parts: its contents.
     /// - Returns: its header.
-    mutating func pass(_ block: Bytes, isJournal: Bool) -> Bytes {
-        let length = withUnsafeBytes(of: (UInt32(block.count) | (isJournal ? Self.journalFlag : 0)).littleEndian) { Array($0) }
+    mutating func pass(_ parts: Bytes..., isJournal: Bool) -> Bytes {
+        let count: Int = parts.reduce(0) { $0 + $1.count }
+        let length = withUnsafeBytes(of: (UInt32(count) | (isJournal ? Self.journalFlag : 0)).littleEndian) { Array($0) }
         checksum.update(Bytes(length))
-        checksum.update(block)
-        offset += UInt64(Self.headerBytes + block.count)
+        for part in parts { checksum.update(part) }
+        offset += UInt64(Self.headerBytes + count)
         return Bytes(length + withUnsafeBytes(of: checksum.value.littleEndian) { Array($0) })
     }
 
@@ -71,12 +73,11 @@ struct JournalBlock {
     let rows: Bytes
 
     /// As varints: the applied index; index and checksum of the last entry with data, or twice 0; the state of the database; the sum of
-    /// each bucket. Then the rows.
-    var encoded: Bytes {
-        var writer = WireWriter(capacity: rows.count + 96)
+    /// each bucket. The rows follow.
+    var head: Bytes {
+        var writer = WireWriter(capacity: 96)
         for number in [applied, lastRequest?.index ?? 0, UInt64(lastRequest?.checksum ?? 0), sums.stateID] { writer.varint(number) }
         for sum in sums.values { writer.varint(UInt64(sum)) }
-        writer.append(rows)
         return writer.bytes
     }
 }

@@ -30,8 +30,8 @@ private struct Journal: Sendable {
     var sums: BucketSums?
 
     mutating func append(_ block: JournalBlock) throws(FileError) {
-        let (start, contents) = (end, block.encoded)
-        try file.write([end.pass(contents, isJournal: true), contents], at: start.offset)
+        let (start, head) = (end, block.head)
+        try file.write([end.pass(head, block.rows, isJournal: true), head, block.rows], at: start.offset)
         blocks.append((block.applied, start))
         // Nothing else would show that these have changed in the file, and they decide who may read.
         let changed = exchange(&sums, with: block.sums)?.differences(from: block.sums) ?? Bucket.allCases

@@ -66,9 +66,20 @@ package struct KeyIndexSnapshot: Sendable {
     }
 }
 
+/// The checksum and the six varints of a row in the journal.
+private let journalNumberBytesMax: Int = 4 + 2 * 5 + 4 * 10
+
 /// Encodes the rows of a commit for the journal.
 package func encodeJournal(of batches: [SealedBatch]) -> Bytes {
-    var block = WireWriter(capacity: batches.reduce(0) { $0 + $1.rows.count * 64 })
+    // A buffer that grows would need the keys of a large delete three times.
+    var capacity: Int = 0
+    for batch in batches {
+        _ = batch.rows.forEach { row in
+            capacity += row.value.withUnsafeBytes { StoredPair($0)?.key.count ?? 0 } + journalNumberBytesMax
+            return true
+        }
+    }
+    var block = WireWriter(capacity: capacity)
     var previous: Int64 = 0
     for batch in batches {
         _ = batch.rows.forEach { row in

@@ -25,8 +25,9 @@ package struct StoreCheck: Sendable {
     private var revisions = Revision(main: 0)..<Revision(main: 0)
     private var rowCount = 0
     private var areRowsChecked = false
-    /// The revisions of compacted rows that only a later tombstone would hide, by their keys.
-    private var unhidden: [Bytes: Revision] = [:]
+    /// The revisions of compacted rows that only a later tombstone would hide, by the hashes of their keys. The keys themselves could
+    /// need as much memory as the index had before the compaction.
+    private var unhidden: [UInt64: Revision] = [:]
 
     /// - Parameters:
     ///   - view: the state in which the next part is checked.
@@ -165,14 +166,14 @@ private struct State: Sendable {
     /// Whoever loads the file indexes the compacted rows, too. With a changed key, one would bring a key back, or delete one.
     /// - Parameter unhidden: gets the rows that are harmless only if a tombstone follows.
     /// - Returns: false if the row is not harmless in any case.
-    func isHidden(_ row: RevisionKey, _ value: UnsafeRawBufferPointer, _ unhidden: inout [Bytes: Revision]) -> Bool {
+    func isHidden(_ row: RevisionKey, _ value: UnsafeRawBufferPointer, _ unhidden: inout [UInt64: Revision]) -> Bool {
         guard let pair = StoredPair(value) else { return false }
         if let kept = IndexNode.find(index.root, pair.key, { $0 })?.keptRevision(at: compactRevision) {
             return kept > row.revision
         }
         // The tombstone may not be in the file yet. A copy has all rows.
         if let firstUnwritten, firstUnwritten.main <= compactRevision { return true }
-        unhidden[Bytes(copying: pair.key)] = row.isTombstone ? nil : row.revision
+        unhidden[fnv1a64(pair.key)] = row.isTombstone ? nil : row.revision
         return true
     }
 
