@@ -34,8 +34,8 @@ package enum Resource: Int, Sendable, CaseIterable {
     /// Before a member denies a write, it waits for the newest changes of users and roles, which might permit the write. If too many such
     /// writes wait, further ones get `too many requests`. Look for a client that lacks a permission.
     case refusedWrites
-    /// Passwords wait to be checked, on at most half of the processors. Too many for one user are refused. Clients should keep their
-    /// tokens.
+    /// Passwords wait to be checked, on one thread for every two processors. Too many for one user are refused. Clients should keep
+    /// their tokens.
     case passwords
     /// Very large requests wait to be decoded.
     case requestChecks

@@ -7,7 +7,8 @@ import Glibc
 package enum Processors {
     package static let usable: Int = count { try POSIXFileSystem().read($0) }
 
-    static func count(_ readFile: (String) throws -> [UInt8]) -> Int {
+    /// Reads the limits anew, because Kubernetes resizes running pods.
+    package static func count(_ readFile: (String) throws -> [UInt8]) -> Int {
         func text(_ path: String) -> String { String(decoding: (try? readFile(path)) ?? [], as: UTF8.self) }
         let label: String = "Cpus_allowed_list:"
         let affinity: Substring? = text("/proc/self/status").split(separator: "\n").first { $0.hasPrefix(label) }?.dropFirst(label.count)

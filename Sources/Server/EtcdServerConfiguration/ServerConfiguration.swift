@@ -235,8 +235,11 @@ package struct RequestConfiguration: Sendable, Equatable {
     package var memory: MemoryBudget = MemoryBudget()
     package var tasksMax: Int?
     package var pools: PoolSizes { memory.pools() }
-    package var clientLoops: Int { Processors.loops(processors: Processors.usable, memoryBytes: memory.sizingBytes, tasks: tasksMax) }
-    /// Anybody can send wrong passwords, so they get no more than half of the processors.
+    package var clientLoops: Int { clientLoops(processors: Processors.usable) }
+    package func clientLoops(processors: Int) -> Int {
+        Processors.loops(processors: processors, memoryBytes: memory.sizingBytes, tasks: tasksMax)
+    }
+    /// Anybody can send wrong passwords, so they get one thread for every two processors.
     package var passwordChecks: Int { max(1, clientLoops / 2) }
     /// The file with limits for clients; empty if there are none.
     package var clientLimitsFile = ""

@@ -15,15 +15,28 @@ from sick.disk import Disks
 MIB = 1 << 20
 
 
-def own_group():
+def own_group(controller="memory"):
     for line in Path("/proc/self/cgroup").read_text().splitlines():
         _, controllers, path = line.split(":", 2)
-        if "memory" in controllers.split(","):
-            return f"/sys/fs/cgroup/memory{path}"
+        if controller in controllers.split(","):
+            return f"/sys/fs/cgroup/{controller}{path}"
     return None
 
 
 needs_groups = pytest.mark.skipif(not os.access(own_group() or "", os.W_OK), reason="needs root and cgroups of version 1")
+
+
+def entering(group):
+    return ["sh", "-c", 'echo 0 > "$0/cgroup.procs" && exec "$@"', str(group)]
+
+
+def remove(group):
+    def is_removed():
+        with contextlib.suppress(OSError):
+            group.rmdir()
+        return not group.exists()
+
+    harness.wait_for(is_removed)
 
 
 class ConfinedMember(ClusterMember):
@@ -31,8 +44,7 @@ class ConfinedMember(ClusterMember):
         self.group = Path(tempfile.mkdtemp(prefix="etcd-test-", dir=own_group()))
         self.limit(mebibytes)
         self.disks = Disks()
-        enter = ["sh", "-c", 'echo 0 > "$0/cgroup.procs" && exec "$@"', str(self.group)]
-        super().__init__(directory, name=name, extra=extra, wrapper=enter)
+        super().__init__(directory, name=name, extra=extra, wrapper=entering(self.group))
 
     def limit(self, mebibytes):
         (self.group / "memory.limit_in_bytes").write_text(str(mebibytes * MIB))
@@ -52,13 +64,7 @@ class ConfinedMember(ClusterMember):
 
     def discard(self):
         self.kill()
-
-        def is_removed():
-            with contextlib.suppress(OSError):
-                self.group.rmdir()
-            return not self.group.exists()
-
-        harness.wait_for(is_removed)
+        remove(self.group)
 
 
 class ConfinedCluster(Cluster):

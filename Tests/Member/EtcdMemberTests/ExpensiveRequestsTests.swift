@@ -25,6 +25,23 @@ struct ExpensiveRequestsTests {
         host.responses.map { if case .end(_, let error) = $0 { error } else { nil } }
     }
 
+    @Test("passwords are checked side by side, on half of the processors that the member has now")
+    func passwordsSideBySide() throws {
+        let host = try HostedMember(passwordChecks: 4)
+        host.areJobsPaused = true
+        var user = WireWriter()
+        user.field(1, Bytes("name"))
+        user.field(2, Bytes("password"))
+        func begun() -> Int { exchange(&host.jobKinds, with: []).count { $0 == .password } }
+        try host.run([.clients(loop: 0, (0..<20).map { _ in host.call(.authUserAdd, user.bytes).event })])
+        #expect(begun() == 4)
+        try host.run([.processorsChanged(3)])
+        try host.finishJobs()
+        #expect(begun() == 1)
+        try host.run([.processorsChanged(64)])
+        #expect(begun() == 3)
+    }
+
     @Test("a job encodes the response to a transaction with many operations, even if these are empty transactions")
     func longResponse() throws {
         let host = try HostedMember()

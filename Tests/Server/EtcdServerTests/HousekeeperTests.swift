@@ -53,6 +53,6 @@ struct HousekeeperTests {
         var configuration = ServerConfiguration()
         configuration.raft.maxWALs = .max
         configuration.raft.maxSnapshots = .max
-        _ = Housekeeper(configuration, try ServerLogger(destinations: [])) { _ in }
+        _ = Housekeeper(configuration, try ServerLogger(destinations: [])) { _, _ in }
     }
 }

@@ -174,6 +174,7 @@ package struct Member: ~Copyable {
         case .memoryChanged(let budget):
             state.memory.budget = budget
             services.fitPools()
+        case .processorsChanged(let count): services.auth.follow(processors: count)
         case .request(let token, let request): services.begin(request, token: token)
         case .propose(let body): services.proposeInternally(body)
         case .beginDraining:

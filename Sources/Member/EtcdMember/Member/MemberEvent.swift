@@ -67,6 +67,8 @@ package enum MemberEvent: Sendable {
     /// The file of `--client-limits` has changed.
     indirect case limitsChanged(ClientLimits)
     indirect case memoryChanged(MemoryBudget)
+    /// The process may now use so many processors.
+    case processorsChanged(Int)
     indirect case volumeMeasured(VolumeRoom?, hasOldSegments: Bool)
     /// A request of the host itself. The response has the same token.
     indirect case request(UInt64, HostRequest)

@@ -217,16 +217,22 @@ final class AuthService {
     /// - Parameter bytes: the size of the data that is kept with the call while it waits.
     private func queue(_ work: PasswordWork, of owner: PasswordOwner, bytes: Int) {
         if let refusal = admission.append(work, of: owner, bytes: bytes) { return work.writer.finish(refusal) }
-        runNextPasswordJob()
+        runPasswordJobs()
     }
 
-    private func runNextPasswordJob() {
-        if let work = admission.nextPassword() { jobs.run(work.job, for: work.writer.caller, then: .password(work)) }
+    /// Passwords keep their share of a lower limit. The host's threads are the most that a higher one gives them.
+    func follow(processors: Int) {
+        admission.passwords.capacity = max(1, min(member.settings.services.passwordChecks, processors / 2))
+        runPasswordJobs()
+    }
+
+    private func runPasswordJobs() {
+        while let work = admission.nextPassword() { jobs.run(work.job, for: work.writer.caller, then: .password(work)) }
     }
 
     private func passwordJobEnded() {
         admission.passwords.leave()
-        runNextPasswordJob()
+        runPasswordJobs()
     }
 
     // MARK: Logging in

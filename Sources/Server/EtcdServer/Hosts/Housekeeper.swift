@@ -1,6 +1,6 @@
 // Periodic cleaning: deletes old WAL segments and snapshots, returns free memory to the system, counts open files, and reads the
-// limit of memory again. It has a thread of its own, because deleting a segment of 64 MB takes a file system ten milliseconds or more,
-// and the first step after a high load deletes many.
+// limits of memory and processors again. It has a thread of its own, because deleting a segment of 64 MB takes a file system ten
+// milliseconds or more, and the first step after a high load deletes many.
 
 import EtcdAdmission
 import EtcdBase
@@ -19,7 +19,7 @@ final class Housekeeper {
     private let files: MemberDirectory
     private let kept: (snapshots: Int, segments: Int)
     private let logger: ServerLogger
-    private let readMemory: @Sendable () -> MemoryBudget
+    private let readLimits: @Sendable () -> MemoryBudget
     private let isAtWork = Flag()
     private let isWatchingMemory: Flag = Flag()
     private var watchedIndex: LogIndex = 0
@@ -27,11 +27,14 @@ final class Housekeeper {
     private let thread: WorkerThreads<@Sendable () -> Void> = WorkerThreads(name: "etcd-keeper", count: 1, isUrgent: true) { $0() }
     private var steps: (count: Int, requests: UInt64) = (0, 0)
 
-    /// - Parameter foundMemory: called on the housekeeper's thread after each step.
-    init(_ configuration: ServerConfiguration, _ logger: ServerLogger, foundMemory: @escaping @Sendable (MemoryBudget) -> Void) {
-        readMemory = {
+    /// - Parameter foundLimits: called on the housekeeper's thread after each step.
+    init(
+        _ configuration: ServerConfiguration, _ logger: ServerLogger,
+        foundLimits: @escaping @Sendable (MemoryBudget, _ processors: Int) -> Void
+    ) {
+        readLimits = {
             var hasFailed = false
-            let budget: MemoryBudget = configuration.memoryBudget { path in
+            func read(_ path: String) throws -> [UInt8] {
                 do throws(FileError) {
                     return try POSIXFileSystem().read(path)
                 } catch {
@@ -39,8 +42,10 @@ final class Housekeeper {
                     throw error
                 }
             }
-            // A process without free descriptors still has its limit.
-            if !hasFailed { foundMemory(budget) }
+            let budget: MemoryBudget = configuration.memoryBudget(read)
+            let processors: Int = Processors.count(read)
+            // A process without free descriptors still has its limits.
+            if !hasFailed { foundLimits(budget, processors) }
             return budget
         }
         files = MemberDirectory(configuration.layout, POSIXFileSystem())
@@ -72,12 +77,12 @@ final class Housekeeper {
         let purgesFiles = steps.count % Self.stepsBetweenPurges == 0
         let countsFiles = steps.count % Self.stepsBetweenCounts == 1
         guard isAtWork.take() else { return }
-        thread.post { [files, kept, logger, isAtWork, readMemory] in
+        thread.post { [files, kept, logger, isAtWork, readLimits] in
             if purgesFiles { Self.purging.withLock { _ in Self.purge(files, kept: kept, applied: applied, logger) } }
             if countsFiles, let used = OpenFiles.count, let limit = DescriptorBudget.processLimit {
                 OpenFiles.warnIfNearLimit(used: used, limit: limit, logger)
             }
-            FreeMemory.giveBack(isIdle: isIdle, memoryBytes: readMemory().sizingBytes)
+            FreeMemory.giveBack(isIdle: isIdle, memoryBytes: readLimits().sizingBytes)
             isAtWork.clear()
         }
     }
