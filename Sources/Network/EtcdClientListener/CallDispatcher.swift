@@ -58,27 +58,31 @@ final class CallDispatcher {
     ) -> CallID {
         let id = newID()
         writers[id] = writer
-        if request.count > Limits.smallMessageBytes, rpc.isUnary, !handed.hasRoom(for: request.count) {
+        guard take(request) else {
             // A call keeps its request until it ends, so the refusal cannot wait for the member.
             eventLoop.assumeIsolated().execute { self.receive([.end(id, .requestTooManyRequests)]) }
             add(.refused(connection))
             return id
         }
-        count(request)
         add(.call(id, ClientCall(CheckedRequest(rpc, request, limits), metadata, connection: connection, trace: trace)))
         return id
     }
 
     func request(_ id: CallID, _ rpc: RPC, _ request: Bytes) {
-        count(request)
-        add(.request(id, CheckedRequest(rpc, request, limits)))
+        if take(request) { return add(.request(id, CheckedRequest(rpc, request, limits))) }
+        guard let writer = writers[id] else { return }
+        end(id)
+        eventLoop.assumeIsolated().execute { writer.finish(.requestTooManyRequests) }
     }
 
-    /// Small requests need less memory than their streams, and a shared counter is slow.
-    private func count(_ request: Bytes) {
-        guard request.count > Limits.smallMessageBytes else { return }
+    /// Counts a request in `handed`, or returns false if it does not fit.
+    private func take(_ request: Bytes) -> Bool {
+        // Small requests need less memory than their streams, and a shared counter is slow.
+        guard request.count > Limits.smallMessageBytes else { return true }
+        guard handed.hasRoom(for: request.count) else { return false }
         handed.record(request.count)
         batchBytes += request.count
+        return true
     }
 
     func bytesRead(_ id: CallID, total: Int) { add(.bytesRead(id, total: total)) }
