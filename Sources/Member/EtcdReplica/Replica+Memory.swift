@@ -2,6 +2,7 @@
 
 package import EtcdAdmission
 import EtcdBase
+import EtcdCondition
 import EtcdMVCC
 import EtcdRaft
 import EtcdRaftMessages
@@ -15,6 +16,7 @@ extension Replica {
     /// Whether changes of the key index have to wait until old views of it are gone.
     package var awaitsViews: Bool { copies.areTooMany(bytes: apply.state.store.retiredBytes) }
     package var wantsViewsGone: Bool { apply.isReplaced || copies.areMany(bytes: apply.state.store.retiredBytes) }
+    package var wantsCompactionDone: Bool { apply.isCompactionAwaited || awaitsCompaction }
 
     /// Whether the leader has committed entries that this member has not applied.
     package var isBehind: Bool { stall.knownCommit > apply.appliedIndex }
@@ -24,7 +26,14 @@ extension Replica {
     package var appendedBytes: Int { backlog.appendedBytes }
 
     /// An entry that has begun is finished first, because no batch can be sealed until then.
-    var awaitsDatabase: Bool { (apply.isDatabaseBehind || awaitsViews) && !apply.state.isUnfinished }
+    var awaitsDatabase: Bool { (apply.isDatabaseBehind || awaitsViews || awaitsCompaction) && !apply.state.isUnfinished }
+
+    /// The leader took the writes after a compaction only when it had freed the memory. A member that catches up gets them at once,
+    /// so it has to wait in the same place. One that keeps up does not wait, because its clients would notice.
+    var awaitsCompaction: Bool {
+        guard spareIndexBytes <= 0, apply.isCompacting, condition.allows(.compact), consensus.status.role != .leader else { return false }
+        return stall.knownCommit > consensus.window.last || apply.appliedIndex + 1 < consensus.storage.firstLoadedIndex
+    }
 
     package mutating func resize(_ pools: PoolSizes) {
         consensus.pools = pools

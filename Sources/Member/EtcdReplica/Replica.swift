@@ -106,7 +106,7 @@ package struct Replica: ~Copyable {
     package var origin: ClusterOrigin?
 
     package var copies: IndexCopies = IndexCopies()
-    /// The memory for the key index of a received database, as long as the old index exists.
+    /// What the store may grow until new keys are refused. The key index of a received database must fit into it beside the old one.
     package var spareIndexBytes: Int = .max
     package var isVolumeFull: Bool = false
     var backlog: LogBacklog = LogBacklog()

@@ -45,6 +45,7 @@ final class MemberHost {
     var compactor: AutoCompactor?
     /// The event loops of client connections. Set before the member serves clients.
     var clientLoops: ClientLoops?
+    private var processors: Int = Processors.usable
     var peerComponents: PeerComponents?
     var whenReady: (() -> Void)?
     /// Gets the reason, again and again, while the member is not ready and has no database.
@@ -108,12 +109,17 @@ final class MemberHost {
 
     private func startTimers() {
         let host = NIOLoopBound(self, eventLoop: eventLoop)
-        let housekeeper = Housekeeper(configuration, logger) { [eventLoop] budget in eventLoop.execute { host.value.follow(budget) } }
+        let housekeeper = Housekeeper(configuration, logger) { [eventLoop] budget, processors in
+            eventLoop.execute {
+                host.value.follow(budget)
+                host.value.follow(processors: processors)
+            }
+        }
         let heartbeat = Duration.milliseconds(configuration.raft.heartbeatMilliseconds)
         schedule.every(TimeAmount(heartbeat)) { [self] in
             metrics.recordTick(at: Self.now(), due: Instant(nanoseconds: schedule.runningDue.uptimeNanoseconds), interval: heartbeat)
             findingMonitor?.tellMember()
-            let isHurried: Bool = state.replica.wantsViewsGone || state.replica.apply.isCompactionAwaited
+            let isHurried: Bool = state.replica.wantsViewsGone || state.replica.wantsCompactionDone
             if isHurried { threads.hurries.set() } else { threads.hurries.clear() }
             clientLoops?.memory.resizeRequests(state.replica.consensus.pools)
             housekeeper.watchMemory(state.memory.budget, applied: appliedIndex)
@@ -154,6 +160,17 @@ final class MemberHost {
         guard budget != state.memory.budget else { return }
         logger.info("the memory limit has changed", [.int("memory-limit-bytes", budget.isLimited ? budget.sizingBytes : 0)])
         post(.memoryChanged(budget))
+    }
+
+    private func follow(processors count: Int) {
+        guard exchange(&processors, with: count) != count else { return }
+        logger.info("the CPU limit has changed", [.int("processors", count)])
+        // A running member starts no thread, because a full limit of tasks or descriptors would end it.
+        let (threads, wanted): (Int, Int) = (configuration.requests.clientLoops, configuration.requests.clientLoops(processors: count))
+        if wanted > threads {
+            logger.info("restart this member to get more threads for clients", [.int("threads", threads), .int("after-restart", wanted)])
+        }
+        post(.processorsChanged(count))
     }
 
     private func sampleLateness() {

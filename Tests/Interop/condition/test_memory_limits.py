@@ -7,6 +7,8 @@ import os
 import random
 import re
 import subprocess
+import tempfile
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -16,7 +18,7 @@ import pytest
 
 import harness
 from confined import rounds
-from confined.groups import MIB, ConfinedCluster, needs_groups
+from confined.groups import MIB, ConfinedCluster, entering, needs_groups, own_group, remove
 from harness import b64
 from support.members import findings, finish, paste
 
@@ -56,6 +58,21 @@ def test_followers_fall_behind_and_join(tmp_path):
 def test_drawn_workloads_and_faults(tmp_path, seed):
     with ConfinedCluster(tmp_path, random.Random(seed).choice([128, 256, 512])) as cluster:
         rounds.play(cluster, rounds.draw(seed, 6))
+
+
+@pytest.mark.long
+def test_new_members_replay_a_store_that_was_full_several_times(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        leader, = cluster.members
+        for _ in range(3):
+            for number in itertools.count():
+                if leader.request("/v3/kv/txn", rounds.new_keys(number))[0] != 200:
+                    break
+            rounds.clear(cluster)
+        for _ in range(3):
+            learner = cluster.add("ours", learner=True)
+            learner.wait_ready(120)
+            cluster.remove(learner)
 
 
 @pytest.mark.parametrize("mebibytes", [128, *(pytest.param(size, marks=pytest.mark.long) for size in [256, 512])])
@@ -143,6 +160,28 @@ def test_large_puts_do_not_pile_up_while_the_members_thread_stalls(tmp_path):
         assert not cluster.killed()
 
 
+def test_large_requests_on_streams_do_not_pile_up_either(tmp_path):
+    # A WatchRequest that creates a watcher of a key with a million bytes.
+    large_watch = b"\x0a\xc4\x84\x3d\x0a\xc0\x84\x3d" + b"k" * 1_000_000
+    has_stalled = threading.Event()
+
+    def requests():
+        yield b"\x0a\x03\x0a\x01k"
+        has_stalled.wait()
+        yield from [large_watch] * 200
+
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        with grpc.insecure_channel(member.endpoint.removeprefix("http://")) as channel:
+            responses = channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), timeout=20)
+            next(responses)
+            with stalled(member, "etcd-member"):
+                has_stalled.set()
+                assert responses.exception().details() == "etcdserver: too many requests"
+        member.put("after", "v")
+        assert not cluster.killed()
+
+
 def test_the_largest_delete_that_is_taken_fits(tmp_path):
     with ConfinedCluster(tmp_path, 256, size=1) as cluster:
         member, = cluster.members
@@ -206,6 +245,19 @@ def test_a_growing_store_warns_refuses_starts_and_follows_a_new_limit(tmp_path):
         member.limit(256)
         harness.wait_for(lambda: member.post("/v3/kv/put", {"key": b64("new")})[0] == 200)
         assert metric(member, "etcd_server_memory_limit_bytes") == 256 * MIB
+
+
+@pytest.mark.skipif(len(os.sched_getaffinity(0)) < 2, reason="needs two processors")
+def test_a_member_notices_a_new_limit_of_processors(tmp_path):
+    group = Path(tempfile.mkdtemp(prefix="etcd-test-", dir=own_group("cpu")))
+    try:
+        (group / "cpu.cfs_quota_us").write_text("100000")
+        with harness.Member(tmp_path / "data", wrapper=entering(group)) as member:
+            (group / "cpu.cfs_quota_us").write_text("200000")
+            harness.wait_for(lambda: '"threads":1,"after-restart":2' in member.log())
+            assert '"the CPU limit has changed","processors":2' in member.log()
+    finally:
+        remove(group)
 
 
 def test_the_advised_compaction_frees_the_memory_of_old_revisions(tmp_path):

@@ -148,7 +148,9 @@ FAULTS = {
 
 def draw(seed, count):
     generator = random.Random(seed)
-    return [(generator.choice(list(WORKLOADS)), generator.choice(list(FAULTS)), generator.randrange(3)) for _ in range(count)]
+    # A new member replays all earlier rounds without a pause, which is the hardest case.
+    faults = [*FAULTS, "joining", "joining"]
+    return [(generator.choice(list(WORKLOADS)), generator.choice(faults), generator.randrange(3)) for _ in range(count)]
 
 
 def clear(cluster, prefix="/load/"):

@@ -65,7 +65,7 @@ struct ReceivedSnapshotTests {
 
 extension SimulatedMember {
     /// The last entry that the state has.
-    fileprivate var position: (index: LogIndex, term: Term) {
+    var position: (index: LogIndex, term: Term) {
         (replica?.apply.appliedIndex ?? 0, replica?.apply.state.backend.consistentTerm ?? 0)
     }
 }

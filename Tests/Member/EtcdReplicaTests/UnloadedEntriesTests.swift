@@ -1,6 +1,8 @@
 import EtcdAdmission
 import EtcdBase
 import EtcdFileIO
+import EtcdMembership
+import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
@@ -40,6 +42,28 @@ struct UnloadedEntriesTests {
         try catchUp(member)
         #expect(member.logReads > 0 && member.revision == 61)
         for number in 1...60 { #expect(try member.value(Bytes("k\(number)")) == value(number)) }
+    }
+
+    @Test(
+        "a follower waits for its compaction only if it is far behind, and its store is full",
+        arguments: [(100, 0, true), (0, 0, false), (100, 1, false)] as [(UInt64, Int, Bool)])
+    func compactionWhileCatchingUp(missing: UInt64, spareBytes: Int, waits: Bool) throws {
+        let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max)
+        member.replica?.spareIndexBytes = spareBytes
+        let (last, term) = (member.position.index, member.position.term)
+        let put = InternalRaftRequest.Body.put(PutRequest(key: "k", value: "v"))
+        let entries = [put, put, .compaction(CompactionRequest(revision: 3)), put].enumerated().map { position, body in
+            let index = last + 1 + UInt64(position)
+            return Entry(term: 9, index: index, data: InternalRaftRequest(header: RequestHeader(id: index), body: body).encoded())
+        }
+        let local = try #require(member.replica?.apply.state.membership.localID)
+        member.replica?.receive(
+            Message(type: .append, to: local, from: 3, term: 9, logTerm: term, index: last, entries: entries, commit: last + 4 + missing))
+        try member.settle()
+        #expect(member.revision == (waits ? 3 : 4))
+        member.replica?.apply.compactionSlice()
+        try member.settle()
+        #expect(member.revision == 4)
     }
 
     @Test("a start loads only the newest entries, and applies all")

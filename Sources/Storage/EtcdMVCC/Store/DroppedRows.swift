@@ -16,12 +16,16 @@ struct DroppedRows {
     private var order: [Int64] = []
     /// The remaining rows of the lowest group in descending order.
     private var current: [RevisionMark] = []
+    private var count: Int = 0
 
-    var isEmpty: Bool { current.isEmpty && groups.isEmpty }
+    var isEmpty: Bool { count == 0 }
+    /// Growing arrays are a third empty on average.
+    var memoryBytes: Int { count * MemoryLayout<RevisionMark>.stride * 3 / 2 }
 
     mutating func append(_ mark: RevisionMark) {
         groups[mark.main / Self.revisionsPerGroup, default: []].append(mark)
         order = []
+        count += 1
     }
 
     /// Removes and returns up to `count` rows, in the order of their revisions.
@@ -38,6 +42,7 @@ struct DroppedRows {
             if let end { part = part.drop { $0.revision >= end } }
             if part.isEmpty { break }
             taken += part.reversed()
+            self.count -= part.count
             current.removeLast(part.count)
         }
         return taken

@@ -58,7 +58,8 @@ package struct Store: ~Copyable {
 
     package mutating func hasViews() -> Bool { index.hasCopies() }
 
-    package var indexBytes: Int { index.memoryBytes }
+    /// With the rows that have left the index, but not yet the file.
+    package var indexBytes: Int { index.memoryBytes + (removal?.rows.memoryBytes ?? 0) }
     /// The parts of the index that only old views still need.
     package var retiredBytes: Int { index.retiredBytes }
 
