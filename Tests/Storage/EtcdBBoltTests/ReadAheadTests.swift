@@ -103,7 +103,7 @@ struct ReadAheadTests {
 
         disk.startTrace()
         cursor = bucket.cursor()
-        _ = try cursor.first()
+        _ = try cursor.seek(Bytes(String(1_012_100)))
         for _ in 0..<150 { _ = try cursor.next() }
         #expect(disk.pagesReadAhead.reduce(0) { $0 + $1.range.count } < 1 << 20)
     }
