@@ -165,7 +165,7 @@ final class MemberHost {
     private func follow(processors count: Int) {
         guard exchange(&processors, with: count) != count else { return }
         logger.info("the CPU limit has changed", [.int("processors", count)])
-        // A running member starts no thread, because a full limit of tasks or descriptors would end it.
+        // No event loop is added, because a full limit of tasks or descriptors would then end the process.
         let (threads, wanted): (Int, Int) = (configuration.requests.clientLoops, configuration.requests.clientLoops(processors: count))
         if wanted > threads {
             logger.info("restart this member to get more threads for clients", [.int("threads", threads), .int("after-restart", wanted)])
