@@ -398,7 +398,7 @@ let modules: [Target] = [
             "EtcdClientListener", "EtcdPeerTransport", "EtcdTransportSecurity", "EtcdServerLog", "EtcdServerConfiguration",
             "EtcdServer", "EtcdSimulatedDisk", "EtcdMembership", "EtcdWireFormat", nioCore, nioPosix,
             .product(name: "NIOEmbedded", package: "swift-nio"), serviceLifecycle, "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage",
-            "EtcdAccessLog", "EtcdCondition", "EtcdBackupWriter", "EtcdHTTPClient", "EtcdDataDirectory",
+            "EtcdAccessLog", "EtcdCondition", "EtcdBackupWriter", "EtcdHTTPClient", "EtcdDataDirectory", "EtcdStateMachine",
         ]),
     tests(
         "EtcdTCPGatewayTests", in: "Server",

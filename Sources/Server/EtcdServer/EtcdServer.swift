@@ -138,7 +138,7 @@ package final class EtcdServer {
             member.schedule.every(FindingMonitor.interval) { member.findingMonitor?.run() }
             member.whenReady = { [weak member] in
                 keeper.afterGate { [weak member] in
-                    member?.warnOfUnusedPassword()
+                    member?.log.warnOfUnusedPassword()
                     ready.signal()
                 }
             }
@@ -148,7 +148,7 @@ package final class EtcdServer {
         let peerAddresses = peerPorts.map(\.listener.address.hostAndPort)
         _ = try loop.submit { [member] in
             guard let member = member?.value else { return }
-            member.announce(peerAddresses: peerAddresses)
+            member.log.announce(peerAddresses: peerAddresses)
             // The first iteration applies the configuration. A single voter can then campaign at once, because it needs no
             // other votes.
             member.iterate()
@@ -455,138 +455,6 @@ package final class EtcdServer {
             let dialOptions = DialOptions(timeout: dialTimeout, tls: tls, keepAlive: keepAlive)
             return NIOLoopBound(PeerHTTPClient(eventLoop: loop, dialOptions: dialOptions), eventLoop: loop)
         }.wait()
-    }
-}
-
-extension MemberHost {
-    /// Reads the data directory and creates the member. Blocks.
-    static func bootstrap(
-        _ settings: BootstrapSettings, _ configuration: ServerConfiguration, _ authenticator: Authenticator, _ logger: ServerLogger,
-        _ loop: any EventLoop
-    ) throws -> MemberHost {
-        let begun = DispatchTime.now().uptimeNanoseconds
-        let meter = DiskMeter()
-        let files = ReservingFileSystem(
-            MeteredFileSystem(meter: meter, walDirectory: settings.directory.wal, database: settings.directory.database),
-            reserve: WriteReserve(walDirectory: settings.directory.wal, meter: meter))
-        let notice = LockNotice(settings.databasePath, logger)
-        defer { notice.end() }
-        let bootstrap = Bootstrap(settings, fileSystem: files) { event in
-            if case .openedBackend = event { notice.end() }
-            Self.write(event, to: logger, begun: begun)
-        }
-        let member = try bootstrap.run()
-        logger.info("bootstrap successfully")
-        let statistics = member.statistics
-        let identity = (cluster: member.clusterID, member: member.localID)
-        let (keyIndexFile, unsearched) = (member.keyIndexFile, member.unsearchedDatabase)
-        let host = member.split { replica, log, commit in
-            MemberHost(
-                replica: replica,
-                log: log,
-                commit: commit,
-                identity: identity,
-                statistics: statistics,
-                eventLoop: loop,
-                configuration: configuration,
-                authenticator: authenticator,
-                logger: logger,
-                diskMeter: meter
-            )
-        }
-        let upkeep = DatabaseUpkeep(host, keyIndexFile, unsearched: unsearched)
-        host.upkeep = upkeep
-        host.schedule.every(DatabaseUpkeep.interval) { upkeep.run() }
-        return host
-    }
-
-    private static func write(_ event: BootstrapEvent, to logger: ServerLogger, begun: UInt64) {
-        switch event {
-        case .openedBackend(let path):
-            let took = Duration.nanoseconds(Int64(DispatchTime.now().uptimeNanoseconds - begun))
-            logger.info("opened backend db", [.string("path", path), .duration("took", took)])
-        case .restoredConsistentIndex(let index):
-            logger.info("restore consistentIndex", [.uint("index", index)])
-            for part in ["cluster", "storage", "raft"] { logger.info("bootstrapping \(part)") }
-        case .distrustedDatabase(let path):
-            logger.warn(
-                "the database is ahead of the log, and has no checksum; set it aside, to take the voters' data",
-                [.string("old-database", path)])
-        case .keptDatabase(let path): logger.write(keptDatabase: path)
-        case .rebuildingDatabase(let path):
-            logger.warn("the database is missing, and is built again from the log", [.string("path", path)])
-        case .startingLocalMember(let member, let cluster):
-            logger.info(
-                "starting local member",
-                [.string("local-member-id", hexadecimal(member)), .string("cluster-id", hexadecimal(cluster))])
-        case .restartingLocalMember(let member, let cluster, let commit):
-            logger.info(
-                "restarting local member",
-                [
-                    .string("cluster-id", hexadecimal(cluster)), .string("local-member-id", hexadecimal(member)),
-                    .uint("commit-index", commit),
-                ])
-        case .forcingRestart(let member, let cluster, let walCommit, let commit):
-            logger.info(
-                "forcing restart member",
-                [
-                    .string("cluster-id", hexadecimal(cluster)), .string("local-member-id", hexadecimal(member)),
-                    .uint("wal-commit-index", walCommit), .uint("commit-index", commit),
-                ])
-        case .forcedUncommitted(let kept, let dropped):
-            logger.warn(
-                "the log ends with entries that may not have been committed; those that are kept may include writes that had timed out",
-                [.int("kept-entries", kept), .int("dropped-entries", dropped)])
-        case .recovered(let lost, let commit):
-            logger.warn(
-                "removed the lost voter without a quorum, and kept the whole log",
-                [.strings("removed-member-ids", lost.sorted().map { hexadecimal($0) }), .uint("commit-index", commit)])
-        case .notRecovered(let lost):
-            logger.warn(
-                "--recover-without has no effect, because it names no other voter",
-                [.strings("member-ids", lost.sorted().map { hexadecimal($0) })])
-        case .databaseAheadOfLog(let applied, let logEnd):
-            logger.warn(
-                "the WAL lacks entries that the database has applied: the disk lost them, or the directory was copied from a "
-                    + "running member; going on from the database, as from a snapshot",
-                [.uint("applied-index", applied), .uint("wal-last-index", logEnd)])
-        case .membershipCorrected(let correction): logger.write(correction)
-        case .logInDoubt(let cause):
-            logger.warn("the log may lack entries that this member has acknowledged; starting without them", [.error(cause)])
-        case .repairedLog(let reason): logger.info("repaired WAL", [.error(reason)])
-        case .restoredKeyIndex(let path, let isComplete):
-            let source = isComplete ? "without reading the database" : "and read only newer rows of the database"
-            logger.info("restored the key index \(source)", [.string("path", path)])
-        case .ignoredKeyIndex(let path):
-            logger.warn("the stored key index is damaged or incomplete, so the whole database is read", [.string("path", path)])
-        case .storeRestored(let revision):
-            logger.info("kvstore restored", [.int("current-rev", revision)])
-        case .keptStaging(let path):
-            logger.warn(
-                "the folder of restores has other files; move it away, or a start after a loss of the data will wait for a restore",
-                [.string("path", path)])
-        case .removedTemporary(let name): logger.warn("removed a file of an interrupted write", [.string("path", name)])
-        }
-    }
-}
-
-extension ClientListenerSettings {
-    init(_ configuration: ServerConfiguration) {
-        let requests = configuration.requests
-        self.init(
-            http2: HTTP2ServerSettings(
-                // The limit is the largest request plus 512 KiB for the rest of its message, as in etcd.
-                messageBytesMax: requests.messageBytesMax,
-                concurrentStreamsMax: requests.maxConcurrentStreams,
-                pingIntervalMin: TimeAmount(requests.keepAliveMinTime), keepaliveInterval: TimeAmount(requests.keepAliveInterval),
-                keepaliveTimeout: TimeAmount(requests.keepAliveTimeout)),
-            servesGateway: requests.enableGRPCGateway, corsOrigins: Set(configuration.security.cors),
-            hostNames: Set(configuration.security.hostWhitelist.map { IPAddress.normalized($0) }))
-        trustsCertificates = configuration.security.client.clientCertAuth
-        requestLimits = RequestLimits(transactionOperationsMax: requests.effectiveTxnOps)
-        commandLine = configuration.commandLine
-        openFilesMax = UInt64(DescriptorBudget.processLimit ?? 0)
-        servesProfiles = configuration.monitoring.enablePprof || configuration.logging.level == .debug
     }
 }
 

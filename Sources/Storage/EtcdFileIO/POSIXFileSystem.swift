@@ -65,6 +65,12 @@ package struct POSIXFileSystem: FileSystem {
         }
     }
 
+    /// Nil if the path cannot be looked at.
+    package func owner(of path: String) -> (user: UInt32, group: UInt32)? {
+        var information = stat()
+        return stat(path, &information) == 0 ? (information.st_uid, information.st_gid) : nil
+    }
+
     package func status(_ path: String) throws(FileError) -> FileStatus? {
         var information = stat()
         if lstat(path, &information) != 0 {

@@ -96,7 +96,7 @@ package final class MemberState {
     /// Measures durations for metrics. Unlike `now`, its time advances during a step, so no decision may depend on it.
     let clock: @Sendable () -> Instant
     /// Unix time minus `now`, in nanoseconds.
-    var unixOffset: Int64
+    package internal(set) var unixOffset: Int64
 
     /// - Parameter clock: for metrics only.
     package init(
@@ -149,6 +149,10 @@ package final class MemberState {
     package var isLogStalled: Bool { replica.stall.isLogStalled }
     /// Whether it is a read of the database.
     package var isDatabaseStalled: Bool { replica.stall.isDatabaseStalled }
+    /// How long the disk has been hanging; zero if it works.
+    package func stalledFor(heartbeat: Duration) -> Duration {
+        isStalled ? max(heartbeat * replica.stall.stalledTicks, databaseWait) : .zero
+    }
     /// The store's latest revision. Needs no view of the store.
     var latestRevision: Int64 { replica.apply.state.latestRevision }
     package var membership: Membership { replica.apply.state.membership }
@@ -169,6 +173,10 @@ package final class MemberState {
 
     /// The time since which the other member has been connected; nil if it is not connected.
     func activeSince(_ id: MemberID) -> Instant? { connections[id] }
+    /// A member's `--leader-priority`, as far as it has said it.
+    package func priority(of id: MemberID) -> Int64 {
+        (id == settings.services.memberID ? settings.role : roles[id] ?? MemberRole()).leaderPriority
+    }
     /// Seconds since 1970.
     var unixTime: Double { Double(Int64(clamping: now.nanoseconds) &+ unixOffset) / 1e9 }
 }

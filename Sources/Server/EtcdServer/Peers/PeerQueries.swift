@@ -1,4 +1,4 @@
-// Carries a member's questions about digests, hashes and copies to the other members, and logs what comes of them.
+// Carries a member's questions about digests, hashes and copies to the other members.
 //
 //     POST /members/repair    {"from": ID, "number": N, "index": I}; the response is one word of `CopyAnswer`
 //
@@ -13,7 +13,6 @@ import EtcdMembership
 import EtcdPeerTransport
 import EtcdReplica
 import EtcdServerConfiguration
-import EtcdServerLog
 import NIOCore
 import NIOHTTP1
 
@@ -78,42 +77,5 @@ extension MemberHost {
                 finish(.copy(CopyAnswer(rawValue: response.body.description) ?? .unsupported))
             }
         }
-    }
-
-    /// Called when the member has stopped serving reads, or serves them again.
-    func corruptionChanged(_ corruption: MemberCorruption?) {
-        let local = LogField.string("local-member-id", hexadecimal(memberID))
-        guard let corruption else { return logger.info("the data of this member are sound again, and it serves reads", [local]) }
-        logger.error("the data of this member are corrupt", [local, .error(state.readRefusal ?? corruption.cause)] + advice)
-    }
-
-    func write(comparisonAfterSkip answers: [DataSummary], voters: Int) {
-        logger.info(
-            "found no majority with other data after a skipped entry",
-            [
-                .string("local-member-id", hexadecimal(memberID)), .int("voters-asked", voters),
-                .int("hashes", answers.count { $0.hash != nil }), .int("auth-revisions", answers.count { $0.authRevision != 0 }),
-            ])
-    }
-
-    func write(_ event: RepairEvent) {
-        let local = LogField.string("local-member-id", hexadecimal(memberID))
-        func remote(_ id: MemberID) -> LogField { .string("remote-peer-id", hexadecimal(id)) }
-        switch event {
-        case .began(let source, let damage):
-            logger.warn("repairing the database with another member's copy", [local, remote(source), .error(damage)])
-        case .failed(let reason): logger.warn("an attempt to repair the database has failed", [local, .error(reason)])
-        case .impossible(let reason): logger.error(RepairStatus.blockedText, [local, .error(reason)] + advice)
-        case .finished(let source, let index, let took, let oldFile):
-            let kept = oldFile.map { [LogField.string("old-database", $0)] } ?? []
-            logger.warn("repaired the database", [local, remote(source), .uint("index", index), .duration("took", took)] + kept)
-        case .copyRequested(let target): logger.info("checking the database, to send a copy to a damaged member", [local, remote(target)])
-        }
-    }
-}
-
-extension ServerLogger {
-    func write(keptDatabase path: String) {
-        warn("a leader's snapshot replaces the database of this outvoted member; the old one is kept", [.string("old-database", path)])
     }
 }

@@ -61,7 +61,7 @@ final class PeerRoutes {
         guard request.method == "GET" else { return .methodNotAllowed("GET") }
         var headers: HTTPHeaders = clusterHeader
         // A change of the members is applied only when it is durable.
-        if member.isStalled || member.state.replica.hasStoppedApplying { headers.add(name: ClusterLookup.staleHeader, value: "true") }
+        if member.state.isStalled || member.state.replica.hasStoppedApplying { headers.add(name: ClusterLookup.staleHeader, value: "true") }
         return json(.array(member.membership.members.map(\.json)), headers)
     }
 

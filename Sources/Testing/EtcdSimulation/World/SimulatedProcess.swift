@@ -138,12 +138,24 @@ final class SimulatedProcess: TaskHost {
     }
 
     func report(_ notice: KeeperNotice) {
+        observe(notice)
+        react(to: notice)
+    }
+
+    private func react(to notice: KeeperNotice) {
+        switch notice {
+        case .superseded: end()
+        case .saidToBeRemoved: endAsRemoved()
+        case .olderCopiesAreObsolete: _ = try? member.files.removeOlderCopies()
+        default: break
+        }
+    }
+
+    private func observe(_ notice: KeeperNotice) {
         switch notice {
         case .superseded:
             world.counts.supersededLearners += 1
             world.losses.reached("starts afresh", by: member)
-            end()
-        case .saidToBeRemoved: endAsRemoved()
         case .gateOpens:
             world.checking { () throws(Violation) in try world.judge.checkOpening(of: member) }
             world.losses.reached("opens its gate", by: member)
@@ -157,7 +169,7 @@ final class SimulatedProcess: TaskHost {
             if case .removeSilentLearner = change { world.counts.evictedLearners += 1 }
             if case .promote = change { world.counts.promotions += 1 }
             world.losses.reached("has applied \(change.label) for \(asker.name)", by: member)
-        case .olderCopiesAreObsolete: _ = try? member.files.removeOlderCopies()
+        case .saidToBeRemoved, .olderCopiesAreObsolete: break
         default: world.record("\(member.name) \(notice)")
         }
     }

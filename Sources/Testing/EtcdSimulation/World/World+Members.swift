@@ -455,7 +455,10 @@ extension World {
     /// Carries out the effects of a step. Log, database, network and jobs take simulated time; clients get their responses at
     /// once.
     private func carryOut(_ effects: Effects, of member: SimulatedMember) throws(Violation) {
-        for notice in effects.notices where member.isRunning { try handle(notice, of: member) }
+        for notice in effects.notices where member.isRunning {
+            try observe(notice, of: member)
+            react(to: notice, of: member)
+        }
         guard member.isRunning else { return }
         if !effects.log.isEmpty { write(effects.log, of: member) }
         if !effects.commit.isEmpty { write(effects.commit, of: member) }
@@ -481,63 +484,5 @@ extension World {
             for case .refused(let call, _) in effects.responses.flatMap(\.responses) { member.errors[call] = .limitExceeded }
         }
         for (_, responses) in effects.responses { try clients.receive(responses, from: member) }
-    }
-
-    private func handle(_ notice: MemberNotice, of member: SimulatedMember) throws(Violation) {
-        switch notice {
-        case .status(let status):
-            record("\(member.name) \(status.role) term \(status.term) lead \(hexadecimal(status.lead))")
-            if status.role == .leader { counts.elections += 1 }
-        case .earlyElection:
-            counts.earlyElections += 1
-            record("\(member.name) forgets its leader")
-        case .leadershipSettled where settings.bug == .forgetLeaseExtension:
-            member.state?.replica.apply.state.lessor.promote(extension: .zero, now: clock(member))
-        case .transferBegins(let target):
-            counts.stallTransfers += 1
-            record("\(member.name) transfers to \(hexadecimal(target)) because its disk hangs")
-        case .handsOver(let target, let reason): record("\(member.name) hands over to \(hexadecimal(target)) for \(reason)")
-        case .leadershipSettled where settings.hasDamage:
-            // After a compaction, members compare their hashes only in a cluster with a version.
-            member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))
-        case .repair(let event): try judge.handle(event, of: member)
-        case .corruptionChanged(let corruption?):
-            if judge.mayHaveWrongMajority { member.harm.hasMetWrongMajority = true }
-            guard member.hasDamage || exempts(.wrongMajority, if: member.harm.hasMetWrongMajority) else {
-                throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
-            }
-        case .compactionHashed where !member.hasDamage: try judge.compareCompactionHashes(of: member)
-        case .snapshotSaved: member.marks.hasDamagedSnapshot = false
-        case .keysAgreed: counts.agreements += 1
-        case .quotaExceeded: counts.alarmsRaised += 1
-        case .quota(.alarmEnds): counts.alarmsEnded += 1
-        case .event(.memberRemoved(let id, _)):
-            guard let removed = members.first(where: { $0.id == id }), !removed.isRemoved else { return }
-            removed.isRemovalApplied = true
-            scheduler.schedule(.retire(slot: removed.slot), after: .milliseconds(2000))
-        case .snapshotInstalled(let index):
-            counts.snapshotsInstalled += 1
-            judge.noteReplacement(of: member)
-            member.replacedAt = member.state?.view.latestRevision ?? 0
-            record("\(member.name) has installed the snapshot at \(index)")
-        case .removed:
-            record("\(member.name) is removed")
-            lastRemoval = now
-            // Keeps the member running for another second, as the server does, so that the others learn that its removal is
-            // committed. In 30 % of all cases it stops at once.
-            scheduler.schedule(.retire(slot: member.slot), after: .milliseconds(network.roll(0.3) ? 0 : 1000))
-        case .failed(.state(let error)): throw Violation(checker: "state machine", text: "\(member.name) cannot apply: \(error)")
-        case .failed(.log(let error)) where member.marks.hasLostRecords:
-            member.process?.keeper?.startOver(as: .damaged(reason: "\(error)"))
-            member.marks.refusal = .damage(.log)
-            crash(member, "\(error)")
-        case .failed(.log(let error)): throw Violation(checker: "log matching", text: "\(member.name): \(error)")
-        case .failed(.unreadableLog(let problem)):
-            throw Violation(checker: "durability", text: "\(member.name) cannot read its log: \(problem)")
-        case .failed(.snapshot(let error)) where member.harm.hasDamagedCopy: exit(member, "\(error)")
-        case .failed(.snapshot(let error)):
-            throw Violation(checker: "durability", text: "\(member.name) cannot load a received snapshot: \(error)")
-        default: break
-        }
     }
 }

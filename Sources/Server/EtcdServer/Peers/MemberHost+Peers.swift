@@ -16,7 +16,6 @@ import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
 import EtcdServerConfiguration
-import EtcdServerLog
 import EtcdStateMachine
 import FoundationEssentials
 import NIOCore
@@ -96,6 +95,14 @@ extension MemberHost {
         for (id, succeeded) in newEvents.snapshots { iterations.add(.snapshotReported(id, succeeded: succeeded)) }
     }
 
+    func takeNewRoles() -> [MemberID: MemberRole] { transport?.takeNewRoles().mapValues(MemberRole.init(text:)) ?? [:] }
+
+    /// The other members that can be reached, and since when.
+    var connections: [MemberID: Instant] {
+        guard let transport else { return [:] }
+        return Dictionary(uniqueKeysWithValues: transport.peerIDs.compactMap { id in transport.activeSince(id).map { (id, $0) } })
+    }
+
     func passToPeers(_ out: Effects) {
         guard out.concernPeers, let peers = peerComponents else { return }
         if !out.messages.isEmpty {
@@ -119,32 +126,16 @@ extension MemberHost {
             now = time
             if let excess = peerComponents?.heartbeats.sent(to: message.to, at: time, interval: interval) {
                 metrics.lateHeartbeats += 1
-                logger.warn(
-                    "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk",
-                    [
-                        .string("to", hexadecimal(message.to)), .duration("heartbeat-interval", interval),
-                        .duration("expected-duration", interval * 2),
-                        .duration("exceeded-duration", excess),
-                    ]
-                )
+                log.writeLateHeartbeat(to: message.to, by: excess)
             }
         }
     }
 
     // MARK: Membership
 
-    func membershipChanged(_ event: StateEvent) {
-        switch event {
-        case .memberAdded(let member) where member.id != memberID: transport?.addPeer(member.id, urls: member.peerURLs)
-        case .memberUpdated(let member) where member.id != memberID: transport?.updatePeer(member.id, urls: member.peerURLs)
-        case .memberRemoved(let id, _) where id != memberID: forget(id)
-        default: break
-        }
-    }
-
     /// Disconnects a removed member only after a second, so that it still gets the leader's last messages, among them the
     /// commit of its removal.
-    private func forget(_ id: MemberID) {
+    func forget(_ id: MemberID) {
         transport?.retirePeer(id)
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         eventLoop.scheduleTask(in: .seconds(1)) {
@@ -173,17 +164,11 @@ extension MemberHost {
         let raft = configuration.raft
         let members = membership.members.count
         if members == 1 {
-            logger.info(
-                "started as single-node; fast-forwarding election ticks",
-                tickFields(ticks: raft.electionTicks - 1))
+            log.writeTicksAdvanced(activeMembers: nil)
             return iterate(.electionTicks(raft.electionTicks - 1))
         }
-        guard raft.initialElectionTickAdvance else {
-            return logger.info(
-                "skipping initial election tick advance",
-                [.string("local-member-id", hexadecimal(memberID)), .int("election-ticks", raft.electionTicks)])
-        }
-        logger.info("starting initial election tick advance", [.int("election-ticks", raft.electionTicks)])
+        log.writeTickAdvanceBegins()
+        guard raft.initialElectionTickAdvance else { return }
         let deadline = NIODeadline.now() + .seconds(5)
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         eventLoop.scheduleRepeatedTask(initialDelay: .milliseconds(50), delay: .milliseconds(50)) { task in
@@ -191,31 +176,10 @@ extension MemberHost {
             let active = member.transport?.activePeers ?? 0
             // The ticks could make a follower give up the leader that it has just found.
             if active > 1, member.raftStatus.lead == 0 {
-                member.logger.info(
-                    "initialized peer connections; fast-forwarding election ticks",
-                    member.tickFields(ticks: raft.electionTicks - 1) + [.int("active-remote-members", active)])
+                member.log.writeTicksAdvanced(activeMembers: active)
                 member.iterate(.electionTicks(raft.electionTicks - 1))
             }
             if active > 1 || member.lifecycle.isStopping || NIODeadline.now() >= deadline { task.cancel() }
         }
-    }
-
-    private func tickFields(ticks: Int) -> [LogField] {
-        let raft = configuration.raft
-        let heartbeat = Duration.milliseconds(Int64(raft.heartbeatMilliseconds))
-        return [
-            .string("local-member-id", hexadecimal(memberID)), .int("forward-ticks", ticks),
-            .duration("forward-duration", heartbeat * ticks), .int("election-ticks", raft.electionTicks),
-            .duration("election-timeout", heartbeat * raft.electionTicks),
-        ]
-    }
-
-}
-
-extension MemberHost {
-    /// The other members that can be reached, and since when.
-    var connections: [MemberID: Instant] {
-        guard let transport else { return [:] }
-        return Dictionary(uniqueKeysWithValues: transport.peerIDs.compactMap { id in transport.activeSince(id).map { (id, $0) } })
     }
 }

@@ -45,9 +45,8 @@ struct MemberMetrics: Sendable {
     private(set) var tickDelay = Histogram(start: 0.001, factor: 2, count: 12)
     private var lastTick: Instant?
     var proposalsFailed: UInt64 = 0
-    /// They run one after the other.
-    var runningDefragmentations: [RunningDefragmentation] = []
-    var slowApplies: UInt64 = 0
+    var runningDefragmentations: Int = 0
+    private(set) var slowApplies: UInt64 = 0
     var skippedEntries: UInt64 = 0
     var compactedAt: Double = 0
     var compactionBegun: Instant?
@@ -157,6 +156,7 @@ struct MemberMetrics: Sendable {
         for took in metrics.watchControls { watchControl.observe(Double(took) / 1e9) }
         for took in metrics.watchProgress { watchProgress.observe(Double(took) / 1e9) }
         for took in metrics.snapshots { backendSnapshot.observe(Double(took) / 1e9) }
+        for slow in metrics.slowReads where slow.nanoseconds > slowApplyNanoseconds { slowApplies += 1 }
         promotions += metrics.promotions
         proposalsFailed += metrics.failedProposals
         slowReadIndexes += UInt64(metrics.readIndexDelays.count)

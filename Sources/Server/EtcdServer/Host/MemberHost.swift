@@ -11,7 +11,6 @@ import EtcdBackupThread
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
-import EtcdGoCompatibility
 import EtcdHTTP2
 import EtcdMVCC
 import EtcdMember
@@ -34,6 +33,7 @@ final class MemberHost {
     let eventLoop: any EventLoop
     let configuration: ServerConfiguration
     let logger: ServerLogger
+    let log: MemberLog
     let iterations: MemberIterations
     let threads: MemberThreads
     let schedule: WorkSchedule
@@ -45,7 +45,7 @@ final class MemberHost {
     var compactor: AutoCompactor?
     /// The event loops of client connections. Set before the member serves clients.
     var clientLoops: ClientLoops?
-    private var processors: Int = Processors.usable
+    var processors: Int = Processors.usable
     var peerComponents: PeerComponents?
     var whenReady: (() -> Void)?
     /// Gets the reason, again and again, while the member is not ready and has no database.
@@ -76,6 +76,7 @@ final class MemberHost {
             Member(
                 MemberSettings(configuration, identity, authenticator), replica, statistics: statistics,
                 clock: { Self.now() }))
+        self.log = MemberLog(logger, configuration, iterations.state)
         schedule = WorkSchedule(eventLoop)
         compactor = AutoCompactor(configuration.storage.autoCompaction, now: Self.now())
         let reference = NIOLoopBoundBox(WeakReference(), eventLoop: eventLoop)
@@ -98,102 +99,12 @@ final class MemberHost {
         if storage.compactionBatchLimitSetting > 0 {
             state.replica.apply.compactionRowsMax = Int(clamping: storage.compactionBatchLimitSetting)
         }
-        if !condition.allows(.showState) {
-            logger.error("the database cannot be loaded, so this member serves no clients until it is repaired")
-        }
-        watchSlowRequests()
+        state.replica.apply.slowNanoseconds = configuration.requests.slowApplyNanoseconds
+        metrics.slowApplyNanoseconds = configuration.requests.slowApplyNanoseconds
+        if !condition.allows(.showState) { log.writeDatabaseNotLoaded() }
         startTimers()
         startClientLimits()
         startVolumeGauge()
-    }
-
-    private func startTimers() {
-        let host = NIOLoopBound(self, eventLoop: eventLoop)
-        let housekeeper = Housekeeper(configuration, logger) { [eventLoop] budget, processors in
-            eventLoop.execute {
-                host.value.follow(budget)
-                host.value.follow(processors: processors)
-            }
-        }
-        let heartbeat = Duration.milliseconds(configuration.raft.heartbeatMilliseconds)
-        schedule.every(TimeAmount(heartbeat)) { [self] in
-            metrics.recordTick(at: Self.now(), due: Instant(nanoseconds: schedule.runningDue.uptimeNanoseconds), interval: heartbeat)
-            findingMonitor?.tellMember()
-            let isHurried: Bool = state.replica.wantsViewsGone || state.replica.wantsCompactionDone
-            if isHurried { threads.hurries.set() } else { threads.hurries.clear() }
-            clientLoops?.memory.resizeRequests(state.replica.consensus.pools)
-            housekeeper.watchMemory(state.memory.budget, applied: appliedIndex)
-            times.databaseWait = threads.databaseWait
-            iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
-        }
-        sampleLateness()
-        schedule.every(TimeAmount(configuration.storage.batchInterval)) { [self] in
-            if state.isBatchDue(now: Self.now()) {
-                iterate(.seal)
-            } else if statistics.isShrinking, !state.replica.apply.isCompacting {
-                shrinkDatabase()
-            }
-        }
-        // A reader may have kept the file from becoming smaller, and nobody reports when it ends.
-        schedule.every(.seconds(10)) { [self] in
-            if !state.replica.apply.hasUnsealedChanges, !state.replica.apply.isCompacting { shrinkDatabase() }
-        }
-        schedule.every(.seconds(2)) { [self] in
-            postToLog([.checkFiles])
-            threads.post([CommitRequest.checkFile])
-        }
-        schedule.every(.milliseconds(500)) { self.runPeriodicTasks() }
-        schedule.every(VersionMonitor.interval) { self.peerComponents?.versions.updateClusterVersion() }
-        let downgradeCheck = TimeAmount(configuration.cluster.downgradeCheckTime)
-        let corruptCheck = TimeAmount(configuration.monitoring.corruptCheckTime)
-        if corruptCheck > .zero { schedule.every(corruptCheck) { self.peerComponents?.corruption.checkPeriodically() } }
-        let compactCheck = TimeAmount(configuration.monitoring.compactHashCheckTime)
-        if configuration.featureGates.isEnabled(.compactHashCheck), compactCheck > .zero {
-            schedule.every(compactCheck) { self.peerComponents?.corruption.checkCompactions(self.services.compactionHashes.hashes) }
-        }
-        if downgradeCheck > .zero { schedule.every(downgradeCheck) { self.peerComponents?.versions.endDowngrade() } }
-        schedule.every(Housekeeper.interval) { housekeeper.step(requests: self.metrics.clientEvents, applied: self.appliedIndex) }
-        if configuration.tracing.enabled { schedule.every(Self.spanDelay) { self.flushSpans() } }
-    }
-
-    private func follow(_ budget: MemoryBudget) {
-        guard budget != state.memory.budget else { return }
-        logger.info("the memory limit has changed", [.int("memory-limit-bytes", budget.isLimited ? budget.sizingBytes : 0)])
-        post(.memoryChanged(budget))
-    }
-
-    private func follow(processors count: Int) {
-        guard exchange(&processors, with: count) != count else { return }
-        logger.info("the CPU limit has changed", [.int("processors", count)])
-        // No event loop is added, because a full limit of tasks or descriptors would then end the process.
-        let (threads, wanted): (Int, Int) = (configuration.requests.clientLoops, configuration.requests.clientLoops(processors: count))
-        if wanted > threads {
-            logger.info("restart this member to get more threads for clients", [.int("threads", threads), .int("after-restart", wanted)])
-        }
-        post(.processorsChanged(count))
-    }
-
-    private func sampleLateness() {
-        let delay = Duration.microseconds(Int64.random(in: 0..<500_000))
-        let due = Self.now() + delay
-        eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) { [weak self] in
-            guard let self, !lifecycle.isStopping else { return }
-            times.lateness = max(Self.now(), due) - due
-            sampleLateness()
-        }
-    }
-
-    /// Schedules the next slice of a running compaction. Without a compaction there is no timer that wakes the event loop.
-    private func scheduleCompactionSlice() {
-        guard state.replica.apply.isCompacting, condition.allows(.compact), !lifecycle.isStopping else { return }
-        // The event loop handles other events between two slices.
-        schedule.add(.compactionSlice, .after(TimeAmount(configuration.storage.compactionSleepInterval))) { self.compactionSlice() }
-    }
-
-    private func compactionSlice() {
-        guard state.replica.apply.isCompacting, !lifecycle.isStopping else { return }
-        if metrics.compactionBegun == nil { metrics.compactionBegun = Self.now() }
-        iterate(.compactionSlice)
     }
 
     // MARK: Iterations
@@ -232,7 +143,10 @@ final class MemberHost {
 
     private func carryOut(_ effects: Effects) {
         for (token, job) in effects.jobs { threads.post(job, token: token) }
-        for notice in effects.notices { handle(notice) }
+        for notice in effects.notices {
+            log.write(notice)
+            react(to: notice)
+        }
         if lifecycle.ignoresEvents { return }
         if let proposals = effects.measurements.proposals {
             logQueue.inlineWrites.record(proposals: proposals, messages: metrics.clientEvents)
@@ -247,7 +161,9 @@ final class MemberHost {
         metrics.record(effects.measurements)
         iterations.deliver(effects.hostResponses)
         respond(effects)
-        if let serviceMetrics = effects.measurements.services { recordMetrics(serviceMetrics) }
+        guard let serviceMetrics = effects.measurements.services else { return }
+        metrics.record(serviceMetrics)
+        log.write(serviceMetrics)
     }
 
     /// Passes the responses of an iteration to the event loops of their clients.
@@ -255,14 +171,6 @@ final class MemberHost {
         // The flag is set before the responses are sent, so that a client that has enabled authentication finds it enabled.
         clientLoops?.isAuthEnabled.set(isAuthEnabled)
         for (loop, responses) in effects.responses { clientLoops?.loops[loop].responses.post(responses) }
-    }
-
-    private func recordMetrics(_ serviceMetrics: ServiceMetrics) {
-        metrics.record(serviceMetrics)
-        for delay in serviceMetrics.readIndexDelays { write(delay) }
-        for slow in serviceMetrics.slowReadIndexes { write(slow) }
-        for (number, slow) in serviceMetrics.slowReads.enumerated() { write(slow, withSteps: number < ServiceMetrics.slowMax) }
-        for slow in serviceMetrics.slowWrites { write(slow) }
     }
 
     private func receive(_ message: LoopMessage) {
@@ -273,8 +181,8 @@ final class MemberHost {
         case .committed(let replies, let commits, let seconds):
             for commit in commits { metrics.record(commit) }
             for case .defragmented in replies { metrics.defragmentation.observe(seconds) }
-            for case .keptDatabase(let path) in replies { logger.write(keptDatabase: path) }
-            for case .writtenBack in replies { logger.warn("the database file was deleted; wrote it back from the open one") }
+            for case .keptDatabase(let path) in replies { log.writeKeptDatabase(path) }
+            for case .writtenBack in replies { log.writeDatabaseWrittenBack() }
             iterations.add(.committed(replies))
         case .job(let token, let result, let seconds, let processorNanoseconds):
             switch result {
@@ -290,35 +198,11 @@ final class MemberHost {
         }
     }
 
-    /// Defragments the database if at least `--bootstrap-defrag-threshold-megabytes` of it are free. The member serves clients
-    /// meanwhile.
-    func defragmentAtStart() {
-        let (threshold, overflow) = configuration.storage.bootstrapDefragThresholdMegabytes
-            .multipliedReportingOverflow(by: 1 << 20)
-        guard threshold > 0 else { return }
-        let free = statistics.sizeBytes - min(statistics.sizeBytes, statistics.sizeInUseBytes)
-        if overflow || free < threshold {
-            return logger.info(
-                "Skipping defragmentation",
-                [
-                    .uint("current-db-size-bytes", statistics.sizeBytes),
-                    .string("current-db-size", humanizedBytes(statistics.sizeBytes)),
-                    .uint("current-db-size-in-use-bytes", statistics.sizeInUseBytes),
-                    .string("current-db-size-in-use", humanizedBytes(statistics.sizeInUseBytes)),
-                    .uint("bootstrap-defrag-threshold-bytes", overflow ? .max : threshold),
-                    .string("bootstrap-defrag-threshold", humanizedBytes(overflow ? .max : threshold)),
-                ])
-        }
-        iterate(.defragment)
-    }
-
     /// Ends the member after a failure of the WAL, the database or the state machine. No client loses an acknowledged write,
     /// because only durable writes are acknowledged.
     func fail(_ reason: String) {
         guard lifecycle.fail() else { return }
-        let remedy = "Enlarge the volume, or remove other programs' files from it, and start the member again. Or replace the member"
-        let advice: [LogField] = reason.contains("no space left on device") ? [.string("remedy", remedy)] : []
-        logger.fatal("the member stops: \(reason)", [.string("local-member-id", hexadecimal(memberID))] + advice)
+        log.writeFailure(reason)
         // The callback can end the process, and the command for backups would go on.
         backup?.endCommand()
         iterations.dropRequests()
@@ -365,7 +249,7 @@ final class MemberHost {
         do throws(FileError) {
             _ = try writer.saveKeyIndex(of: state.replica.apply)
         } catch {
-            logger.warn("failed to write the key index, so the next start takes longer", [.error(error)])
+            log.writeKeyIndexNotSaved(error)
         }
     }
 }
@@ -391,10 +275,4 @@ extension MemberHost {
     var statistics: DatabaseStatistics { state.statistics }
     var versionReport: Bytes { state.versionReport }
     var condition: Condition { state.condition }
-    /// Tells the reader of a log line about damaged data what to do.
-    var advice: [LogField] { state.finding?.fields ?? [] }
-}
-
-extension Finding {
-    var fields: [LogField] { [.string("finding", code.rawValue), .string("repair", remedy.line)] }
 }

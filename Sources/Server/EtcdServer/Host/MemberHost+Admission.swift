@@ -4,7 +4,6 @@ import EtcdAdmission
 import EtcdBase
 import EtcdClientListener
 import EtcdMember
-import EtcdServerLog
 import NIOCore
 
 extension MemberHost {
@@ -20,16 +19,8 @@ extension MemberHost {
     func startRefusalWarnings() {
         var warnings = RefusalWarnings()
         schedule.every(.seconds(1)) { [self] in
-            admissionCounts().assumeIsolated().whenSuccess { [logger] threads in
-                for warning in warnings.due(threads, now: MemberHost.now()) {
-                    logger.warn(
-                        "refused calls because a limit was reached",
-                        [
-                            .string("queue", warning.queue.name), .uint("calls", warning.calls),
-                            .string("last-user", warning.lastCaller?.user ?? ""),
-                            .string("last-address", warning.lastCaller?.address ?? ""),
-                        ])
-                }
+            admissionCounts().assumeIsolated().whenSuccess { [log] threads in
+                for warning in warnings.due(threads, now: MemberHost.now()) { log.write(warning) }
             }
         }
     }

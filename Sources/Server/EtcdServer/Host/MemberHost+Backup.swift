@@ -46,7 +46,7 @@ extension MemberHost {
             directory: configuration.localBackupDirectory,
             memberDirectories: [configuration.dataDirectory, configuration.effectiveWALDirectory])
         let bucket: S3Store? = settings.bucket.map { [logger] url in
-            S3Store(url, environment: ProcessEnvironment.variables, access: settings.access) { logger.warn($0, [.error($1)]) }
+            S3Store(url, environment: ProcessEnvironment.variables, access: settings.access) { logger.write(bucketWarning: $0, cause: $1) }
         }
         let disk = BackupDisk(ReservingFileSystem(POSIXFileSystem(), reserve: reserve), directory: reserve.directory, bucket: bucket) {
             try reserve.check($0)

@@ -6,10 +6,12 @@ import EtcdMember
 import EtcdMembership
 import EtcdRaft
 import EtcdReplica
-import EtcdServerLog
 import NIOCore
 
 extension MemberHost {
+    /// As in etcd, a sync that takes longer is logged.
+    private static let slowSync: Duration = .seconds(1)
+
     func passToLog(_ requests: [LogRequest]) {
         passToLog(logQueue.add(requests, isAloneInCluster: isAloneInCluster))
     }
@@ -66,11 +68,7 @@ extension MemberHost {
     func logged(_ result: LogResult) {
         metrics.walBytes = result.bytesWritten
         if result.hasEntries { times.sync = .seconds(result.seconds) }
-        if result.seconds > 1 {
-            logger.warn(
-                "slow fdatasync",
-                [.duration("took", Duration.seconds(result.seconds)), .duration("expected-duration", Duration.seconds(1))])
-        }
+        if .seconds(result.seconds) > Self.slowSync { log.writeSlowSync(took: .seconds(result.seconds), expected: Self.slowSync) }
         if !result.replies.isEmpty { iterations.add(.logged(result.replies)) }
     }
 }

@@ -60,7 +60,7 @@ final class DatabaseUpkeep {
             guard let self, let problem else { return }
             member.logger.error(
                 "the regular check has found a problem in the database",
-                [.string("local-member-id", hexadecimal(member.memberID)), .error(problem)] + member.advice)
+                [.string("local-member-id", hexadecimal(member.memberID)), .error(problem)] + member.log.advice)
         }
     }
 
@@ -98,7 +98,7 @@ final class DatabaseUpkeep {
         let pace = BackgroundPace(pauseFactor: 1, until: member.threads.isStopping)
         member.run(.searchFreePages(database, pause: { pace.pause() })) { [weak self] error in
             guard let self, let error else { return }
-            member.logger.error("cannot search the free pages of the database, so it only grows", [.error(error)] + member.advice)
+            member.logger.error("cannot search the free pages of the database, so it only grows", [.error(error)] + member.log.advice)
         }
     }
 }

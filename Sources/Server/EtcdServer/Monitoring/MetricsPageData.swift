@@ -81,7 +81,7 @@ struct MetricsPageData: Sendable {
         repair = member.services.repairStatus
         authRevision = member.state.authRevision
         walDirectory = member.configuration.effectiveWALDirectory
-        stalledFor = member.stalledFor
+        stalledFor = member.state.stalledFor(heartbeat: .milliseconds(member.configuration.raft.heartbeatMilliseconds))
         logOutputs = member.logger.outputs
         disk = member.threads.diskMeter
         backup = member.backup?.meter.all

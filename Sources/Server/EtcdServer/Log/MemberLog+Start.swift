@@ -1,30 +1,31 @@
-// The log lines that a member writes between its bootstrap and its first election.
+// The log lines that a member writes between its bootstrap and its first client.
 
 import EtcdBase
 import EtcdGoCompatibility
+import EtcdMember
 import EtcdMembership
+import EtcdMessages
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdStateMachine
 
-extension MemberHost {
+extension MemberLog {
     /// - Parameter peerAddresses: the addresses on which this member listens for the others.
     func announce(peerAddresses: [String]) {
-        let id = LogField.string("local-member-id", hexadecimal(memberID))
         announceQuota()
         announceDefaults()
         logger.info(
             "starting etcd server",
             [
-                id, .string("local-server-version", SemanticVersion.server.description),
-                .string("cluster-version", membership.clusterVersion?.minorDescription ?? "to_be_decided"),
+                localID, .string("local-server-version", SemanticVersion.server.description),
+                .string("cluster-version", state.membership.clusterVersion?.minorDescription ?? "to_be_decided"),
             ])
         func texts(_ urls: [EndpointURL]) -> [String] { urls.map(\.description) }
         let listen = configuration.listen
         logger.info(
             "now serving peer/client/metrics",
             [
-                id, .strings("initial-advertise-peer-urls", texts(listen.advertisePeerURLs)),
+                localID, .strings("initial-advertise-peer-urls", texts(listen.advertisePeerURLs)),
                 .strings("listen-peer-urls", texts(listen.peerURLs)),
                 .strings("advertise-client-urls", texts(listen.advertiseClientURLs)),
                 .strings("listen-client-urls", texts(listen.clientURLs)),
@@ -81,5 +82,41 @@ extension MemberHost {
             }
             logger.info("enabled backend quota", fields + size("quota-size", quota))
         }
+    }
+
+    // MARK: Serving clients
+
+    func writePublished(_ member: ClusterMember) {
+        logger.info(
+            "published local member to cluster through raft",
+            publishedFields(name: member.name, clientURLs: member.clientURLs) + [
+                clusterID, .duration("publish-timeout", configuration.raft.requestTimeout),
+            ])
+        logger.info("ready to serve client requests")
+        logger.info("grpc service status changed", [.string("service", ""), .string("status", "SERVING")])
+    }
+
+    /// The first fields of log lines about the publication of this member.
+    private func publishedFields(name: String, clientURLs: [String]) -> [LogField] {
+        [
+            localID,
+            .string("local-member-attributes", "{Name:\(name) ClientURLs:[\(clientURLs.joined(separator: " "))]}"),
+        ]
+    }
+
+    func writePublishingTimedOut() {
+        logger.warn(
+            "failed to publish local member to cluster through raft",
+            publishedFields(name: state.settings.name, clientURLs: state.settings.clientURLs) + [
+                .duration("publish-timeout", configuration.raft.requestTimeout), .error(EtcdError.timeout.message),
+            ])
+    }
+
+    func writeServesUnready(hasLostLeader: Bool) {
+        logger.warn(
+            hasLostLeader
+                ? "serving clients without a leader: only serializable reads, status requests and snapshots succeed"
+                : "serving clients with a damaged database: only serializable reads and status requests succeed",
+            [localID])
     }
 }

@@ -1,4 +1,4 @@
-// Transfers leadership if the disk hangs, and finishes the work of a member before it stops.
+// Transfers leadership and finishes the work of a member before it stops.
 //
 // A stop has this order: another member takes over leadership, clients are asked to begin no more calls, the calls in progress
 // are finished, and those that are left after the request timeout are refused. Calls are finished first because the cluster
@@ -9,61 +9,28 @@ import EtcdGoCompatibility
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership
-import EtcdMessages
 import EtcdPeerTransport
 import EtcdRaft
-import EtcdReplica
 import EtcdServerConfiguration
-import EtcdServerLog
 import NIOCore
 
 extension MemberHost {
-    // MARK: A disk that hangs
-
-    var isStalled: Bool { state.isStalled }
-    var walDirectory: String { configuration.effectiveWALDirectory }
-
-    /// How long the disk has been hanging; zero if it works.
-    var stalledFor: Duration {
-        guard isStalled else { return .zero }
-        let ticks: Int64 = Int64(state.replica.stall.stalledTicks)
-        return max(.milliseconds(Int64(configuration.raft.heartbeatMilliseconds) * ticks), state.databaseWait)
-    }
-
-    func recordStall() {
-        let fields: [LogField] = [
-            .string("local-member-id", hexadecimal(memberID)), .string("wal-dir", walDirectory),
-        ]
-        guard isStalled else { return logger.info("the disk answers again", fields) }
-        if state.isDatabaseStalled || !state.isLogStalled {
-            return logger.warn(
-                state.isDatabaseStalled
-                    ? "the disk does not answer; entries wait for a read of the database"
-                    : "the disk does not answer; changes wait for a write of the database",
-                [fields[0], .string("data-dir", configuration.dataDirectory), .duration("waiting", stalledFor)])
-        }
-        logger.warn("the disk does not answer; entries wait to become durable", fields + [.duration("waiting", stalledFor)])
-    }
-
     // MARK: Leadership
 
     /// Transfers leadership to another voter, if there is one. They are tried by priority, and then in the order of connecting.
     /// - Parameter done: called when another member leads, or when the transfer was given up.
     func handOver(_ done: @escaping @Sendable () -> Void) {
-        let ids: [LogField] = [
-            .string("local-member-id", hexadecimal(memberID)), .string("current-leader-member-id", hexadecimal(raftStatus.lead)),
-        ]
         guard raftStatus.lead == memberID else {
-            logger.info("skipped leadership transfer; local server is not leader", ids)
+            log.writeTransferSkipped(leads: false)
             return done()
         }
         let voters = membership.voters.map(\.id)
         guard voters.count > 1 else {
-            logger.info("skipped leadership transfer for single voting member cluster", ids)
+            log.writeTransferSkipped(leads: true)
             return done()
         }
         let connected = voters.compactMap { id in transport?.activeSince(id).map { (id, $0) } }
-        let ranked = connected.sorted { (priority(of: $1.0), $0.1) < (priority(of: $0.0), $1.1) }
+        let ranked = connected.sorted { (state.priority(of: $1.0), $0.1) < (state.priority(of: $0.0), $1.1) }
         let targets = ranked.map { $0.0 }
         transferLeadership(to: targets[...], deadline: NIODeadline.now() + requestTimeout, done)
     }
@@ -73,12 +40,10 @@ extension MemberHost {
         to targets: ArraySlice<MemberID>, deadline: NIODeadline, _ done: @escaping @Sendable () -> Void
     ) {
         guard let target = targets.first, NIODeadline.now() < deadline else {
-            logger.warn(
-                "leadership transfer failed",
-                [.string("local-member-id", hexadecimal(memberID)), .error(EtcdError.unhealthy.message)])
+            log.writeTransferFailed()
             return done()
         }
-        logTransfer("leadership transfer starting", target)
+        log.writeTransferBegins(to: target)
         iterate(.transferLeadership(to: target))
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         eventLoop.scheduleRepeatedTask(initialDelay: .milliseconds(10), delay: .milliseconds(10)) { task in
@@ -91,19 +56,9 @@ extension MemberHost {
             task.cancel()
             guard hasLeader else { return member.transferLeadership(to: targets.dropFirst(), deadline: deadline, done) }
             member.lifecycle.handOver()
-            member.logTransfer("leadership transfer finished", target)
+            member.log.writeTransferEnds(to: target)
             done()
         }
-    }
-
-    func logTransfer(_ text: String, _ target: MemberID) {
-        logger.info(
-            text,
-            [
-                .string("local-member-id", hexadecimal(memberID)),
-                .string("current-leader-member-id", hexadecimal(raftStatus.lead)),
-                .string("transferee-member-id", hexadecimal(target)),
-            ])
     }
 
     // MARK: The stop
@@ -111,8 +66,7 @@ extension MemberHost {
     /// Called when the removal of this member has been applied. Without `auto`, also when a peer reports it.
     func localMemberWasRemoved() {
         guard lifecycle.remove() else { return }
-        logger.warn("server error", [.error("the member has been permanently removed from the cluster")])
-        logger.warn("data-dir used by this member must be removed")
+        log.writeRemoved()
         peerComponents?.keeper?.removed()
         callbacks.removed()
     }

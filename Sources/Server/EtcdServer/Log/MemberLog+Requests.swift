@@ -1,5 +1,6 @@
 // Log lines of requests that took long, as etcd writes them: operators search for them, and programs count them.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdClientListener
 import EtcdGoCompatibility
@@ -12,13 +13,23 @@ import EtcdStateMachine
 import EtcdWireFormat
 import FoundationEssentials
 
-extension MemberHost {
-    /// Sets the duration above which requests are reported as slow.
-    func watchSlowRequests() {
-        let requests = configuration.requests
-        let applyNanoseconds = UInt64(max(0, requests.warningApplyDuration.nanoseconds))
-        state.replica.apply.slowNanoseconds = applyNanoseconds
-        metrics.slowApplyNanoseconds = applyNanoseconds
+extension MemberLog {
+    private var slowNanoseconds: UInt64 { configuration.requests.slowApplyNanoseconds }
+
+    func write(_ metrics: ServiceMetrics) {
+        for delay in metrics.readIndexDelays { write(delay) }
+        for slow in metrics.slowReadIndexes { write(RequestTrace(slow)) }
+        for (number, slow) in metrics.slowReads.enumerated() { write(slow, withSteps: number < ServiceMetrics.slowMax) }
+        for slow in metrics.slowWrites { write(RequestTrace(slow)) }
+    }
+
+    func write(_ warning: RefusalWarnings.Warning) {
+        logger.warn(
+            "refused calls because a limit was reached",
+            [
+                .string("queue", warning.queue.name), .uint("calls", warning.calls),
+                .string("last-user", warning.lastCaller?.user ?? ""), .string("last-address", warning.lastCaller?.address ?? ""),
+            ])
     }
 
     func write(_ applied: ReportedApply) {
@@ -29,7 +40,7 @@ extension MemberHost {
             response = "size:\(header + reply.body.count)"
         }
         let error = applied.outcome.failure
-        if applied.nanoseconds > metrics.slowApplyNanoseconds {
+        if applied.nanoseconds > slowNanoseconds {
             writeSlow(applied.nanoseconds, prefix: "", request: request, response: response, error)
         }
         guard let error, error != .compacted else { return }
@@ -41,15 +52,12 @@ extension MemberHost {
             ])
     }
 
-    func write(_ slow: SlowRead, withSteps: Bool) {
-        if slow.nanoseconds > metrics.slowApplyNanoseconds { warn(slow) }
+    private func write(_ slow: SlowRead, withSteps: Bool) {
+        if slow.nanoseconds > slowNanoseconds { warn(slow) }
         if withSteps, slow.nanoseconds > RequestTrace.threshold { write(RequestTrace(slow)) }
     }
 
-    func write(_ slow: SlowWrite) { write(RequestTrace(slow)) }
-    func write(_ slow: SlowReadIndex) { write(RequestTrace(slow)) }
-
-    func write(_ delay: ReadIndexDelay) {
+    private func write(_ delay: ReadIndexDelay) {
         switch delay {
         case .unconfirmed(let id):
             logger.warn(
@@ -64,11 +72,10 @@ extension MemberHost {
 
     private func write(_ trace: @autoclosure () -> RequestTrace) {
         guard logger.isEnabled(.info) else { return }
-        logger.info("trace", trace().fields(number: .random(in: 0...Int32.max), unixOffset: Self.unixOffset))
+        logger.info("trace", trace().fields(number: .random(in: 0...Int32.max), unixOffset: state.unixOffset))
     }
 
     private func warn(_ slow: SlowRead) {
-        metrics.slowApplies += 1
         var response = ""
         switch slow.request {
         case .range(let request):
@@ -100,7 +107,6 @@ extension MemberHost {
         if let error { fields.append(.error(error.logText)) }
         logger.warn("apply request took too long", fields)
     }
-
 }
 
 extension ServerLogger {

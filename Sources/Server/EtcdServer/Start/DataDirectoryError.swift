@@ -19,18 +19,17 @@ struct DataDirectoryError: Error, CustomStringConvertible {
         let user = "user \(geteuid()), group \(getegid())"
         switch cause.number {
         case EACCES, EPERM:
-            var status = stat()
-            guard stat(path, &status) == 0 else {
+            guard let owner = POSIXFileSystem().owner(of: path) else {
                 return "the data directory cannot be made by \(user); make it for that user, or run etcd as root "
                     + "(in a container: --user 0)"
             }
-            let problem = "the data directory belongs to user \(status.st_uid), group \(status.st_gid), but etcd runs as \(user); "
-            if status.st_uid != geteuid(), let point = Self.tmpfsMountPoint(at: path) {
+            let problem = "the data directory belongs to user \(owner.user), group \(owner.group), but etcd runs as \(user); "
+            if owner.user != geteuid(), let point = Self.tmpfsMountPoint(at: path) {
                 let options = "uid=\(geteuid()),gid=\(getegid())"
                 return problem + "mount this tmpfs with the options \(options) (in a container: --tmpfs \(point):\(options))"
             }
             return problem + "change its owner (chown -R \(geteuid()):\(getegid())) or run etcd as the owner "
-                + "(in a container: --user \(status.st_uid))"
+                + "(in a container: --user \(owner.user))"
         case EROFS:
             return "the data directory is on a read-only file system; mount a writable volume there"
         default:

@@ -81,3 +81,8 @@ extension Circumstances {
         isReadReplica = configuration.cluster.isReadReplica
     }
 }
+
+extension RequestConfiguration {
+    /// Requests that take longer to apply are logged and counted as slow.
+    var slowApplyNanoseconds: UInt64 { UInt64(max(0, warningApplyDuration.nanoseconds)) }
+}

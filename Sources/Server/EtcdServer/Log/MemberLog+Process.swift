@@ -1,0 +1,40 @@
+// Log lines about the process of a member: its limits, its bucket, and its end.
+
+import EtcdAdmission
+import EtcdBackup
+import EtcdFileIO
+import EtcdServerConfiguration
+import EtcdServerLog
+
+extension MemberLog {
+    func writeMemoryLimit(_ budget: MemoryBudget) {
+        logger.info("the memory limit has changed", [.int("memory-limit-bytes", budget.isLimited ? budget.sizingBytes : 0)])
+    }
+
+    func writeProcessorLimit(_ count: Int) {
+        logger.info("the CPU limit has changed", [.int("processors", count)])
+        let threads = configuration.requests.clientLoops
+        let wanted = configuration.requests.clientLoops(processors: count)
+        guard wanted > threads else { return }
+        logger.info("restart this member to get more threads for clients", [.int("threads", threads), .int("after-restart", wanted)])
+    }
+
+    func writeRemoved() {
+        logger.warn("server error", [.error("the member has been permanently removed from the cluster")])
+        logger.warn("data-dir used by this member must be removed")
+    }
+
+    func writeFailure(_ reason: String) {
+        let remedy = "Enlarge the volume, or remove other programs' files from it, and start the member again. Or replace the member"
+        let advice: [LogField] = reason.contains("no space left on device") ? [.string("remedy", remedy)] : []
+        logger.fatal("the member stops: \(reason)", [localID] + advice)
+    }
+
+    func writeKeyIndexNotSaved(_ error: FileError) {
+        logger.warn("failed to write the key index, so the next start takes longer", [.error(error)])
+    }
+}
+
+extension ServerLogger {
+    func write(bucketWarning text: String, cause: BucketError) { warn(text, [.error(cause)]) }
+}

@@ -1,0 +1,54 @@
+// Makes the host of a member from its data directory.
+
+import EtcdBBolt
+import EtcdBase
+import EtcdCondition
+import EtcdDataDirectory
+import EtcdFileIO
+import EtcdReplica
+import EtcdServerConfiguration
+import EtcdServerLog
+import NIOCore
+
+extension MemberHost {
+    /// Reads the data directory and creates the member. Blocks.
+    static func bootstrap(
+        _ settings: BootstrapSettings, _ configuration: ServerConfiguration, _ authenticator: Authenticator, _ logger: ServerLogger,
+        _ loop: any EventLoop
+    ) throws -> MemberHost {
+        let begun = now()
+        let meter = DiskMeter()
+        let files = ReservingFileSystem(
+            MeteredFileSystem(meter: meter, walDirectory: settings.directory.wal, database: settings.directory.database),
+            reserve: WriteReserve(walDirectory: settings.directory.wal, meter: meter))
+        let notice = LockNotice(settings.databasePath, logger)
+        defer { notice.end() }
+        let bootstrap = Bootstrap(settings, fileSystem: files) { event in
+            if case .openedBackend = event { notice.end() }
+            logger.write(event, elapsed: now() - begun)
+        }
+        let member = try bootstrap.run()
+        logger.writeBootstrapped()
+        let statistics = member.statistics
+        let identity = (cluster: member.clusterID, member: member.localID)
+        let (keyIndexFile, unsearched) = (member.keyIndexFile, member.unsearchedDatabase)
+        let host = member.split { replica, log, commit in
+            MemberHost(
+                replica: replica,
+                log: log,
+                commit: commit,
+                identity: identity,
+                statistics: statistics,
+                eventLoop: loop,
+                configuration: configuration,
+                authenticator: authenticator,
+                logger: logger,
+                diskMeter: meter
+            )
+        }
+        let upkeep = DatabaseUpkeep(host, keyIndexFile, unsearched: unsearched)
+        host.upkeep = upkeep
+        host.schedule.every(DatabaseUpkeep.interval) { upkeep.run() }
+        return host
+    }
+}
