@@ -124,7 +124,8 @@ let modules: [Target] = [
         "EtcdReplica", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO", "EtcdBBolt", "EtcdBackend",
-            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission", "EtcdCondition", "EtcdDataDirectory",
+            "EtcdMVCC", "EtcdRaft", "EtcdWAL", "EtcdLease", "EtcdAuth", "EtcdMembership", "EtcdStateMachine", "EtcdAdmission",
+            "EtcdCondition", "EtcdDataDirectory",
         ]),
     module(
         "EtcdRestore", in: "Member",

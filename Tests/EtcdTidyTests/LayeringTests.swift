@@ -259,6 +259,12 @@ struct LayeringTests {
         #expect(try matches(advice, near: ["elete ", "emove ", "mpty "], outside: "/EtcdCondition/Remedy") == [])
     }
 
+    @Test("only the simulator applies an entry that Raft has not delivered")
+    func outOfTurn() throws {
+        let callers = try Self.sources().filter { $0.lines.contains { $0.contains(".applyOutOfTurn(") } }
+        #expect(callers.map(\.module) == ["EtcdSimulation"])
+    }
+
     @Test("only the interfaces of the libraries are public")
     func publicInterfaces() throws {
         let interfaces = ["Client/", "Consensus/EtcdRaft/Library/", "Server/EtcdServer/Embedding/"]

@@ -104,7 +104,7 @@ final class KeyHasher {
         isHashing = true
         // A hash that keeps its view must hurry, because the file grows meanwhile.
         let leads: Bool = firstNeededRow != nil
-        let rowsMax: Int? = leads ? member.replica.apply.compactionRowsMax : nil
+        let rowsMax: Int? = leads ? member.replica.applySettings.compactionRowsMax : nil
         jobs.run(.compactionHash(hash, rowsMax: rowsMax ?? .max, isPaced: leads), then: .compactionHash(compaction))
     }
 

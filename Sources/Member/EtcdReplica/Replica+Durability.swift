@@ -14,7 +14,8 @@ extension Replica {
 
     /// A change of the members takes effect in Raft, in notes and at other members, and a crash must not take it back.
     func awaitsLog(_ entry: Entry) -> Bool {
-        let mustBeDurable = entry.type != .normal || apply.state.backend.uncommittedBytes >= min(unsavedBytesMax, apply.uncommittedBytesMax)
+        let mustBeDurable =
+            entry.type != .normal || apply.state.backend.uncommittedBytes >= min(unsavedBytesMax, apply.settings.uncommittedBytesMax)
         return mustBeDurable && entry.index > consensus.durableIndex && !apply.state.isUnfinished
     }
 

@@ -38,7 +38,7 @@ extension Replica {
     package mutating func resize(_ pools: PoolSizes) {
         consensus.pools = pools
         unsavedBytesMax = pools.unsaved
-        apply.uncommittedBytesMax = pools.uncommitted
+        apply.settings.uncommittedBytesMax = pools.uncommitted
     }
 
     mutating func updatePressure() {

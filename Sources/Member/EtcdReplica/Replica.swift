@@ -79,7 +79,8 @@ package struct ReplicaConfiguration: Sendable {
 
 package struct Replica: ~Copyable {
     package var consensus: Consensus
-    package var apply: Applier
+    /// Other modules use it through `Replica+State.swift`.
+    var apply: Applier
     package var outbox = ReplicaOutbox()
     let configuration: ReplicaConfiguration
     package private(set) var stall: StallMonitor

@@ -2,11 +2,11 @@ import EtcdBBolt
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
-import EtcdReplica
 import EtcdStateMachine
 import Testing
 
 @testable import EtcdMember
+@testable import EtcdReplica
 
 @Suite("A compaction and its hash")
 struct CompactionHashTests {
@@ -15,7 +15,7 @@ struct CompactionHashTests {
         let host = try HostedMember()
         for number in 0..<60 { _ = try host.response(to: .put, PutRequest(key: Bytes("k\(number % 3)"), value: "v").encoded()) }
         try host.run([.seal])
-        host.state?.replica.apply.compactionRowsMax = 5
+        host.state?.replica.applySettings.compactionRowsMax = 5
         host.areJobsPaused = true
         return host
     }
@@ -28,7 +28,7 @@ struct CompactionHashTests {
 
     private func removeRows(_ host: HostedMember) throws -> UInt64? {
         for _ in 0..<20 { try host.run([.compactionSlice]) }
-        return host.state?.replica.apply.compactedRows
+        return host.state?.replica.stateMachine.store.compactedRows
     }
 
     @Test("the removals stay just behind the hash, which keeps no old state of the file")

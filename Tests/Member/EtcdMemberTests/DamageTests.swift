@@ -9,10 +9,11 @@ import EtcdLease
 import EtcdMVCC
 import EtcdMember
 import EtcdMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("Damaged rows")
 struct DamageTests {

@@ -5,12 +5,12 @@ import EtcdBase
 import EtcdCondition
 import EtcdFileIO
 import EtcdMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdWireFormat
 import Testing
 
 @testable import EtcdMember
+@testable import EtcdReplica
 @testable import EtcdStateMachine
 
 @Suite("Digest")

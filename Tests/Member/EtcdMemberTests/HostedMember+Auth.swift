@@ -1,9 +1,10 @@
 import EtcdAuth
 import EtcdBase
 import EtcdMember
-import EtcdReplica
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 extension HostedMember {
     /// Enables authentication without entries in the log.

@@ -211,7 +211,7 @@ final class HostedMember {
         _ = try log?.receive(logRequests + stopped.log + closed.log)
         if storesLastChanges { _ = try commit?.receive(stopped.commit + closed.commit) }
         defer { closeFiles() }
-        return try commit?.saveKeyIndex(of: state.replica.apply) ?? false
+        return try commit?.saveKeyIndex(of: state.replica) ?? false
     }
 
     private func closeFiles() {

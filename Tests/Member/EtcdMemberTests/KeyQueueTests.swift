@@ -3,12 +3,12 @@ import EtcdBase
 import EtcdLease
 import EtcdMVCC
 import EtcdMessages
-import EtcdReplica
 import EtcdStateMachine
 import EtcdWireFormat
 import Testing
 
 @testable import EtcdMember
+@testable import EtcdReplica
 
 @Suite("Locks and elections")
 struct KeyQueueTests {

@@ -6,11 +6,12 @@ import EtcdMembership
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import EtcdWireFormat
 import Testing
+
+@testable import EtcdReplica
 
 /// Tests the interface between a member and its host.
 @Suite("Member")
@@ -496,7 +497,7 @@ struct MemberTests {
     @Test("while many changes wait for the database, further writes wait, too")
     func slowDatabase() throws {
         let host = try HostedMember()
-        host.state?.replica.apply.uncommittedBytesMax = 1000
+        host.state?.replica.applySettings.uncommittedBytesMax = 1000
         host.isDatabasePaused = true
         #expect(try host.response(to: .put, put("k", Bytes([UInt8](repeating: 1, count: 2000)))) != nil)
         let (id, event) = host.call(.put, put("late", "v"))

@@ -5,11 +5,11 @@ import EtcdLease
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdStateMachine
 import Testing
 
 @testable import EtcdMember
+@testable import EtcdReplica
 
 /// Tests that a client with many requests delays the others by no more than its share.
 @Suite("Turns of the callers")

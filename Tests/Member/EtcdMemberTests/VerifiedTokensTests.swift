@@ -1,11 +1,11 @@
 import EtcdAuth
 import EtcdBase
 import EtcdMessages
-import EtcdReplica
 import EtcdStateMachine
 import Testing
 
 @testable import EtcdMember
+@testable import EtcdReplica
 
 @Suite("Cache of signed tokens")
 struct VerifiedTokensTests {

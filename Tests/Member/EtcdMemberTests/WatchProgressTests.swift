@@ -3,9 +3,10 @@ import EtcdMember
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 /// A progress notification promises that the client has all events up to its revision.
 @Suite("Progress notifications of watches")

@@ -3,9 +3,10 @@ import EtcdBase
 import EtcdMVCC
 import EtcdMember
 import EtcdMessages
-import EtcdReplica
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 /// A client may have millions of watches. They used to be ended or checked all at once, which delayed Raft.
 @Suite("Ending and checking many watches")

@@ -6,10 +6,11 @@ import EtcdBBolt
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("Authentication in the state machine")
 struct AuthApplyTests {

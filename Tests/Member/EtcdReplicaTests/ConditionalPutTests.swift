@@ -3,10 +3,11 @@ import EtcdBase
 import EtcdLease
 import EtcdMVCC
 import EtcdMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("Transactions that compare a key and put it")
 struct ConditionalPutTests {

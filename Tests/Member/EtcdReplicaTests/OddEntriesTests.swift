@@ -3,10 +3,11 @@
 import EtcdAuth
 import EtcdBase
 import EtcdMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("Odd entries")
 struct OddEntriesTests {

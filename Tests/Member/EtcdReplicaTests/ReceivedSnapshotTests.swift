@@ -5,11 +5,12 @@ import EtcdBase
 import EtcdFileIO
 import EtcdMembership
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import EtcdWAL
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("A received snapshot")
 struct ReceivedSnapshotTests {

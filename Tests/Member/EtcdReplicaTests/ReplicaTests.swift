@@ -7,11 +7,12 @@ import EtcdMVCC
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import EtcdWAL
 import Testing
+
+@testable import EtcdReplica
 
 /// A member with its log and database on a simulated disk. It has no threads; the tests run its steps.
 final class SimulatedMember {
@@ -206,7 +207,7 @@ struct ReplicaTests {
         let member = try SimulatedMember(SimulatedDisk(seed: 1))
         for _ in 0..<40 { _ = member.put("k", "v") }
         try member.settle()
-        member.replica?.apply.compactionRowsMax = 10
+        member.replica?.applySettings.compactionRowsMax = 10
         _ = try member.request(.compaction, CompactionRequest(revision: member.revision).encoded())
         func slice(committing: Bool) throws {
             member.replica?.apply.compactionSlice()
@@ -214,9 +215,9 @@ struct ReplicaTests {
             try member.iterate(committing: committing)
         }
         for _ in 0..<20 { try slice(committing: false) }
-        #expect(member.replica?.apply.compactedRows == 10)
+        #expect(member.replica?.stateMachine.store.compactedRows == 10)
         for _ in 0..<20 { try slice(committing: true) }
-        #expect(member.replica?.apply.compactedRows == 39)
+        #expect(member.replica?.stateMachine.store.compactedRows == 39)
         #expect(member.replica?.apply.isCompacting == false)
     }
 

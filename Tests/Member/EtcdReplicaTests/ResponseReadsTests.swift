@@ -4,10 +4,11 @@
 import EtcdBase
 import EtcdMessages
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("Reads for the responses to writes")
 struct ResponseReadsTests {

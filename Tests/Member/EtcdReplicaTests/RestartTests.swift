@@ -12,11 +12,12 @@ import EtcdMembership
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import EtcdWAL
 import Testing
+
+@testable import EtcdReplica
 
 /// Writes a data directory with a log and a database that a test composes.
 private struct WrittenDirectory {

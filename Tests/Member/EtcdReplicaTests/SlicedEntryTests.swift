@@ -6,10 +6,11 @@ import EtcdBase
 import EtcdLease
 import EtcdMVCC
 import EtcdMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("Entries applied in slices")
 struct SlicedEntryTests {

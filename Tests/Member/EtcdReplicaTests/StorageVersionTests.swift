@@ -7,10 +7,11 @@ import EtcdBase
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("The storage version")
 struct StorageVersionTests {

@@ -5,10 +5,11 @@ import EtcdMembership
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 @Suite("Entries that have left memory")
 struct UnloadedEntriesTests {

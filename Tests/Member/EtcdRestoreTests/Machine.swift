@@ -11,13 +11,14 @@ import EtcdMVCC
 import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdRestore
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import EtcdWAL
 import EtcdWireFormat
 import Testing
+
+@testable import EtcdReplica
 
 struct Machine {
     enum Way: CaseIterable { case file, backup, survivor, ownData, automatic }

@@ -9,11 +9,12 @@ import EtcdLease
 import EtcdMVCC
 import EtcdMessages
 import EtcdRaftMessages
-import EtcdReplica
 import EtcdRestore
 import EtcdSimulatedDisk
 import EtcdStateMachine
 import Testing
+
+@testable import EtcdReplica
 
 /// A member that applies random requests and writes a backup.
 private struct RecordedHistory {

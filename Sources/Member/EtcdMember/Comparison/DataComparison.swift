@@ -119,7 +119,7 @@ final class DataComparison {
             !member.replica.isInstalling, schedule?.begin(now: now) == true
         else { return }
         judgedAlarms = staleAlarms
-        let request: DigestRequest = DigestRequest(index: member.appliedIndex, since: member.replica.apply.state.loaded.index)
+        let request: DigestRequest = DigestRequest(index: member.appliedIndex, since: member.replica.stateMachine.loaded.index)
         let digests: DigestRound = DigestRound(
             localID: localID, voters: voters, request: request, hasConfirmedRows: member.condition.hasConfirmedRows)
         begin(.digests(digests), with: connected)
@@ -288,8 +288,7 @@ final class DataComparison {
     }
 
     private func confirm(rowsThrough revision: Int64, users: Bool) {
-        let hasConfirmedRows: Bool = member.replica.apply.state.store.confirmRows(through: revision)
-        if users && member.replica.apply.state.store.confirmUsers() || hasConfirmedRows { member.record(.rowsConfirmed) }
+        if member.replica.confirmRows(through: revision, users: users) { member.record(.rowsConfirmed) }
         member.replica.collectEvidence()
     }
 

@@ -74,10 +74,10 @@ final class DigestSource {
         }
         let view: StoreView = member.view
         // A later compaction may have removed rows of that state.
-        guard let mark = member.replica.apply.state.mark(at: index), mark.compactRevision == view.compactRevision,
+        guard let mark = member.replica.stateMachine.mark(at: index), mark.compactRevision == view.compactRevision,
             waiting.count < Self.waitingMax
         else { return .unknown }
-        waiting.append((recipient, mark, member.replica.apply.state.revision(at: request.since), view.rowChecksums))
+        waiting.append((recipient, mark, member.replica.stateMachine.revision(at: request.since), view.rowChecksums))
         if waiting.count == 1 { runFirst() }
         return nil
     }

@@ -61,7 +61,7 @@ extension MemberServices {
         switch continuation {
         case .requestCheck(let metadata, let writer):
             if case .checkedRequest(let request) = result { return checked(request, metadata, writer) }
-        case .entry: if case .entry(let prepared) = result { return member.replica.apply.state.jobFinished(prepared) }
+        case .entry: if case .entry(let prepared) = result { return member.replica.entryJobFinished(prepared) }
         case .logRead: if case .logRead(let read) = result { return member.replica.logRead(read) }
         case .response(let call, let revision):
             if case .response(let outcome) = result { return shared.proposer.completed(call, revision: revision, outcome) }
@@ -116,7 +116,7 @@ extension MemberServices {
         switch continuation {
         case .backendHash(let revision, let writer):
             shared.jobs.run(.backendHash(reader), for: writer.caller, then: .backendHash(revision: revision, writer))
-        case .snapshot(let writer): maintenance.databaseCheck.run(member.replica.apply.storeCheck, before: .client(writer))
+        case .snapshot(let writer): maintenance.databaseCheck.run(member.replica.storeCheck, before: .client(writer))
         case .keyIndex(let job, let token): shared.jobs.run(job, then: .keyIndex(hostToken: token))
         case .host(let token): member.respond(toHost: token, .database(reader))
         }

@@ -71,7 +71,7 @@ extension Member {
     /// renewals it refuses.
     mutating func applyingStopped() {
         if !tasks.hasStoppedApplying { services.watches.endStreams(.unhealthy) }
-        if state.lessor.isPrimary { state.replica.apply.state.lessor.demote() }
+        state.replica.demoteLessor()
         tasks.settledTerm = 0
     }
 }

@@ -46,7 +46,7 @@ final class DatabaseCheck {
     /// The problem and its remedy.
     var report: String? { report(naming: []) }
     /// The same with the damaged keys, unless some users must not know them.
-    var reportWithKeys: String? { report(naming: member.replica.apply.state.auth.isEnabled ? [] : damagedRows) }
+    var reportWithKeys: String? { report(naming: member.replica.stateMachine.auth.isEnabled ? [] : damagedRows) }
 
     private func report(naming rows: [DamagedRow]) -> String? {
         guard let problem = member.condition.damage else { return nil }
@@ -86,13 +86,13 @@ final class DatabaseCheck {
     ///   - hostToken: identifies the host's request. Its response has the first problem, or none if the whole file is sound.
     ///   - pause: called on the thread of the check after each megabyte.
     func run(after last: StoreCheck? = nil, hostToken: UInt64, pause: @escaping @Sendable () -> Void) {
-        let check = StoreCheck(member.view, hasCompactedRows: member.replica.apply.hasCompactedRows, after: last)
+        let check = StoreCheck(member.view, hasCompactedRows: member.replica.hasCompactedRows, after: last)
         jobs.run(.checkDatabase(check, pause: pause), then: .databaseCheck(hostToken: hostToken, pause: pause, replacements: replacements))
     }
 
     func partChecked(_ outcome: Result<StoreCheck, MVCCError>, hostToken: UInt64, pause: @escaping @Sendable () -> Void, replacements: Int)
     {
-        guard replacements == self.replacements, !member.replica.apply.isReplaced else { return }
+        guard replacements == self.replacements, !member.replica.isReplaced else { return }
         switch outcome {
         case .success(let check) where check.isFinished: member.respond(toHost: hostToken, .finished(problem: nil))
         case .success(let check): run(after: check, hostToken: hostToken, pause: pause)
@@ -119,7 +119,7 @@ final class DatabaseCheck {
         case (.success, .follower(let snapshot)): checkedSnapshots.append(snapshot)
         case (.success(let check), .client(let writer)): maintenance.beginSnapshot(of: check.reader, writer)
         case (.success, .defragmentation(let token)):
-            member.replica.apply.seal()
+            member.replica.seal()
             member.replica.collectApplied()
             member.replica.outbox.commit.append(.defragment(token))
         }
@@ -134,7 +134,7 @@ final class DatabaseCheck {
             member.replica.reportSnapshot(snapshot.message.to, success: false, now: member.now)
         case .client(let writer): writer.finish(EtcdError(code: .unavailable, message: text))
         case .defragmentation(let token):
-            member.record(.defragmentationFailed(.changed(path: member.replica.apply.storeCheck.reader.path, reason: problem)))
+            member.record(.defragmentationFailed(.changed(path: member.replica.storeCheck.reader.path, reason: problem)))
             maintenance.defragmented(token, EtcdError(code: .dataLoss, message: text))
         }
     }

@@ -17,7 +17,7 @@ extension MemberState {
     /// The lowest `--max-learners` that a member has told.
     package var learnersMax: Int {
         let told: [Int] = membership.members.compactMap { roles[$0.id]?.sharedSettings[Readiness.learnersMaxFlag].flatMap { Int($0) } }
-        return told.reduce(replica.apply.state.limits.learnersMax, min)
+        return told.reduce(replica.stateLimits.learnersMax, min)
     }
 
     func observe(_ evidence: Evidence) { replica.condition.record(evidence) }

@@ -18,7 +18,7 @@ extension MemberState {
     /// - Parameter replacesPassword: for restored data, whose root may have a password that nobody needed. Only one member may do that,
     ///   because each has another hash of the password.
     package func requestForRoot(hash: Bytes, replacesPassword: Bool) -> InternalRaftRequest.Body {
-        let auth: AuthStore = replica.apply.state.auth
+        let auth: AuthStore = replica.stateMachine.auth
         var fields: WireWriter = WireWriter()
         fields.field(1, AuthStore.rootName)
         guard let user = auth.user(AuthStore.root) else {

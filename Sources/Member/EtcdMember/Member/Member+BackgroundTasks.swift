@@ -54,7 +54,7 @@ extension Member {
             services.leaderChanged(status, now: now)
         }
         if status.lead != 0 { state.leadership.election.end() }
-        if status.role != .leader, state.replica.apply.state.lessor.isPrimary { state.replica.apply.state.lessor.demote() }
+        if status.role != .leader { state.replica.demoteLessor() }
         if status.lead != 0, !tasks.hasPublished { publish(now) }
     }
 
@@ -63,10 +63,10 @@ extension Member {
     mutating func recordFirstCommit() {
         let status = state.raftStatus
         guard status.role == .leader, tasks.settledTerm != status.term,
-            state.replica.apply.state.backend.consistentTerm == status.term
+            state.replica.stateMachine.backend.consistentTerm == status.term
         else { return }
         tasks.settledTerm = status.term
-        state.replica.apply.state.lessor.promote(extension: state.settings.services.electionTimeout, now: state.now)
+        state.replica.promoteLessor(extension: state.settings.services.electionTimeout, now: state.now)
         state.record(.leadershipSettled)
     }
 
@@ -134,7 +134,7 @@ extension Member {
     }
 
     private mutating func compactionBegins(at revision: Int64, _ before: StoreView) {
-        tasks.compactions[revision] = .init(begun: state.clock(), removedBefore: state.replica.apply.compactedRows)
+        tasks.compactions[revision] = .init(begun: state.clock(), removedBefore: state.replica.stateMachine.store.compactedRows)
         services.hasher.compactionBegins(at: revision, before)
     }
 
@@ -144,7 +144,7 @@ extension Member {
         // The member gets no event when a compaction continues after a restart, so its duration and its row count are unknown.
         guard let running = tasks.compactions.removeValue(forKey: revision) else { return state.record(.compacted(report)) }
         let took = Duration.nanoseconds(Int64(clamping: state.clock().nanoseconds &- running.begun.nanoseconds))
-        report.work = (took, state.replica.apply.compactedRows - running.removedBefore)
+        report.work = (took, state.replica.stateMachine.store.compactedRows - running.removedBefore)
         // The hash is computed while the compaction runs, and may be ready only after the compaction has ended.
         services.hasher.hash(state.view, at: revision, then: .compactionFinished(report))
     }
@@ -155,14 +155,14 @@ extension Member {
     /// - Parameter supportingCheckpoints: the other members that are known to support checkpoints of leases.
     mutating func runPeriodicTasks(_ supportingCheckpoints: Set<MemberID>) {
         let now = state.now
-        state.replica.apply.state.tokens.expire(now: now)
+        state.replica.expireTokens(now: now)
         if state.isAuthEnabled { state.verifiedTokens.forgetRejected() }
         forgetResidentPages(now)
         if !tasks.hasPublished, tasks.awaitedPublication == nil { publishAgain(now) }
         services.updateQuota()
         state.volume.periodicStep(appendedBytes: state.replica.appendedBytes)
-        guard state.replica.apply.state.lessor.isPrimary else { return }
-        let expired = state.replica.apply.state.lessor.expired(now: now, retryAfter: .seconds(7))
+        guard state.replica.stateMachine.lessor.isPrimary else { return }
+        let expired = state.replica.expiredLeases(now: now, retryAfter: .seconds(7))
         effects.measurements.expiredLeases += expired.count
         services.leases.revoke(expired: expired)
         chooseCheckpointInterval(supportingCheckpoints, now)
@@ -184,7 +184,7 @@ extension Member {
     private mutating func forgetResidentPages(_ now: Instant) {
         guard now - tasks.pagesForgottenAt >= Self.residentPagesLifetime else { return }
         tasks.pagesForgottenAt = now
-        state.replica.apply.state.backend.fileReader.forgetResidentPages()
+        state.replica.stateMachine.backend.fileReader.forgetResidentPages()
     }
 
     /// A new leader waits this long for members to connect and to say what they support.
@@ -196,9 +196,9 @@ extension Member {
         guard let interval = state.settings.automaticCheckpointInterval else { return }
         let localID = state.settings.services.memberID
         let isSupported = state.membership.members.allSatisfy { $0.id == localID || supportingCheckpoints.contains($0.id) }
-        let isRecentLeader = state.replica.apply.state.lessor.unconfirmedSince.map { now - $0 < Self.connectionTime } ?? false
+        let isRecentLeader = state.replica.stateMachine.lessor.unconfirmedSince.map { now - $0 < Self.connectionTime } ?? false
         if !isSupported, isRecentLeader { return }
-        state.replica.apply.state.lessor.setCheckpointInterval(isSupported ? interval : nil, now: now)
+        state.replica.setLeaseCheckpointInterval(isSupported ? interval : nil, now: now)
     }
 
     /// The most checkpoint entries that are proposed per check. A new leader's leases are all due at the same time, and the event loop
@@ -212,7 +212,7 @@ extension Member {
         tasks.isCheckpointTime = false
         guard state.raftStatus.role == .leader, state.raftStatus.leadTransferee == 0 else { return }
         for _ in 0..<Self.checkpointBatchesMax {
-            let due = state.replica.apply.state.lessor.dueCheckpoints(now: state.now)
+            let due = state.replica.dueLeaseCheckpoints(now: state.now)
             if due.isEmpty { return }
             let checkpoints = due.map { LeaseCheckpoint(id: $0.id, remainingTTL: $0.remainingTTL) }
             services.proposeInternally(.leaseCheckpoint(LeaseCheckpointRequest(checkpoints: checkpoints)))

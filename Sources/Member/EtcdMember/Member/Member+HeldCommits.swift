@@ -21,7 +21,7 @@ extension Member {
 
     mutating func releaseHeldCommits() {
         while let reply = tasks.heldCommits.replies.first {
-            if reply.lacksKeys, state.replica.apply.state.hasViews() {
+            if reply.lacksKeys, state.replica.hasViews() {
                 let since: Instant = tasks.heldCommits.since ?? state.now
                 tasks.heldCommits.since = since
                 if state.now - since < Self.viewWaitMax { return }

@@ -123,7 +123,7 @@ package struct Member: ~Copyable {
         switch event {
         case .clients(let loop, let events): clientCalls[loop].receive(events)
         case .logged(let replies): state.replica.logReplied(replies)
-        case .blocked(let since): state.replica.apply.state.lessor.pause(since: since)
+        case .blocked(let since): state.replica.pauseLeases(since: since)
         case .committed(let replies): receive(replies)
         case .finished(let token, let result, let nanoseconds): services.jobDone(token, result, nanoseconds: nanoseconds)
         case .messages(let messages):
@@ -146,7 +146,7 @@ package struct Member: ~Copyable {
             let known = state.roles
             state.databaseWait = times.databaseWait
             let takesWrites: Bool = !state.isQuotaTakenByBacklog
-            let databaseHangs: Bool = state.isStalledByDatabase(isBacklogFull: !takesWrites || state.replica.apply.isDatabaseBehind)
+            let databaseHangs: Bool = state.isStalledByDatabase(isBacklogFull: !takesWrites || state.replica.isDatabaseBehind)
             state.replica.tick(
                 now: state.now, takesWrites: takesWrites, databaseHangs: databaseHangs,
                 receiptTakers: known.filter(\.value.knowsPartialFailures).map(\.key))
@@ -235,16 +235,16 @@ package struct Member: ~Copyable {
     }
 
     private mutating func compactionSlice() {
-        guard state.replica.apply.isCompacting, state.condition.allows(.compact), !state.replica.awaitsViews else { return }
+        guard state.replica.isCompacting, state.condition.allows(.compact), !state.replica.awaitsViews else { return }
         let begun = state.clock()
         // The leader took the later writes when it had freed this memory. A member that catches up gets them at once.
         let slices: Int = state.memory.budget.isLimited && state.replica.isBehind ? Limits.catchingUpSlices : 1
         for _ in 0..<slices {
-            state.replica.apply.compactionSlice(before: services.hasher.firstNeededRow)
-            guard state.replica.apply.state.store.isCompactingIndex, !state.replica.awaitsViews else { break }
+            state.replica.compactionSlice(before: services.hasher.firstNeededRow)
+            guard state.replica.stateMachine.store.isCompactingIndex, !state.replica.awaitsViews else { break }
         }
         effects.measurements.compaction = CompactionSlice(
-            nanoseconds: state.clock().nanoseconds &- begun.nanoseconds, isLast: !state.replica.apply.isCompacting)
+            nanoseconds: state.clock().nanoseconds &- begun.nanoseconds, isLast: !state.replica.isCompacting)
     }
 
     // MARK: Steps
@@ -257,7 +257,7 @@ package struct Member: ~Copyable {
         } catch {
             return fail(.state(error))
         }
-        if let job = state.replica.apply.state.takeJob() { services.shared.jobs.run(.entry(job), then: .entry) }
+        if let job = state.replica.takeEntryJob() { services.shared.jobs.run(.entry(job), then: .entry) }
         services.setDatabaseBehind(state.replica.holdsWrites || state.waitsForVolume || state.condition.unappliableIndex != nil)
         passResults()
         if state.replica.hasStoppedApplying { applyingStopped() } else { recordFirstCommit() }
@@ -277,7 +277,7 @@ package struct Member: ~Copyable {
         for change in out.configurationChanges { state.replica.consensus.proposeConfigurationChange(change) }
         for target in out.leaderTransfers { state.replica.consensus.transferLeadership(to: target) }
         for id in out.readIndexes { state.replica.consensus.requestReadIndex(id) }
-        for token in out.databaseReaders { state.replica.apply.flush(token) }
+        for token in out.databaseReaders { state.replica.flush(token) }
         for token in out.defragmentations { defragment(token) }
         effects.forwardedRequests = out.forwardedRequests
         effects.jobs = out.jobs
@@ -287,7 +287,7 @@ package struct Member: ~Copyable {
     /// - Parameter token: identifies the request; 0 if no client waits for the end of the defragmentation.
     private func defragment(_ token: UInt64) {
         state.record(.defragmentationBegins)
-        services.maintenance.databaseCheck.run(state.replica.apply.storeCheck, before: .defragmentation(token))
+        services.maintenance.databaseCheck.run(state.replica.storeCheck, before: .defragmentation(token))
     }
 
     /// Passes results from Raft and the store to the host. Keeps the results for watchers and callers until the next step.
@@ -338,7 +338,7 @@ package struct Member: ~Copyable {
             if notified > 0 { effects.measurements.watchDelivery = (state.clock().nanoseconds &- begun.nanoseconds, notified) }
         }
         if !out.replies.isEmpty {
-            services.deliver(out.replies, applied: (state.replica.apply.begunApplying, state.replica.apply.lastApplied))
+            services.deliver(out.replies, applied: state.replica.applyTimes)
         }
         services.authorizer.resumeParkedCalls()
         services.resumeRequests()
@@ -370,7 +370,7 @@ package struct Member: ~Copyable {
     /// Returns the last changes and requests for the WAL and the database. The host must pass on those for the database only when
     /// the WAL has carried out all of its own, and must not call any other method afterwards.
     package mutating func close() -> Effects {
-        state.replica.apply.seal()
+        state.replica.seal()
         state.replica.collectApplied()
         swap(&effects.log, &state.replica.outbox.log)
         effects.commit = state.replica.takeCommits(isLogDurable: true)

@@ -10,8 +10,8 @@ import EtcdStateMachine
 
 extension MemberState {
     /// Increases with every change of users, roles and permissions.
-    package var authRevision: UInt64 { replica.apply.state.auth.revision }
-    package var isAuthEnabled: Bool { replica.apply.state.auth.isEnabled }
+    package var authRevision: UInt64 { replica.stateMachine.auth.revision }
+    package var isAuthEnabled: Bool { replica.stateMachine.auth.isEnabled }
     var tokenKind: TokenKind { settings.tokenKind }
 
     /// Whether the result of verifying this signed token is known.
@@ -46,7 +46,7 @@ extension MemberState {
         switch tokenKind {
         case .none: return nil
         case .simple:
-            guard let user = replica.apply.state.tokens.user(of: token, now: now) else { return nil }
+            guard let user = replica.useToken(token, now: now) else { return nil }
             return AuthSubject(user: user, revision: authRevision)
         case .signed: return verifiedTokens.subject(of: token, now: unixTime)
         }
@@ -58,26 +58,26 @@ extension MemberState {
         guard isAuthEnabled else { return nil }
         switch tokenKind {
         case .none: return nil
-        case .simple: return replica.apply.state.tokens.owner(of: token)
+        case .simple: return replica.stateMachine.tokens.owner(of: token)
         case .signed: return verifiedTokens.subject(of: token, now: unixTime)?.user.description
         }
     }
 
     /// Whether this member knows the simple token.
-    func isTokenKnown(_ token: String) -> Bool { replica.apply.state.tokens.isKnown(token) }
+    func isTokenKnown(_ token: String) -> Bool { replica.stateMachine.tokens.isKnown(token) }
 
     /// Whether the user may read the range now. Always true while authentication is off.
-    func isRangePermitted(_ user: Bytes, _ range: KeyRange) -> Bool { replica.apply.state.auth.isRangePermitted(user, range) }
+    func isRangePermitted(_ user: Bytes, _ range: KeyRange) -> Bool { replica.stateMachine.auth.isRangePermitted(user, range) }
 
     /// The response to a request that reads users or roles.
     func authResponse(_ kind: RaftRequestKind, _ request: Bytes) throws(EtcdError) -> Reply {
-        try replica.apply.state.authResponse(kind, request)
+        try replica.stateMachine.authResponse(kind, request)
     }
 
     /// Returns the user who wants to log in with a password. If the login is refused, reports that to the host.
     func userForPassword(_ name: String) throws(EtcdError) -> User {
         do throws(AuthError) {
-            return try replica.apply.state.auth.userForPassword(Bytes(name))
+            return try replica.stateMachine.auth.userForPassword(Bytes(name))
         } catch {
             record(.loginRefused(user: name, error))
             throw EtcdError(error)
@@ -93,16 +93,16 @@ extension MemberState {
         let subject = try identify(metadata)
         do throws(AuthError) {
             switch request {
-            case .range(let range): try replica.apply.state.auth.check(subject, .read, on: range)
-            case .request(let request): try replica.apply.state.checkPermission(request, subject)
-            case .administration: try replica.apply.state.auth.checkAdministrator(subject)
+            case .range(let range): try replica.stateMachine.auth.check(subject, .read, on: range)
+            case .request(let request): try replica.checkPermission(request, subject)
+            case .administration: try replica.stateMachine.auth.checkAdministrator(subject)
             case .anyUser: try checkAnyUser(subject, metadata)
             case .keys(let keys):
-                let auth = replica.apply.state.auth
+                let auth = replica.stateMachine.auth
                 if !auth.isAdministrator(subject) { try auth.check(subject, .read, onEach: keys) }
             case .allLeases:
                 try checkAnyUser(subject, metadata)
-                try replica.apply.state.checkAllLeases(subject)
+                try replica.stateMachine.checkAllLeases(subject)
             }
         } catch {
             throw EtcdError(error)
@@ -118,7 +118,7 @@ extension MemberState {
         let subject = try identify(metadata)
         do throws(AuthError) {
             try checkAnyUser(subject, metadata)
-            try replica.apply.state.checkLease(id, kind, subject, &comparedKeys)
+            try replica.checkLease(id, kind, subject, &comparedKeys)
         } catch {
             throw EtcdError(error)
         }
@@ -137,7 +137,7 @@ extension MemberState {
     /// Rejects unauthenticated callers, and callers with the token of a deleted user. A signed token stays valid when its user is
     /// deleted. A client certificate may name a user that does not exist, as in etcd.
     private func checkAnyUser(_ subject: AuthSubject?, _ metadata: CallMetadata) throws(AuthError) {
-        try replica.apply.state.auth.checkAnyUser(subject)
-        if metadata.token != nil, let subject, replica.apply.state.auth.user(subject.user) == nil { throw .permissionDenied }
+        try replica.stateMachine.auth.checkAnyUser(subject)
+        if metadata.token != nil, let subject, replica.stateMachine.auth.user(subject.user) == nil { throw .permissionDenied }
     }
 }

@@ -12,15 +12,15 @@ extension MemberState {
 
     /// Whether the host should pass `MemberEvent.seal` at the end of this batch interval.
     package func isBatchDue(now: Instant) -> Bool {
-        guard replica.apply.hasUnsealedChanges else { return false }
+        guard replica.hasUnsealedChanges else { return false }
         // A file that shrinks advances with each commit.
         guard let sealedAt, now - sealedAt < settings.smallBatchInterval, !statistics.isShrinking else { return true }
-        return replica.apply.state.backend.uncommittedBytes >= min(Self.fullBatchBytes, replica.apply.uncommittedBytesMax / 2)
+        return replica.stateMachine.backend.uncommittedBytes >= min(Self.fullBatchBytes, replica.applySettings.uncommittedBytesMax / 2)
     }
 
     func sealBatch() {
-        guard replica.apply.hasUnsealedChanges, !replica.holdsCommits else { return }
-        replica.apply.seal()
+        guard replica.hasUnsealedChanges, !replica.holdsCommits else { return }
+        replica.seal()
         sealedAt = now
     }
 
@@ -33,7 +33,7 @@ extension MemberState {
     /// An estimate of the sizes of the database once it has everything that is applied. New rows take its free pages first.
     var expectedSize: DatabaseStatistics {
         var size = statistics
-        size.sizeInUseBytes += UInt64(replica.apply.state.backend.uncommittedBytes)
+        size.sizeInUseBytes += UInt64(replica.stateMachine.backend.uncommittedBytes)
         size.sizeBytes = max(size.sizeBytes, size.sizeInUseBytes)
         return size
     }

@@ -107,15 +107,15 @@ package final class MemberState {
         memory = MemoryUse(budget: settings.memory)
         vitals = VitalsMonitor(id: settings.services.memberID, electionTimeout: settings.services.electionTimeout)
         quota = QuotaMonitor(
-            settings.services.quota, isAlarmRaised: replica.apply.state.alarms.isRaised(.noSpace, by: settings.services.memberID))
+            settings.services.quota, isAlarmRaised: replica.stateMachine.alarms.isRaised(.noSpace, by: settings.services.memberID))
         self.replica = replica
         self.statistics = statistics
         self.clock = clock
         head = MessageHead(clusterID: settings.services.clusterID, memberID: settings.services.memberID)
         unixOffset = settings.unixOffset
-        self.replica.apply.clock = clock
-        self.replica.apply.state.limits.usesJobs = true
-        self.replica.apply.state.tokens = SimpleTokens(lifetime: settings.tokenLifetime)
+        self.replica.applySettings.clock = clock
+        self.replica.stateLimits.usesJobs = true
+        self.replica.resetTokens(lifetime: settings.tokenLifetime)
     }
 
     func record(_ notice: MemberNotice) { effects.notices.append(notice) }
@@ -126,10 +126,10 @@ package final class MemberState {
     // MARK: Raft and the store
 
     /// An immutable view of the store's current state. Read its rows on other threads, because that may wait for the disk.
-    package var view: StoreView { replica.apply.state.view }
+    package var view: StoreView { replica.stateMachine.view }
     /// A view of the store's current state for reads on the member's thread. Reads that need the disk throw `notInMemory`.
     var viewInMemory: StoreView {
-        var view = replica.apply.state.view
+        var view = replica.stateMachine.view
         view.waitsForDisk = false
         return view
     }
@@ -137,12 +137,12 @@ package final class MemberState {
     var context: ReadContext {
         ReadContext(
             view: viewInMemory, term: replica.consensus.status.term,
-            isAuthEnabled: replica.apply.state.auth.isEnabled)
+            isAuthEnabled: replica.stateMachine.auth.isEnabled)
     }
     package var raftStatus: RaftBasicStatus { replica.consensus.status }
     /// Raft's status, which includes the progress of the followers if this member leads.
     package var fullRaftStatus: RaftStatus { replica.consensus.fullStatus }
-    package var appliedIndex: UInt64 { replica.apply.appliedIndex }
+    package var appliedIndex: UInt64 { replica.appliedIndex }
     /// Whether the disk with the WAL or the database hangs.
     package var isStalled: Bool { replica.stall.isStalled }
     /// Whether it is the disk with the WAL.
@@ -154,19 +154,19 @@ package final class MemberState {
         isStalled ? max(heartbeat * replica.stall.stalledTicks, databaseWait) : .zero
     }
     /// The store's latest revision. Needs no view of the store.
-    var latestRevision: Int64 { replica.apply.state.latestRevision }
-    package var membership: Membership { replica.apply.state.membership }
+    var latestRevision: Int64 { replica.stateMachine.latestRevision }
+    package var membership: Membership { replica.stateMachine.membership }
     package var identity: ClusterIdentity { ClusterIdentity(id: settings.services.clusterID, origin: replica.origin) }
-    package var alarms: AlarmSet { replica.apply.state.alarms }
+    package var alarms: AlarmSet { replica.stateMachine.alarms }
     /// Whether this member's own NOSPACE alarm is on.
     var hasNoSpaceAlarm: Bool { alarms.isRaised(.noSpace, by: settings.services.memberID) }
-    var storageVersion: SemanticVersion? { replica.apply.state.storageVersion }
-    package var lessor: Lessor { replica.apply.state.lessor }
+    var storageVersion: SemanticVersion? { replica.stateMachine.storageVersion }
+    package var lessor: Lessor { replica.stateMachine.lessor }
 
     /// Renews a lease. Only possible on the leader, whose lessor is the primary.
     func renewLease(_ id: LeaseID) throws(LeaseError) -> LeaseRenewal {
-        let ttl = try replica.apply.state.lessor.renew(id, now: now)
-        return LeaseRenewal(ttl: ttl, hasCheckpoint: replica.apply.state.lessor.hasCheckpoint(id))
+        let ttl = try replica.renewLease(id, now: now)
+        return LeaseRenewal(ttl: ttl, hasCheckpoint: replica.stateMachine.lessor.hasCheckpoint(id))
     }
 
     // MARK: Connections and time

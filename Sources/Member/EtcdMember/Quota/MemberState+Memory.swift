@@ -18,8 +18,8 @@ package struct MemoryUse: Sendable {
 }
 
 extension MemberState {
-    package var indexBytes: Int { replica.apply.state.store.indexBytes }
-    package var leaseBytes: Int { replica.apply.state.lessor.memoryBytes }
+    package var indexBytes: Int { replica.stateMachine.store.indexBytes }
+    package var leaseBytes: Int { replica.stateMachine.lessor.memoryBytes }
     var storeBytes: Int { indexBytes + leaseBytes + memory.watcherBytes }
 
     var memoryFinding: Finding? {

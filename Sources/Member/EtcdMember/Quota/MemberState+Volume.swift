@@ -13,10 +13,10 @@ extension MemberState {
     var volumeFinding: Finding? { volume.own?.finding(refusesWrites: volume.isFull, revision: revisionToCompact) }
 
     /// Nil if the newest revision is compacted already, so that a compaction would be refused.
-    var revisionToCompact: Int64? { replica.apply.state.store.compactRevision < latestRevision ? latestRevision : nil }
+    var revisionToCompact: Int64? { replica.stateMachine.store.compactRevision < latestRevision ? latestRevision : nil }
 
     var waitsForVolume: Bool {
-        volume.holdsWrites(appendedBytes: replica.appendedBytes, uncommittedBytes: replica.apply.state.backend.uncommittedBytes)
+        volume.holdsWrites(appendedBytes: replica.appendedBytes, uncommittedBytes: replica.stateMachine.backend.uncommittedBytes)
     }
 
     func judgeVolumes() {

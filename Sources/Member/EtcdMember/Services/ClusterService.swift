@@ -81,7 +81,7 @@ final class ClusterService {
 
     private func exceedsLimit(_ added: ClusterMember) -> Bool {
         do throws(MembershipError) {
-            try member.membership.checkAddition(of: added, learnersMax: member.replica.apply.state.limits.learnersMax)
+            try member.membership.checkAddition(of: added, learnersMax: member.replica.stateLimits.learnersMax)
             return false
         } catch {
             return error == .tooManyLearners

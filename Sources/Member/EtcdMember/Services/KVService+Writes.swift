@@ -96,7 +96,7 @@ extension KVService {
     private func responseSize(of range: RangeRequest, _ cost: inout ReadCost) -> ResponseSize {
         if range.countOnly { return ResponseSize() }
         if !cost.isExceeded {
-            if let bytes = member.replica.apply.state.store.knownSize(of: range, cost: &cost) { return ResponseSize(bytes: bytes) }
+            if let bytes = member.replica.stateMachine.store.knownSize(of: range, cost: &cost) { return ResponseSize(bytes: bytes) }
             do throws(MVCCError) {
                 return ResponseSize(bytes: try member.viewInMemory.size(of: range, cost: &cost))
             } catch {

@@ -12,9 +12,9 @@ extension Member {
     mutating func recordStall() {
         // Load balancers drop members whose probes fail, and clients that wait for a write may renew nothing meanwhile.
         if state.stallError == nil {
-            state.replica.apply.state.lessor.resume(now: state.now)
+            state.replica.resumeLeases(now: state.now)
         } else {
-            state.replica.apply.state.lessor.pause(since: state.now)
+            state.replica.pauseLeases(since: state.now)
         }
         if state.isStalled != (state.stalledSince != nil) {
             state.stalledSince = state.isStalled ? state.now : nil

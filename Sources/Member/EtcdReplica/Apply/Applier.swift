@@ -1,38 +1,35 @@
 // Owns the state machine. Takes entries, and returns replies, batches for the database, and events.
 
-import EtcdAdmission
-package import EtcdBBolt
-package import EtcdBackend
+import EtcdBBolt
+import EtcdBackend
 package import EtcdBase
 import EtcdCondition
-package import EtcdMVCC
+import EtcdMVCC
 package import EtcdMessages
-package import EtcdRaftMessages
+import EtcdRaftMessages
 package import EtcdStateMachine
 
 /// The results of one iteration of the applier.
-package struct ApplyOutbox: ~Copyable, Sendable {
-    package var replies: [AppliedReply] = []
-    package var events: [StateEvent] = []
+struct ApplyOutbox: ~Copyable, Sendable {
+    var replies: [AppliedReply] = []
+    var events: [StateEvent] = []
     /// The changes of keys, in order.
-    package var changes: [StoreRevision] = []
-    package var batches: [SealedBatch] = []
+    var changes: [StoreRevision] = []
+    var batches: [SealedBatch] = []
     /// The applied requests, whether they succeeded and how many nanoseconds they took, for metrics.
-    package var applied: [(request: AppliedRequest, nanoseconds: UInt64)] = []
+    var applied: [(request: AppliedRequest, nanoseconds: UInt64)] = []
     /// Whether this member was removed from the cluster.
-    package var removesLocalMember = false
+    var removesLocalMember = false
     /// Whether a client of another member has written keys, or has tried to.
-    package var hasOtherWriters = false
+    var hasOtherWriters = false
     /// Requests for physical compactions that have begun. Their responses wait until the compacted rows are removed, however
     /// long that takes.
-    package var compactionsBegun: [UInt64] = []
+    var compactionsBegun: [UInt64] = []
     /// Entries that took long to apply, or whose request failed.
-    package var reported: [ReportedApply] = []
+    var reported: [ReportedApply] = []
     /// Completed calls of `flush`: the token, and a reader of the database. The reader has at least everything that was applied
     /// when `flush` was called.
-    package var flushed: [(UInt64, ReadTransaction)] = []
-
-    package init() {}
+    var flushed: [(UInt64, ReadTransaction)] = []
 
     var isEmpty: Bool {
         replies.isEmpty && events.isEmpty && changes.isEmpty && batches.isEmpty && applied.isEmpty && !removesLocalMember
@@ -41,7 +38,7 @@ package struct ApplyOutbox: ~Copyable, Sendable {
 }
 
 /// Whether an entry is applied or needs more slices.
-package enum ApplyOutcome: Sendable {
+enum ApplyOutcome: Sendable {
     /// - Parameters:
     ///   - change: a change of the configuration that Raft must apply before the next entry.
     ///   - keys: about how many keys were read or written, at least 1.
@@ -78,17 +75,10 @@ extension AppliedReply {
 }
 
 /// Applies entries in order.
-package struct Applier: ~Copyable {
-    /// As in etcd, a batch is written to the database after this many changes at the latest.
-    package var batchOperationsMax = 10_000
-    /// The database counts as behind while more bytes than this wait for it in memory.
-    package var uncommittedBytesMax = Limits.uncommittedBytes
-    /// Entries that take longer than this are reported individually.
-    package var slowNanoseconds = UInt64.max
+struct Applier: ~Copyable {
+    var settings: ApplySettings = ApplySettings()
     /// At most this many failed requests are reported at a time. The log would drop most of the further lines.
     private static let failuresMax = 128
-    /// How many rows a compaction slice removes at most; nil for the default.
-    package var compactionRowsMax: Int?
     /// The newest compaction that has removed all its rows, and the batch that removes the last of them from the database.
     private var finishedCompaction: (revision: Int64, batch: BatchNumber)?
     private var compactionWaiters: [AppliedReply] = []
@@ -96,36 +86,32 @@ package struct Applier: ~Copyable {
     /// the free space known.
     private var unreportedCompactions: [(revision: Int64, batch: BatchNumber)] = []
 
-    package var state: StateMachine
-    package var outbox = ApplyOutbox()
+    var state: StateMachine
+    var outbox = ApplyOutbox()
     private let localPrefix: UInt64
-    /// The host's clock, for metrics only. Without a clock, all durations are 0.
-    package var clock: (@Sendable () -> Instant)?
-    /// Returns freed memory to the system. The allocator would keep it for the thread that has allocated it.
-    package var giveBackMemory: @Sendable () -> Void = {}
     /// When the applier began to apply the last run of entries.
-    package private(set) var begunApplying = Instant(nanoseconds: 0)
+    private(set) var begunApplying = Instant(nanoseconds: 0)
     /// When the last entry was applied.
-    package private(set) var lastApplied = Instant(nanoseconds: 0)
+    private(set) var lastApplied = Instant(nanoseconds: 0)
     /// When the current entry's last slice ended, and how long and how often the entry has waited between its slices.
     private var pauses = (begun: Instant(nanoseconds: 0), nanoseconds: UInt64(0), count: UInt64(0))
     /// Set while a leader's snapshot is about to replace the state.
-    package private(set) var isReplaced = false
+    private(set) var isReplaced = false
     private var flushWaiters: [(token: UInt64, batch: BatchNumber)] = []
     private var lastBatch: BatchNumber = 0
     private var committedBatch: BatchNumber = 0
 
     /// - Parameter localPrefix: the upper 16 bits of identifiers of requests that this member proposes.
-    package init(state: consuming StateMachine, localPrefix: UInt64) {
+    init(state: consuming StateMachine, localPrefix: UInt64) {
         self.state = state
         self.localPrefix = localPrefix
     }
 
-    package var appliedIndex: LogIndex { state.appliedIndex }
+    var appliedIndex: LogIndex { state.appliedIndex }
 
     /// Call this before a run of entries is applied. It records when the first entry begins, to measure how long the entries take.
-    package mutating func beginsApplying() {
-        guard let now = clock?() else { return }
+    mutating func beginsApplying() {
+        guard let now = settings.clock?() else { return }
         if state.isUnfinished {
             pauses.nanoseconds += now.nanoseconds &- pauses.begun.nanoseconds
             pauses.count += 1
@@ -135,7 +121,7 @@ package struct Applier: ~Copyable {
     }
 
     private mutating func timeSinceLast() -> UInt64 {
-        guard let clock else { return 0 }
+        guard let clock = settings.clock else { return 0 }
         let now = clock()
         defer { lastApplied = now }
         return now.nanoseconds &- lastApplied.nanoseconds
@@ -145,10 +131,10 @@ package struct Applier: ~Copyable {
     ///
     /// Until such an entry is finished, all reads return the state before it. No batch contains a part of it, and `appliedIndex` is
     /// that of the previous entry. So snapshots, flushes and a stop of the member need not wait for it.
-    package mutating func apply(_ entry: Entry, now: Instant) throws(StateMachineFailure) -> ApplyOutcome {
+    mutating func apply(_ entry: Entry, now: Instant) throws(StateMachineFailure) -> ApplyOutcome {
         guard var applied = try state.apply(entry, respondingTo: localPrefix, now: now) else {
             if !state.isWaitingForJob { seal() }
-            if let clock { pauses.begun = clock() }
+            if let clock = settings.clock { pauses.begun = clock() }
             return .unfinished
         }
         if !applied.events.isEmpty { outbox.events += applied.events }
@@ -164,7 +150,7 @@ package struct Applier: ~Copyable {
                 outbox.hasOtherWriters = true
             }
             let isReportedFailure = reply.failure != nil && outbox.reported.count < Self.failuresMax
-            if reply.kind != nil, took > slowNanoseconds || isReportedFailure {
+            if reply.kind != nil, took > settings.slowNanoseconds || isReportedFailure {
                 outbox.reported.append(ReportedApply(data: entry.data, nanoseconds: took, outcome: reply.outcome))
             }
         }
@@ -184,7 +170,9 @@ package struct Applier: ~Copyable {
             }
         }
         // The database gets its work long before applying has to wait for it.
-        if state.backend.pendingOperations >= batchOperationsMax || state.backend.rowBytes > uncommittedBytesMax / 8 { seal() }
+        if state.backend.pendingOperations >= settings.batchOperationsMax || state.backend.rowBytes > settings.uncommittedBytesMax / 8 {
+            seal()
+        }
         return .applied(applied.configurationChange, keys: applied.keys)
     }
 
@@ -201,10 +189,10 @@ package struct Applier: ~Copyable {
     }
 
     /// Whether further writes and entries have to wait, because the database writes much more slowly than the log.
-    package var isDatabaseBehind: Bool { state.backend.uncommittedBytes > uncommittedBytesMax }
+    var isDatabaseBehind: Bool { state.backend.uncommittedBytes > settings.uncommittedBytesMax }
 
     /// Closes the open batch and passes it to the backend writer.
-    package mutating func seal() {
+    mutating func seal() {
         // If the state is about to be replaced, its changes must not be written into the new database. The changes of an unfinished
         // entry must not be written without the rest. The changes of earlier entries need not wait, because they were sealed before
         // the unfinished entry began to write.
@@ -216,7 +204,7 @@ package struct Applier: ~Copyable {
     }
 
     /// Requests a reader of the database with everything that is applied now. The reader comes in `outbox.flushed`, with `token`.
-    package mutating func flush(_ token: UInt64) {
+    mutating func flush(_ token: UInt64) {
         seal()
         flushWaiters.append((token, lastBatch))
         respondToFlushes()
@@ -231,31 +219,31 @@ package struct Applier: ~Copyable {
     }
 
     /// Whether the database has everything that is applied, and nothing else, if `batch` was the last one that it got.
-    package func isStored(through batch: BatchNumber) -> Bool {
+    func isStored(through batch: BatchNumber) -> Bool {
         !isReplaced && !state.isUnfinished && !state.backend.hasPendingChanges && lastBatch == batch
     }
 
     /// Whether an entry or a compaction is unfinished. The database may then have rows that are no longer in the key index.
-    package var hasCompactedRows: Bool { state.isUnfinished || state.store.isCompacting || state.backend.hasUncommittedRemovals }
+    var hasCompactedRows: Bool { state.isUnfinished || state.store.isCompacting || state.backend.hasUncommittedRemovals }
 
     /// A check of the file in its current state.
-    package var storeCheck: StoreCheck { StoreCheck(state.view, hasCompactedRows: hasCompactedRows) }
+    var storeCheck: StoreCheck { StoreCheck(state.view, hasCompactedRows: hasCompactedRows) }
 
     /// The key index for `KeyIndexFile.write`. Nil while a compaction or an entry is unfinished, or a leader's snapshot is about to
     /// replace the state.
-    package var keyIndexCheckpoint: KeyIndexCheckpoint? {
+    var keyIndexCheckpoint: KeyIndexCheckpoint? {
         guard !isReplaced, !hasCompactedRows else { return nil }
         return KeyIndexCheckpoint(first: FirstBlock(state), stateID: state.backend.fileReader.stateID, encode: state.indexEncoder)
     }
 
     /// Whether there are changes that `seal` would pass on.
-    package var hasUnsealedChanges: Bool { !isReplaced && !state.isWriting && state.backend.hasPendingChanges }
+    var hasUnsealedChanges: Bool { !isReplaced && !state.isWriting && state.backend.hasPendingChanges }
 
     // MARK: A leader's snapshot
 
     /// Prepares for a leader's snapshot that will replace the state. Until `replace` is called, no entries are applied and no
     /// changes are written.
-    package mutating func beginReplacement() {
+    mutating func beginReplacement() {
         isReplaced = true
     }
 
@@ -268,7 +256,7 @@ package struct Applier: ~Copyable {
     /// because the new one has at least what they waited for.
     ///
     /// - Parameter snapshot: the snapshot as Raft received it. Its configuration determines the members of the cluster.
-    package mutating func replace(
+    mutating func replace(
         _ result: CommitResult, _ keys: Result<StoredKeys?, MVCCError>, _ snapshot: Snapshot, isLast: Bool
     ) throws(StateLoadError) {
         let loaded = keys.flatMap { $0.map(Result.success) ?? swapKeys(for: result.reader) }
@@ -296,11 +284,11 @@ package struct Applier: ~Copyable {
     /// Frees the old key index, and then reads the new one. That blocks the member, so nothing sees a state without keys.
     private mutating func swapKeys(for reader: ReadTransaction) -> Result<StoredKeys, MVCCError> {
         state.dropKeys()
-        giveBackMemory()
+        settings.giveBackMemory()
         return Result { () throws(MVCCError) in try StoredKeys(reader) }
     }
 
-    package mutating func committed(_ result: CommitResult) {
+    mutating func committed(_ result: CommitResult) {
         // The result is ignored, because it belongs to the last batches of the old state.
         if isReplaced { return }
         committedBatch = max(committedBatch, result.through)
@@ -312,18 +300,16 @@ package struct Applier: ~Copyable {
 
     // MARK: Compaction
 
-    /// How many rows compactions have removed since the start.
-    package var compactedRows: UInt64 { state.store.compactedRows }
-    package var isCompacting: Bool { !isReplaced && state.store.isCompacting }
+    var isCompacting: Bool { !isReplaced && state.store.isCompacting }
     /// Whether a client waits for the end of a compaction.
-    package var isCompactionAwaited: Bool { !compactionWaiters.isEmpty }
+    var isCompactionAwaited: Bool { !compactionWaiters.isEmpty }
 
     /// Removes a limited number of compacted rows. Does nothing while the removals of the previous slice are not committed, or
     /// while an unfinished entry keeps batches from being sealed.
     /// - Parameter end: rows from this revision on stay in the file for now.
-    package mutating func compactionSlice(before end: Revision? = nil) {
+    mutating func compactionSlice(before end: Revision? = nil) {
         if state.backend.hasUncommittedRemovals || state.isWriting { return }
-        let finished = state.store.compactionSlice(in: &state.backend, rowsMax: compactionRowsMax, before: end)
+        let finished = state.store.compactionSlice(in: &state.backend, rowsMax: settings.compactionRowsMax, before: end)
         if finished != nil || state.backend.hasUncommittedRemovals { seal() }
         // A physical compaction is reported only when its batch is committed. Otherwise a crash could undo a compaction that was
         // reported.

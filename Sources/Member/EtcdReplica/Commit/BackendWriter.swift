@@ -285,11 +285,11 @@ package struct BackendWriter: ~Copyable {
 
     /// Writes the file with the key index, so that the next start need not read the whole database. Call this after the last request.
     /// - Returns: false if the database does not have exactly the applied state. The file is not written then.
-    package func saveKeyIndex(of applier: borrowing Applier) throws(FileError) -> Bool {
-        guard applier.isStored(through: committer.lastBatch) else { return false }
+    package func saveKeyIndex(of replica: borrowing Replica) throws(FileError) -> Bool {
+        guard replica.apply.isStored(through: committer.lastBatch) else { return false }
         // With `unsafeNoSync`, the file would otherwise be durable before the database that it describes.
         do throws(BBoltError) { try committer.synchronize() } catch { return false }
-        try keyIndexFile.writeLast(applier.state, committer.result(), try? committer.freePages())
+        try keyIndexFile.writeLast(replica.apply.state, committer.result(), try? committer.freePages())
         return true
     }
 

@@ -91,7 +91,7 @@ extension MemberHost {
         eventLoop.scheduleTask(in: Self.databaseTimeout) { promise.fail(BackupInterruption.databaseBusy) }
         readDatabase { [self] _ in
             // The file may have a newer state by now, and a check needs the one that fits the key index.
-            let check = state.replica.apply.storeCheck
+            let check = state.replica.storeCheck
             let revocable = RevocableReader(check.reader, check: check, quotaBytes: state.quota.policy.bytes, now: Self.now())
             checkProgress(of: revocable)
             promise.succeed(revocable)

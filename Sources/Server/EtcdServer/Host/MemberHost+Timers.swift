@@ -39,13 +39,13 @@ extension MemberHost {
         schedule.every(TimeAmount(configuration.storage.batchInterval)) { [self] in
             if state.isBatchDue(now: Self.now()) {
                 iterate(.seal)
-            } else if statistics.isShrinking, !state.replica.apply.isCompacting {
+            } else if statistics.isShrinking, !state.replica.isCompacting {
                 shrinkDatabase()
             }
         }
         // A reader may have kept the file from becoming smaller, and nobody reports when it ends.
         schedule.every(.seconds(10)) { [self] in
-            if !state.replica.apply.hasUnsealedChanges, !state.replica.apply.isCompacting { shrinkDatabase() }
+            if !state.replica.hasUnsealedChanges, !state.replica.isCompacting { shrinkDatabase() }
         }
         schedule.every(.seconds(2)) { [self] in
             postToLog([.checkFiles])

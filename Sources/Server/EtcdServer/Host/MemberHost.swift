@@ -71,7 +71,7 @@ final class MemberHost {
         self.eventLoop = eventLoop
         self.configuration = configuration
         self.logger = logger
-        replica.apply.giveBackMemory = { FreeMemory.giveBackAll() }
+        replica.applySettings.giveBackMemory = { FreeMemory.giveBackAll() }
         iterations = MemberIterations(
             Member(
                 MemberSettings(configuration, identity, authenticator), replica, statistics: statistics,
@@ -95,11 +95,11 @@ final class MemberHost {
 
     func start() {
         let storage = configuration.storage
-        state.replica.apply.batchOperationsMax = Int(clamping: max(1, storage.batchLimit))
+        state.replica.applySettings.batchOperationsMax = Int(clamping: max(1, storage.batchLimit))
         if storage.compactionBatchLimitSetting > 0 {
-            state.replica.apply.compactionRowsMax = Int(clamping: storage.compactionBatchLimitSetting)
+            state.replica.applySettings.compactionRowsMax = Int(clamping: storage.compactionBatchLimitSetting)
         }
-        state.replica.apply.slowNanoseconds = configuration.requests.slowApplyNanoseconds
+        state.replica.applySettings.slowNanoseconds = configuration.requests.slowApplyNanoseconds
         metrics.slowApplyNanoseconds = configuration.requests.slowApplyNanoseconds
         if !condition.allows(.showState) { log.writeDatabaseNotLoaded() }
         startTimers()
@@ -247,7 +247,7 @@ final class MemberHost {
     /// Writes the file with which the next start need not read the whole database.
     private func saveKeyIndex(_ writer: borrowing BackendWriter) {
         do throws(FileError) {
-            _ = try writer.saveKeyIndex(of: state.replica.apply)
+            _ = try writer.saveKeyIndex(of: state.replica)
         } catch {
             log.writeKeyIndexNotSaved(error)
         }

@@ -107,7 +107,7 @@ extension MemberLog {
         let fields: [LogField] = [
             .uint("quota-size-bytes", quota.bytes), .string("quota-size", humanizedBytes(quota.bytes)),
             .uint("current-db-size-bytes", statistics.sizeBytes), .uint("current-db-size-in-use-bytes", statistics.sizeInUseBytes),
-            .int("uncommitted-bytes", state.replica.apply.state.backend.uncommittedBytes),
+            .int("uncommitted-bytes", state.replica.stateMachine.backend.uncommittedBytes),
         ]
         switch event {
         case .nearlyReached:

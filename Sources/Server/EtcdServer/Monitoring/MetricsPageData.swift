@@ -77,7 +77,7 @@ struct MetricsPageData: Sendable {
         member.findingMonitor?.tellMember()
         findings = ClusterDiagnosis(member.state.observedCluster).entries.compactMap(\.code)
         certificates = member.findingMonitor?.expiries ?? []
-        unconfirmedRows = member.state.replica.apply.state.store.unconfirmedRowCount
+        unconfirmedRows = member.state.replica.stateMachine.store.unconfirmedRowCount
         repair = member.services.repairStatus
         authRevision = member.state.authRevision
         walDirectory = member.configuration.effectiveWALDirectory
@@ -93,8 +93,8 @@ struct MetricsPageData: Sendable {
         liveKeys = view.liveCount(KeyRange(key: [0], end: [0]))
         prefixKeys = configuration.monitoring.prefixMetrics.map { ($0, view.liveCount(KeyRange(prefix: Bytes($0)))) }
         (latestRevision, compactRevision) = (view.latestRevision, view.compactRevision)
-        operations = member.state.replica.apply.state.operations
-        compactedRows = member.state.replica.apply.compactedRows
+        operations = member.state.replica.stateMachine.operations
+        compactedRows = member.state.replica.stateMachine.store.compactedRows
         admission = member.services.admissionCounts
         watches = member.services.watches.counts
         peers = (member.transport?.peerIDs ?? []).map { ($0, member.transport?.activeSince($0) != nil) }

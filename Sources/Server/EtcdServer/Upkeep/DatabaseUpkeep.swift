@@ -71,7 +71,7 @@ final class DatabaseUpkeep {
         else { return }
         guard hasSpace(keyCount: view.keyCount) else { return schedule.ended(now: now) }
         // There is none while a compaction is under way.
-        guard let checkpoint = member.state.replica.apply.keyIndexCheckpoint else { return }
+        guard let checkpoint = member.state.replica.keyIndexCheckpoint else { return }
         let pace = BackgroundPace(until: member.threads.isStopping, unless: member.threads.hurries)
         let isConfirmation = exchange(&hasUnsavedConfirmation, with: false)
         isSaving = true

@@ -37,13 +37,13 @@ extension MemberHost {
 
     /// Schedules the next slice of a running compaction. Without a compaction there is no timer that wakes the event loop.
     func scheduleCompactionSlice() {
-        guard state.replica.apply.isCompacting, condition.allows(.compact), !lifecycle.isStopping else { return }
+        guard state.replica.isCompacting, condition.allows(.compact), !lifecycle.isStopping else { return }
         // The event loop handles other events between two slices.
         schedule.add(.compactionSlice, .after(TimeAmount(configuration.storage.compactionSleepInterval))) { self.compactionSlice() }
     }
 
     private func compactionSlice() {
-        guard state.replica.apply.isCompacting, !lifecycle.isStopping else { return }
+        guard state.replica.isCompacting, !lifecycle.isStopping else { return }
         if metrics.compactionBegun == nil { metrics.compactionBegun = Self.now() }
         iterate(.compactionSlice)
     }

@@ -29,7 +29,7 @@ extension Judge {
 
     /// To be called after each step of a member.
     func noteData(of member: SimulatedMember) {
-        guard let state = member.state, !state.replica.apply.state.isUnfinished, member.process?.data[state.appliedIndex] == nil
+        guard let state = member.state, !state.replica.stateMachine.isUnfinished, member.process?.data[state.appliedIndex] == nil
         else { return }
         let view: StoreView = state.view
         member.process?.data[state.appliedIndex] =

@@ -19,7 +19,7 @@ struct StateSummary: Equatable {
 extension Judge {
     /// To be called when the member has started, and whenever it has applied entries.
     func compareState(of member: SimulatedMember) throws(Violation) {
-        guard settings.hasDamage, let state = member.state, state.condition.allows(.showState), !state.replica.apply.state.isUnfinished
+        guard settings.hasDamage, let state = member.state, state.condition.allows(.showState), !state.replica.stateMachine.isUnfinished
         else { return }
         let (view, index): (StoreView, LogIndex) = (state.view, state.appliedIndex)
         let rows: UInt64 = view.rowChecksums.sum(through: view.latestRevision)

@@ -52,7 +52,7 @@ extension Judge {
         let piece: Int = settings.hasFlood ? 2 * Limits.logBytesMax : pools.followerWindow + 2000
         var forLog = 0
         for case .append(let append) in member.logQueue { forLog += memoryBytes(append.entries[...]) }
-        let forDatabase = state.replica.apply.state.backend.uncommittedBytes
+        let forDatabase = state.replica.stateMachine.backend.uncommittedBytes
         let storage = state.replica.consensus.storage
         if state.replica.unsavedBytes >= pools.logQueue { world.counts.fullLogQueues += 1 }
         if forDatabase > pools.uncommitted { world.counts.fullDatabaseQueues += 1 }

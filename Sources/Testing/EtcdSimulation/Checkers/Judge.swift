@@ -130,7 +130,7 @@ final class Judge: WorldPart {
     }
 
     func usersDigest(_ state: MemberState) -> String {
-        let auth = state.replica.apply.state.auth
+        let auth = state.replica.stateMachine.auth
         return "auth \(auth.isEnabled) \(auth.revision) \(digest(auth))"
     }
 
@@ -185,7 +185,7 @@ final class Judge: WorldPart {
         try checkers.membership.check()
         try clients.checkQueues()
         for member in alive {
-            guard let auth = member.state?.replica.apply.state.auth else { continue }
+            guard let auth = member.state?.replica.stateMachine.auth else { continue }
             try checkers.access.compare(auth, of: member.name)
         }
     }
@@ -199,7 +199,7 @@ final class Judge: WorldPart {
 
     func checkRestart(_ member: SimulatedMember) throws(Violation) {
         guard let status = member.state?.raftStatus, let window = member.state?.replica.consensus.window,
-            let problems = member.hasDamage ? [] : member.state?.replica.apply.state.backend.fileReader.check()
+            let problems = member.hasDamage ? [] : member.state?.replica.stateMachine.backend.fileReader.check()
         else { return }
         try checkers.durability.restarted(
             member.id, term: status.term, vote: status.vote, lastIndex: window.last, problems: problems)
@@ -212,13 +212,13 @@ final class Judge: WorldPart {
         var store = Store()
         let attachments: [LeaseAttachment]
         do throws(MVCCError) {
-            attachments = try store.restore(state.replica.apply.state.backend.fileReader)
+            attachments = try store.restore(state.replica.stateMachine.backend.fileReader)
         } catch {
             throw Violation(checker: "durability", text: "\(member.name) cannot read its database: \(error)")
         }
         let lessor = state.lessor
         let attached = attachments.filter { lessor.contains($0.lease) }
-        guard state.replica.apply.state.store.hasSameKeys(as: store), attached.allSatisfy({ lessor.lease(of: $0.key) == $0.lease }),
+        guard state.replica.stateMachine.store.hasSameKeys(as: store), attached.allSatisfy({ lessor.lease(of: $0.key) == $0.lease }),
             attached.count == lessor.leases.reduce(0, { $0 + $1.value.keys.count })
         else { throw Violation(checker: "durability", text: "\(member.name) has started with a wrong key index") }
     }

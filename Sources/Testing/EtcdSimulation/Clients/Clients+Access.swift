@@ -84,7 +84,7 @@ extension Clients {
 
     private func isPermitted(_ login: SimulatedAccess.Login?, _ range: KeyRange, _ member: SimulatedMember) -> Bool {
         guard let user = login?.caller.user else { return false }
-        return member.state?.replica.apply.state.auth.isRangePermitted(Bytes(user), range) ?? false
+        return member.state?.replica.stateMachine.auth.isRangePermitted(Bytes(user), range) ?? false
     }
 
     // MARK: Responses

@@ -33,7 +33,7 @@ extension HarmPlan {
     func disputeCopy() throws(Violation) {
         let (sound, isOfPassword): (SimulatedMember, Bool) = (members[2], settings.seed % 2 == 1)
         func mark() -> [UInt8]? {
-            guard isOfPassword, let auth = sound.state?.replica.apply.state.auth else { return Array(members[0].peerURL.utf8) }
+            guard isOfPassword, let auth = sound.state?.replica.stateMachine.auth else { return Array(members[0].peerURL.utf8) }
             return auth.userNames.compactMap(auth.user).map(\.password.array).first { !$0.isEmpty }
         }
         try wait("the log is compacted") { mark() != nil && members.allSatisfy { $0.state?.replica.consensus.window.first ?? 0 > 1 } }
@@ -154,7 +154,7 @@ extension HarmPlan {
         for _ in 0..<50 {
             try run(until: now + .milliseconds(100))
             // The check names the bucket if only the order of keys is wrong.
-            let problems: [String] = member.state?.replica.apply.state.backend.fileReader.check() ?? []
+            let problems: [String] = member.state?.replica.stateMachine.backend.fileReader.check() ?? []
             guard let problem = problems.first(where: { !$0.hasPrefix("bucket ") }) else { continue }
             throw Violation(checker: "durability", text: "\(member.name) has made its damage worse: \(problem)")
         }

@@ -114,7 +114,7 @@ final class LossPlan: WorldPart {
         case 50..<60: world.crash(victims[0], "power")
         case 60..<72:
             // The promise holds from three voters on.
-            let stored = victims[0].state.flatMap { try? MembershipRows($0.replica.apply.state.backend.fileReader) }
+            let stored = victims[0].state.flatMap { try? MembershipRows($0.replica.stateMachine.backend.fileReader) }
             let voters = stored.flatMap { try? Membership(clusterID: 0, localID: 0, rows: $0) }?.voters ?? []
             if victims[0].isVoter, voters.count >= 3, maySpoil(victims[0]) { loseLogSector(of: victims[0]) }
         case 72..<78: world.mistakes.answerWithWrongStatuses(for: .milliseconds(.random(in: 200...5000, using: &rng)))

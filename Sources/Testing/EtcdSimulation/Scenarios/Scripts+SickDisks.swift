@@ -89,7 +89,7 @@ extension Scripts {
         let end: VirtualTime = now + .milliseconds(13_000)
         sick.sickness.databaseHangsUntil = end
         let isBacklogFull: Bool = settings.seed % 4 >= 2
-        if isBacklogFull { sick.state?.replica.apply.uncommittedBytesMax = 200 }
+        if isBacklogFull { sick.state?.replica.applySettings.uncommittedBytesMax = 200 }
         try commit(puts: 20, at: members[(sick.slot + 1) % members.count])
         try run(until: now + .milliseconds(isBacklogFull ? 4000 : 7000))
         try require("it is not ready, and another member leads", try !passesProbe(sick) && !sick.isLeader)
@@ -104,7 +104,7 @@ extension Scripts {
     /// As under a flood of writes on equally slow disks.
     func slowDownDatabases(with leader: SimulatedMember) throws(Violation) {
         keepLeader()
-        for member in members { member.state?.replica.apply.uncommittedBytesMax = 200 }
+        for member in members { member.state?.replica.applySettings.uncommittedBytesMax = 200 }
         let (begun, period): (VirtualTime, VirtualTime) = (now, .milliseconds(2000))
         while now < begun + 5 * period {
             // Their writes end at different moments.

@@ -26,7 +26,7 @@ extension Scripts {
         try run(until: now + .milliseconds(200))
         leader.pausedUntil = world.faultsEnd
         let (call, term): (CallID, Term) = (try beginPut(at: follower), leader.leaderTerm ?? 0)
-        try wait("an entry of the next term is applied") { follower.state?.replica.apply.state.backend.consistentTerm ?? 0 > term }
+        try wait("an entry of the next term is applied") { follower.state?.replica.stateMachine.backend.consistentTerm ?? 0 > term }
         let end: Instant = world.clock(follower) + .milliseconds(500)
         try require(call, at: follower, endsAt: end, "etcdserver: request timed out, possibly due to previous leader failure")
     }

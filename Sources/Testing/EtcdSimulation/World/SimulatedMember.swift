@@ -118,7 +118,7 @@ final class SimulatedMember {
         running = nil
         _ = try log?.receive(logQueue + stopped.log + closed.log)
         _ = try commit?.receive(commitQueue + stopped.commit + closed.commit)
-        _ = try commit?.saveKeyIndex(of: state.replica.apply)
+        _ = try commit?.saveKeyIndex(of: state.replica)
         if let log = log.take() { try log.close() }
         if let commit = commit.take() { commit.close() }
     }

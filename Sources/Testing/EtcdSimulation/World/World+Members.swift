@@ -199,13 +199,13 @@ extension World {
         // On half of the members, requests that arrive together wait, and are handled one per iteration.
         if member.slot % 2 == 0 { member.running?.services.limitIterations(toRequests: 1) }
         // The number of keys per slice differs between members, because it must not affect the state.
-        member.state?.replica.apply.state.limits.keysPerSlice = 1 + member.slot % 3
+        member.state?.replica.stateLimits.keysPerSlice = 1 + member.slot % 3
         // On half of the members, a compaction and its hash take many steps.
-        if member.slot % 2 == 0 { member.state?.replica.apply.compactionRowsMax = 16 }
+        if member.slot % 2 == 0 { member.state?.replica.applySettings.compactionRowsMax = 16 }
         // On one member, jobs decode the entries of transactions.
-        if member.slot == 1 { member.state?.replica.apply.state.limits.entryFieldsMax = 14 }
+        if member.slot == 1 { member.state?.replica.stateLimits.entryFieldsMax = 14 }
         // On another one, jobs encode their responses.
-        if member.slot == 2 { member.state?.replica.apply.state.limits.responseOperationsMax = 2 }
+        if member.slot == 2 { member.state?.replica.stateLimits.responseOperationsMax = 2 }
         record("\(member.name) starts \(hexadecimal(member.id)) life \(member.incarnation)")
         judge.observed[member.id] = member.state?.appliedIndex ?? 0
         if wasInitialized { try judge.checkRestart(member) }
@@ -367,7 +367,7 @@ extension World {
 
     func compactionSlice(_ member: SimulatedMember) {
         scheduler.schedule(.compactionSlice(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(50))
-        guard member.state?.replica.apply.isCompacting == true else { return }
+        guard member.state?.replica.isCompacting == true else { return }
         member.post(.compactionSlice)
         scheduleIteration(member)
     }
@@ -379,7 +379,7 @@ extension World {
         // Disconnected members count as members that may not support checkpoints, so that checkpoints often stop and begin again.
         member.post(.runPeriodicTasks(unixOffset: 0, supportingCheckpoints: Set(member.connections.keys)))
         if Int.random(in: 0..<4, using: &rng) == 0, let file = member.keyIndexFile,
-            let checkpoint = member.state?.replica.apply.keyIndexCheckpoint
+            let checkpoint = member.state?.replica.keyIndexCheckpoint
         {
             member.post(.request(DatabaseTask.saveKeyIndex.rawValue, .saveKeyIndex(checkpoint, to: file, pause: {})))
         }
@@ -433,20 +433,20 @@ extension World {
             try carryOut(effects, of: member)
         } while member.running?.hasWork == true
         if settings.hasLittleMemory, member.isRunning { try judge.checkQueues(of: member) }
-        if member.state?.replica.apply.state.isWriting == true { counts.pausedWrites += 1 }
+        if member.state?.replica.stateMachine.isWriting == true { counts.pausedWrites += 1 }
         if member.running?.hasMore == true { scheduleIteration(member) }
         if member.running?.hasWaitingWrites == true { counts.waitsForLog += 1 }
     }
 
     private func applyAgain(_ member: SimulatedMember) throws(Violation) {
-        guard member.slot == 0, member.state?.replica.apply.state.isUnfinished == false,
+        guard member.slot == 0, member.state?.replica.stateMachine.isUnfinished == false,
             let applied = member.state?.appliedIndex, applied > 30,
             let last = member.state?.replica.consensus.entries(from: applied, through: applied).first, !last.data.isEmpty
         else { return }
         var entry = last
         entry.index += 1
         do throws(StateMachineFailure) {
-            while let state = member.state, try state.replica.apply.state.apply(entry, respondingTo: nil, now: clock(member)) == nil {}
+            try member.state?.replica.applyOutOfTurn(entry, now: clock(member))
         } catch {
             throw Violation(checker: "state machine", text: "\(member.name) cannot apply: \(error)")
         }

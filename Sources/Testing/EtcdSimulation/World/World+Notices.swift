@@ -21,7 +21,7 @@ extension World {
             removed.isRemovalApplied = true
             scheduler.schedule(.retire(slot: removed.slot), after: .milliseconds(2000))
         case .leadershipSettled where settings.bug == .forgetLeaseExtension:
-            member.state?.replica.apply.state.lessor.promote(extension: .zero, now: clock(member))
+            member.state?.replica.promoteLessor(extension: .zero, now: clock(member))
         case .leadershipSettled where settings.hasDamage:
             // After a compaction, members compare their hashes only in a cluster with a version.
             member.post(.propose(.clusterVersionSet(ClusterVersionSetRequest(version: SemanticVersion.server.withoutPatch.description))))
