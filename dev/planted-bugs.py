@@ -43,6 +43,7 @@ class Bug(NamedTuple):
     text: str
     # PLANTED stands for the condition that this bug is switched on. Otherwise the replacement must behave like the text.
     replacement: str
+    # The name of the checker. A colon and the beginning of its text may follow.
     checker: str
     first_seed: int
     # The flags of the simulator that choose the kind of run.
@@ -577,6 +578,60 @@ BUGS = [
         first_seed=1,
         flags=("--joining", "damagedLeader"),
     ),
+    Bug(
+        name="keepWaitOfParkedProposals",
+        description="A parked proposal inherits the time that earlier ones have waited, and is dropped too early.",
+        file="../EtcdReplica/Consensus/Consensus.swift",
+        text="        parkedBytes = 0\n        parkedTicks = 0",
+        replacement="        parkedBytes = 0\n        if !PLANTED { parkedTicks = 0 }",
+        checker="invariants: The next parked proposal",
+        first_seed=1,
+    ),
+    Bug(
+        name="delayConfirmedRead",
+        description="A read waits for one entry more than its read index.",
+        file="../EtcdReplica/Replica.swift",
+        text="guard read.index <= applied else",
+        replacement="guard read.index + (PLANTED ? 1 : 0) <= applied else",
+        checker="invariants: A read waits only",
+        first_seed=1,
+    ),
+    Bug(
+        name="holdDurableBatch",
+        description="A batch waits for one durable entry more than it has.",
+        file="../EtcdReplica/Commit/HeldCommits.swift",
+        text="$0.batchIndex ?? 0 <= durable",
+        replacement="($0.batchIndex ?? 0) + (PLANTED ? 1 : 0) <= durable",
+        checker="invariants: Requests are held only",
+        first_seed=1,
+    ),
+    Bug(
+        name="forgetRenewedLease",
+        description="A renewed lease leaves the queue of deadlines, and never expires.",
+        file="../EtcdLease/Lessor.swift",
+        text="deadlines.insert(expiry, next.id)",
+        replacement="if !PLANTED { deadlines.insert(expiry, next.id) }",
+        checker="invariants: The primary has each lease",
+        first_seed=1,
+    ),
+    Bug(
+        name="countEndedWatcher",
+        description="An ended watcher still counts as memory, so that new ones are refused one day.",
+        file="Watch/WatchHub.swift",
+        text="        keyBytes -= watcher.range.bytes",
+        replacement="        if !PLANTED { keyBytes -= watcher.range.bytes }",
+        checker="invariants: Only running watchers",
+        first_seed=1,
+    ),
+    Bug(
+        name="keepShareOfIdleCaller",
+        description="A caller that has freed its memory keeps its share, so that those of the others shrink.",
+        file="../../Core/EtcdAdmission/MemoryPool.swift",
+        text="change > 0 ? weight : -weight",
+        replacement="change > 0 ? weight : PLANTED ? 0 : -weight",
+        checker="invariants: Only callers that use memory",
+        first_seed=1,
+    ),
 ]
 
 
@@ -644,7 +699,7 @@ def search(bug):
             continue
         if unrelated := simulate(seed, flags=bug.flags):
             return False, f"seed {seed} also fails without the bug: {unrelated}"
-        if not violation.startswith(f"{bug.checker}: "):
+        if not violation.startswith(bug.checker if ": " in bug.checker else f"{bug.checker}: "):
             return False, f'seed {seed} should fail with "{bug.checker}", and fails with: {violation}'
         return True, f"{bug.checker}, seed {seed}"
     return False, f"seeds {seeds[0]} to {seeds[-1]} are clean"

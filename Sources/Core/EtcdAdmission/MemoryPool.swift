@@ -128,6 +128,13 @@ package final class MemoryPool {
         self.overhead = overhead
     }
 
+    package func checkInvariants() throws(BrokenInvariant) {
+        let users = accounts.values.map(\.account).filter { $0.bytes != 0 }
+        try invariant("No caller frees more than it has used.", users.allSatisfy { $0.bytes > 0 })
+        try invariant("A pool's bytes are those of its callers.", bytes == users.reduce(0) { $0 + $1.bytes })
+        try invariant("Only callers that use memory have a share of a pool.", weights == users.reduce(0) { $0 + $1.weight })
+    }
+
     /// Whether any caller may lack room.
     package var isFull: Bool { bytes > limit.total }
 

@@ -16,6 +16,8 @@ struct DeadlineQueue: Sendable {
     private(set) var count = 0
 
     var first: Entry? { chunks.first?.first }
+    /// In no particular order.
+    var entries: some Sequence<Entry> { chunks.joined() }
 
     private subscript(index: Int) -> Entry {
         get { chunks[index / Self.chunkCount][index % Self.chunkCount] }

@@ -1,8 +1,7 @@
 // The leases of a member, with their keys and deadlines. The lessor has no clock and deletes no keys: callers pass the time,
 // and they propose the revocation of expired leases and delete the keys of revoked ones.
 //
-// Invariants: a key is attached to at most one lease, and `attachments[key] == id` exactly if `leases[id]` contains the key. Only
-// the primary, which is the leader's lessor, reports expired leases, and never before their time.
+// Only the primary, which is the leader's lessor, reports expired leases, and never before their time.
 
 package import EtcdBase
 
@@ -57,6 +56,22 @@ package struct Lessor: Sendable {
     package init(minimumTTL: Int64, checkpointInterval: Duration? = nil) {
         self.minimumTTL = minimumTTL
         self.checkpointInterval = checkpointInterval
+    }
+
+    package func checkInvariants() throws(BrokenInvariant) {
+        let queued = Set(deadlines.entries.map(\.id))
+        var (keyCount, expected) = (0, SetSum())
+        for (id, lease) in leases {
+            try invariant("Each key of a lease is attached to this lease.", lease.keys.allSatisfy { attachments[$0] == id })
+            try invariant("Leases expire on the primary, and only there.", (lease.expiry != nil) == isPrimary)
+            try invariant("The primary has each lease in its queue of deadlines.", !isPrimary || queued.contains(id))
+            keyCount += lease.keys.count
+            expected.insert(UInt64(bitPattern: id), UInt64(bitPattern: lease.grantedTTL))
+        }
+        try invariant("Each attached key belongs to a lease.", attachments.count == keyCount)
+        try invariant("The attached keys are counted with their size.", attachedBytes == attachments.keys.reduce(0) { $0 + $1.count })
+        try invariant("The checksum is that of the leases.", sum == expected)
+        try invariant("Only the primary pauses, or plans checkpoints.", isPrimary || pausedSince == nil && checkpoints.first == nil)
     }
 
     // MARK: Granting and revoking

@@ -6,6 +6,7 @@ package import EtcdBBolt
 package import EtcdBackend
 package import EtcdBase
 package import EtcdCondition
+import EtcdLease
 package import EtcdMVCC
 import EtcdMembership
 import EtcdMessages
@@ -148,6 +149,23 @@ package struct Replica: ~Copyable {
     package var hasMore: Bool {
         guard !waiting.isEmpty, installing.isEmpty, !apply.state.isWaitingForJob, !hasStoppedApplying else { return false }
         return waiting[0].entries.first.map { !awaitsLog($0) && !awaitsDatabase } ?? true
+    }
+
+    /// To be called after `process` and `takeCommits`.
+    package func checkInvariants() throws(BrokenInvariant) {
+        try consensus.checkInvariants()
+        try held.checkInvariants(durable: durableIndex)
+        try backlog.checkInvariants()
+        try apply.state.lessor.checkInvariants()
+        let indexes = waiting.flatMap { $0.entries.map(\.index) }
+        try invariant("Committed entries wait in order, without a gap.", zip(indexes, indexes.dropFirst()).allSatisfy { $0 + 1 == $1 })
+        try invariant("The database has only applied entries.", committedIndex <= apply.appliedIndex)
+        try invariant("The log has all entries that are not applied.", isInstalling || consensus.window.first <= consensus.applied + 1)
+        try invariant("The old state stays out of the database while a snapshot is installed.", !isInstalling || apply.isReplaced)
+        try invariant("Raft's own messages wait only for an installation.", isInstalling || installResponses.isEmpty)
+        try invariant(
+            "A read waits only for entries that are not applied.", waitingReadIndexes.allSatisfy { $1.index > apply.appliedIndex })
+        try invariant("Old entries stay exactly while the receiver of a snapshot needs them.", consensus.keepsLog == sending.needsLog)
     }
 
     /// Call this after each heartbeat interval.

@@ -127,6 +127,7 @@ final class HostedMember {
         var events = events
         repeat {
             guard let effects = member?.handle(events, now: Instant(nanoseconds: time)) else { return }
+            try member?.checkInvariants()
             events = []
             notices += effects.notices
             failedProposals += effects.measurements.services?.failedProposals ?? 0

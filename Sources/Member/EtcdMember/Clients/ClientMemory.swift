@@ -36,6 +36,11 @@ final class ClientMemory {
         resize(requestBytes: settings.requestMemoryBytes, readBytes: settings.readMemoryBudget)
     }
 
+    func checkInvariants() throws(BrokenInvariant) {
+        for pool in [requests, responses, events] { try pool.checkInvariants() }
+        try invariant("Unread responses are a part of the pool for responses.", unreadBytes >= 0 && unreadBytes <= responses.bytes)
+    }
+
     func resize(requestBytes: Int, readBytes: Int) {
         let quarter = requestBytes / 4
         let total = min(readBytes, .max / Limits.readMemoryCeiling)

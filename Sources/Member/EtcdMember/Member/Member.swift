@@ -30,7 +30,7 @@ package struct Member: ~Copyable {
     private var results: ReplicaOutbox = ReplicaOutbox()
     /// Swift copies an optional of that size to test it.
     private var hasResults: Bool = false
-    private var hasFailed = false
+    private(set) var hasFailed = false
 
     /// - Parameter clock: measures durations for metrics. Its time advances during a step, so no decision may depend on it.
     package init(

@@ -57,6 +57,25 @@ package final class WatchHub {
 
     var current: Int64 { member.view.latestRevision }
 
+    func checkInvariants() throws(BrokenInvariant) {
+        var (watcherCount, watchedBytes) = (0, 0)
+        for stream in streams.values {
+            let states = stream.watchers.values.map(\.state)
+            let inTable = stream[tableCountIn: synced.detached.generation]
+            let awaitsScan = stream.isBlocked || stream.waiting.values.contains(where: \.isScheduled)
+            try invariant("An open stream has no ended watcher.", !stream.hasEnded && !states.contains(.ended))
+            try invariant("A stream counts its synced watchers.", stream.syncedCount == states.count { $0 == .synced })
+            try invariant("A synced watcher is in the table, or detached.", inTable == stream.syncedCount || !synced.detached.isEmpty)
+            try invariant("A watcher that lacks events waits for a scan, or for its client.", !states.contains(.waiting) || awaitsScan)
+            watcherCount += states.count
+            watchedBytes += stream.watchers.values.reduce(0) { $0 + $1.range.bytes }
+        }
+        // The watchers of ended streams count until they are dropped.
+        guard ending.isEmpty else { return }
+        let memoryBytes = watcherCount * Limits.watcherMemoryBytes + watchedBytes
+        try invariant("Only running watchers count as memory.", keyBytes == watchedBytes && member.memory.watcherBytes == memoryBytes)
+    }
+
     // MARK: Streams
 
     /// Handles one request of a watch stream.

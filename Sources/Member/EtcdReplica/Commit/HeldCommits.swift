@@ -9,6 +9,14 @@ struct HeldCommits {
 
     var isEmpty: Bool { requests.isEmpty }
 
+    /// - Parameter durable: as for the last call of `pass`.
+    func checkInvariants(durable: LogIndex) throws(BrokenInvariant) {
+        guard let first = requests.first else { return }
+        let indexes = requests.compactMap(\.batchIndex)
+        try invariant("Requests are held only behind a batch that is not durable.", first.batchIndex ?? 0 > durable)
+        try invariant("Held batches are in the order of their entries.", indexes == indexes.sorted())
+    }
+
     /// Replaces new requests with those that the backend writer may get now.
     mutating func pass(_ new: inout [CommitRequest], durable: LogIndex) {
         if new.isEmpty, requests.isEmpty { return }

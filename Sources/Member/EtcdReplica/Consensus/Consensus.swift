@@ -181,6 +181,15 @@ package struct Consensus: ~Copyable {
     var durableIndex: LogIndex { raft.durableIndex }
     package var readIndexesInFlight: Int { readIndexes.openCount }
 
+    func checkInvariants() throws(BrokenInvariant) {
+        try invariant("Only committed entries are applied.", applied <= status.commit)
+        try invariant("Only committed entries count as durable.", durableIndex <= status.commit)
+        try invariant("Each queued proposal has its request's identifier.", proposers.count == proposals.count)
+        try invariant("The parked proposals are counted with their size.", parkedBytes == memoryBytes(parked[...]))
+        try invariant("The next parked proposal gets the whole time to wait.", !parked.isEmpty || parkedTicks == 0)
+        try invariant("Only a leader sends entries to removed members.", departing.isEmpty || status.role == .leader)
+    }
+
     // MARK: Input
 
     package mutating func tick(now: Instant) {

@@ -29,6 +29,11 @@ struct LogBacklog: Sendable {
     /// All entries since the start.
     private(set) var appendedBytes: Int = 0
 
+    func checkInvariants() throws(BrokenInvariant) {
+        try invariant("The unsaved bytes are those of the appends without a reply.", unsavedBytes == appends[replied...].reduce(0, +))
+        try invariant("The proposed bytes are those of the uncommitted appends.", proposedBytes == proposed.reduce(0) { $0 + $1.bytes })
+    }
+
     mutating func began(_ append: LogAppend, isLeader: Bool) {
         let bytes = memoryBytes(append.entries[...])
         appendedBytes += bytes

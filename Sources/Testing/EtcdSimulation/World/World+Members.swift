@@ -427,6 +427,7 @@ extension World {
             if let cause = member.state?.mismatch?.cause, counts.damages == 0 {
                 throw Violation(checker: "repair", text: "all members are sound, but \(member.name) says: \(cause)")
             }
+            try checkInvariants(of: member)
             if settings.bug == .applyTwice { try applyAgain(member) }
             let isElected = effects.notices.contains { if case .status(let status) = $0 { status.role == .leader } else { false } }
             try judge.observe(member, unapplied: unapplied, isElected: isElected)
@@ -436,6 +437,14 @@ extension World {
         if member.state?.replica.stateMachine.isWriting == true { counts.pausedWrites += 1 }
         if member.running?.hasMore == true { scheduleIteration(member) }
         if member.running?.hasWaitingWrites == true { counts.waitsForLog += 1 }
+    }
+
+    private func checkInvariants(of member: SimulatedMember) throws(Violation) {
+        do throws(BrokenInvariant) {
+            try member.running?.checkInvariants()
+        } catch {
+            throw Violation(checker: "invariants", text: "\(error.rule) That is not true of \(member.name).")
+        }
     }
 
     private func applyAgain(_ member: SimulatedMember) throws(Violation) {
