@@ -94,7 +94,6 @@ func fuzzSnapshotFile(_ input: UnsafeRawBufferPointer) {
     let disk = disk(with: bytes, at: "/snap/\(wellFormedSnapshot.name)")
     let files = SnapshotFiles(disk, directory: "/snap")
     _ = try? files.read(wellFormedSnapshot.name)
-    _ = try? files.loadNewest(matching: nil)
 }
 
 // MARK: Database

@@ -15,7 +15,6 @@ package import EtcdWireFormat
 package struct SnapshotFiles: Sendable {
     static let suffix = ".snap"
     static let databaseSuffix = ".snap.db"
-    static let brokenSuffix = ".broken"
     static let temporaryPrefix = "tmp"
     static let defragmentationPrefix = "db.tmp"
     /// The permissions that etcd requests. The usual umask reduces them to 0644.
@@ -143,34 +142,5 @@ package struct SnapshotFiles: Sendable {
         } catch {
             throw .undecodable(error)
         }
-    }
-
-    /// The newest valid snapshot, and the invalid files that are newer.
-    package struct Loaded: Sendable {
-        package var snapshot: Snapshot?
-        package var name: String?
-        /// Files that cannot be read, with the reason. They were renamed to `.broken`.
-        package var broken: [(name: String, fault: Fault)] = []
-    }
-
-    /// Loads the newest valid snapshot whose term and index are in `positions`; nil allows any. Invalid files that are
-    /// newer get the suffix `.broken`.
-    package func loadNewest(matching positions: [WALSnapshot]?) throws(FileError) -> Loaded {
-        var loaded = Loaded()
-        for name in try fileSystem.list(directory).reversed() where name.hasSuffix(Self.suffix) {
-            do throws(Fault) {
-                let snapshot = try read(name)
-                let (index, term) = (snapshot.metadata.index, snapshot.metadata.term)
-                if positions.map({ $0.contains { $0.index == index && $0.term == term } }) ?? true {
-                    loaded.snapshot = snapshot
-                    loaded.name = name
-                    return loaded
-                }
-            } catch {
-                loaded.broken.append((name, error))
-                try fileSystem.rename(path(name), to: path(name + Self.brokenSuffix))
-            }
-        }
-        return loaded
     }
 }

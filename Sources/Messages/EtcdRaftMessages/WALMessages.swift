@@ -12,36 +12,6 @@ package enum WALRecordType: Int64, Sendable, Hashable {
     case snapshot
 }
 
-/// The member and the cluster that the log belongs to.
-package struct WALMetadata: WireMessage {
-    package var nodeID: MemberID
-    package var clusterID: ClusterID
-
-    package init(nodeID: MemberID = 0, clusterID: ClusterID = 0) {
-        self.nodeID = nodeID
-        self.clusterID = clusterID
-    }
-
-    package init(decoding bytes: Bytes) throws(WireError) {
-        self.init()
-        var reader = WireReader(bytes)
-        while let field = try reader.next() {
-            switch field.number {
-            case 1: nodeID = try reader.uint64(field)
-            case 2: clusterID = try reader.uint64(field)
-            default: try reader.skip(field)
-            }
-        }
-    }
-
-    package var encodedSize: Int { numberFieldSize(nodeID) + numberFieldSize(clusterID) }
-
-    package func encode(into writer: inout WireWriter) {
-        writer.explicit(1, nodeID)
-        writer.explicit(2, clusterID)
-    }
-}
-
 /// The position of a snapshot from which the log can be read.
 package struct WALSnapshot: WireMessage {
     package var index: LogIndex

@@ -26,10 +26,6 @@ import Testing
         )
     }
 
-    private func position(_ index: LogIndex, term: Term = 2) -> WALSnapshot {
-        WALSnapshot(index: index, term: term, confState: nil)
-    }
-
     @Test func savedSnapshotIsReadBack() throws {
         let name = try files.save(snapshot(0x1f, term: 3))
         #expect(name == "0000000000000003-000000000000001f.snap")
@@ -47,20 +43,7 @@ import Testing
         #expect(try disk.list("snap").isEmpty)
     }
 
-    @Test func newestSoundSnapshotAmongThoseTheLogKnows() throws {
-        for (index, term) in [(10, 1), (20, 2), (30, 2), (40, 3)] as [(UInt64, UInt64)] {
-            try files.save(snapshot(index, term: term))
-        }
-        #expect(try files.loadNewest(matching: nil).snapshot == snapshot(40, term: 3))
-        let loaded = try files.loadNewest(matching: [position(10, term: 1), position(30), position(40, term: 2)])
-        #expect(loaded.snapshot == snapshot(30))
-        #expect(loaded.name == "0000000000000002-000000000000001e.snap")
-        #expect(loaded.broken.isEmpty)
-        #expect(try files.loadNewest(matching: []).snapshot == nil)
-    }
-
-    @Test func brokenFilesAreMovedAside() throws {
-        try files.save(snapshot(10))
+    @Test func brokenFilesAreRefused() throws {
         for (index, contents) in [(20, ""), (30, "no protobuf at all"), (40, "\u{12}\u{01}a")] as [(UInt64, Bytes)] {
             let file = try disk.open("snap/" + SnapshotFiles.name(term: 2, index: index), .createNew)
             try file.write(contents, at: 0)
@@ -68,17 +51,11 @@ import Testing
         let name = try #require(try files.save(snapshot(50)))
         #expect(disk.flipBit(of: "snap/" + name, at: 20, bit: 3))
 
-        let loaded = try files.loadNewest(matching: nil)
-        #expect(loaded.snapshot == snapshot(10))
-        #expect(loaded.broken.map(\.name) == [50, 40, 30, 20].map { SnapshotFiles.name(term: 2, index: $0) })
-        guard case .checksum? = loaded.broken.first?.fault else {
-            Issue.record("\(loaded.broken)")
-            return
+        let faults = try [20, 30, 40, 50].map { index in
+            try #require(throws: SnapshotFiles.Fault.self) { try files.read(SnapshotFiles.name(term: 2, index: index)) }
         }
-        #expect(loaded.broken.first?.fault.description == "snap: crc mismatch")
-        #expect(loaded.broken.last?.fault.description == "snap: empty snapshot")
-        #expect(try disk.list("snap").filter { $0.hasSuffix(".broken") }.count == 4)
-        #expect(try files.loadNewest(matching: nil).broken.isEmpty)
+        #expect(faults.first?.description == "snap: empty snapshot")
+        #expect(faults.last?.description == "snap: crc mismatch")
     }
 
     @Test func everyFlippedBitOfASnapshotIsNoticedOrChangesNothing() throws {
@@ -105,9 +82,9 @@ import Testing
                 }
                 let after = unlucky.crash(seed: rng)
                 let left = SnapshotFiles(after, directory: "snap")
-                let loaded = try left.loadNewest(matching: nil)
-                #expect(loaded.broken.isEmpty)
-                #expect(loaded.snapshot == nil || loaded.snapshot == snapshot(9, "contents of some length"))
+                for name in try after.list("snap") where name.hasSuffix(".snap") {
+                    #expect(try left.read(name) == snapshot(9, "contents of some length"))
+                }
                 _ = try left.removeTemporaries()
                 #expect(try after.list("snap").allSatisfy { $0.hasSuffix(".snap") })
             }

@@ -72,7 +72,6 @@ struct Pair: Sendable, CustomTestStringConvertible {
         Pair(Etcdserverpb_LeaseKeepAliveResponse.self) { (b) throws(WireError) in
             try LeaseKeepAliveResponse(decoding: b).encoded()
         },
-        Pair(Leasepb_Lease.self) { (b) throws(WireError) in try LeaseRecord(decoding: b).encoded() },
         Pair(Etcdserverpb_AlarmRequest.self) { (b) throws(WireError) in try AlarmRequest(decoding: b).encoded() },
         Pair(Etcdserverpb_AlarmResponse.self) { (b) throws(WireError) in try AlarmResponse(decoding: b).encoded() },
         Pair(Membershippb_ClusterVersionSetRequest.self) { (b) throws(WireError) in

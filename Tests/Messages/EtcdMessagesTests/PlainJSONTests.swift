@@ -120,7 +120,10 @@ import Testing
         #expect(straight > 200)
     }
 
-    @Test("the general conversion reads the same messages as swift-protobuf", arguments: RPC.allCases)
+    /// Reflection has no generated messages, and no path in the gateway.
+    private static let generated = RPC.allCases.filter { $0 != .reflectionV1 && $0 != .reflectionV1Alpha }
+
+    @Test("the general conversion reads the same messages as swift-protobuf", arguments: generated)
     func generalRequests(rpc: RPC) throws {
         var random = RandomMessages(seed: 13)
         let type = rpc.definition.request

@@ -33,8 +33,10 @@ import Testing
         #expect(described.count == RPC.allCases.count)
         for rpc in RPC.allCases {
             let method = try #require(described[rpc.definition.path], "\(rpc)")
-            #expect(method.inputType == "." + rpc.definition.request.protoMessageName)
-            #expect(method.outputType == "." + rpc.definition.response.protoMessageName)
+            if !rpc.definition.service.hasPrefix("grpc.reflection.") {
+                #expect(method.inputType == "." + rpc.definition.request.protoMessageName)
+                #expect(method.outputType == "." + rpc.definition.response.protoMessageName)
+            }
             #expect(method.clientStreaming == (rpc.definition.streaming == .bidirectional))
             #expect(method.serverStreaming == (rpc.definition.streaming != .unary))
             #expect(RPC(path: rpc.definition.path) == rpc)

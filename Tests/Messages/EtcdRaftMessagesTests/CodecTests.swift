@@ -17,7 +17,6 @@ struct CodecTests {
         #expect(Snapshot().encoded() == bytes("1208 0a02 2800 1000 1800"))
         #expect(ConfChange(type: .removeNode, nodeID: 5).encoded() == bytes("0800 1001 1805"))
         #expect(ConfChangeV2(changes: [ConfChangeSingle(nodeID: 5)]).encoded() == bytes("0800 1204 0800 1005"))
-        #expect(WALMetadata(nodeID: 1).encoded() == bytes("0801 1000"))
         #expect(WALSnapshot().encoded() == bytes("0800 1000"))
         #expect(
             Message(type: .heartbeat, to: 2, from: 1, term: 3).encoded()

@@ -95,7 +95,6 @@ struct Samples {
         [
             entry(), hardState(), confState(), metadata(), snapshot(), single(), confChange(), confChangeV2(),
             message(),
-            WALMetadata(nodeID: number(), clusterID: number()),
             WALSnapshot(index: number(), term: number(), confState: flag() ? confState() : nil),
         ]
     }

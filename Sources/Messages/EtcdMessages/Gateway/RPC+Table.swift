@@ -213,13 +213,9 @@ extension RPC {
                 "/grpc.health.v1.Health/List", .unary, .read, [],
                 Grpc_Health_V1_HealthListRequest.self, Grpc_Health_V1_HealthListResponse.self, isUrgent: true)
         case .reflectionV1:
-            RPCDefinition(
-                "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", .bidirectional, .observation, [],
-                Grpc_Reflection_V1_ServerReflectionRequest.self, Grpc_Reflection_V1_ServerReflectionResponse.self)
+            RPCDefinition("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", .bidirectional, .observation, [])
         case .reflectionV1Alpha:
-            RPCDefinition(
-                "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", .bidirectional, .observation, [],
-                Grpc_Reflection_V1alpha_ServerReflectionRequest.self, Grpc_Reflection_V1alpha_ServerReflectionResponse.self)
+            RPCDefinition("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", .bidirectional, .observation, [])
         case .clientUsage:
             RPCDefinition(
                 "/swiftetcd.Usage/Clients", .unary, .read, [],

@@ -109,6 +109,7 @@ package struct RPCDefinition: Sendable {
     package let effect: RPCEffect
     /// The JSON gateway's paths for POST; none for methods the gateway does not know.
     package let gatewayPaths: [String]
+    /// The generated messages. Reflection has none, and names the empty message.
     package let request: any SwiftProtobuf.Message.Type
     package let response: any SwiftProtobuf.Message.Type
     /// Whether a waiting call goes before its caller's other ones: leases expire if they are not renewed in time, clients leave a member
@@ -120,8 +121,8 @@ package struct RPCDefinition: Sendable {
         _ streaming: StreamingKind,
         _ effect: RPCEffect,
         _ gatewayPaths: [String],
-        _ request: any SwiftProtobuf.Message.Type,
-        _ response: any SwiftProtobuf.Message.Type,
+        _ request: any SwiftProtobuf.Message.Type = Google_Protobuf_Empty.self,
+        _ response: any SwiftProtobuf.Message.Type = Google_Protobuf_Empty.self,
         isUrgent: Bool = false
     ) {
         self.path = path
