@@ -1,5 +1,6 @@
 // One call: its request, and its state from the first attempt to find a connection to its end.
 
+import EtcdBase
 package import NIOCore
 
 /// The data that a call sends.
@@ -49,7 +50,7 @@ package final class Call {
     /// The deadline that currently applies, of the two in `request`; nil if there is none.
     var deadline: NIODeadline?
     /// The position in the queue of deadlines.
-    var deadlineIndex: Int?
+    package var deadlineIndex: Int?
     /// The connection that has the call's stream.
     var connection: HTTP2ClientHandler?
 
@@ -87,4 +88,8 @@ package final class Call {
 
     /// Whether the call may last for any time.
     var isLong: Bool { isStreaming || Self.waitingPaths.contains(request.path) }
+}
+
+extension Call: HasDeadline {
+    package func isDue(before other: Call) -> Bool { (deadline ?? .distantFuture) < (other.deadline ?? .distantFuture) }
 }

@@ -5,6 +5,7 @@
 // the next call opens a new connection. The same happens if watches and waits for locks use up the streams that the server allows.
 // After a failed attempt to connect, calls fail at once until the next attempt is due, so that the caller can try another server.
 
+import EtcdBase
 import EtcdHostLookup
 import NIOCore
 import NIOPosix
@@ -48,7 +49,7 @@ final class ChannelCore {
     /// The numbers of calls that wait for a connection. Some of them may have ended. The calls themselves are not stored here:
     /// while a server cannot be reached, those that have ended would fill the memory.
     private var waiting = CircularBuffer<Int>()
-    private var deadlines = DeadlineQueue()
+    private var deadlines: DeadlineHeap<Call> = DeadlineHeap()
     private var timer: (due: NIODeadline, task: Scheduled<Void>)?
 
     init(_ settings: ChannelSettings, on eventLoop: any EventLoop) {
@@ -110,7 +111,7 @@ final class ChannelCore {
             return end(call, .unprocessed("i/o timeout"))
         }
         call.deadline = [call.request.deadline, call.request.connectionDeadline].compactMap(\.self).min()
-        deadlines.insert(call)
+        if call.deadline != nil { deadlines.insert(call) }
         waiting.append(call.number)
         connectIfNeeded()
     }
@@ -119,7 +120,7 @@ final class ChannelCore {
         if call.deadline != call.request.deadline || call.deadlineIndex == nil {
             deadlines.remove(call)
             call.deadline = call.request.deadline
-            deadlines.insert(call)
+            if call.deadline != nil { deadlines.insert(call) }
         }
         call.connection = connection
         if settings.silenceMax != nil, connection.silentSince == nil, !call.isLong { connection.silentSince = .now() }

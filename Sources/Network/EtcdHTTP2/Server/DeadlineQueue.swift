@@ -1,6 +1,6 @@
-// The calls of a connection that have a deadline, earliest first: a binary heap. Each stream knows its index, so that a call
-// which ends in time is removed in logarithmic time. Calls without a deadline aren't in the heap and cost nothing.
+// The calls of a connection that have a deadline, and their timer. Calls without a deadline cost nothing.
 
+import EtcdBase
 import NIOCore
 
 /// One timer serves all calls.
@@ -10,7 +10,7 @@ struct DeadlineQueue {
     /// The timer never runs longer than this, whatever timeout a client sends.
     private static let timerMax = TimeAmount.hours(24)
 
-    private var heap: [ServerStream] = []
+    private var heap: DeadlineHeap<ServerStream> = DeadlineHeap()
     private var timer: (due: NIODeadline, task: Scheduled<Void>)?
 
     /// Makes sure that `body` runs soon after the next deadline, if there is one. `body` must call `timerFired`.
@@ -45,52 +45,16 @@ struct DeadlineQueue {
     }
 
     /// - Parameter stream: a stream that has a deadline and is not in the queue yet.
-    mutating func insert(_ stream: ServerStream) {
-        heap.append(stream)
-        moveUp(stream, from: heap.count - 1)
-    }
+    mutating func insert(_ stream: ServerStream) { heap.insert(stream) }
 
     /// Does nothing if the stream is not in the queue.
-    mutating func remove(_ stream: ServerStream) {
-        guard let position = stream.deadlineIndex, let last = heap.popLast() else { return }
-        stream.deadlineIndex = nil
-        guard last !== stream else { return }
-        moveUp(last, from: position)
-        if last.deadlineIndex == position { moveDown(last, from: position) }
-    }
+    mutating func remove(_ stream: ServerStream) { heap.remove(stream) }
+}
 
-    /// Orders streams by deadline. Streams with equal deadlines are ordered by identifier, so that the order is always the same.
-    private static func isEarlier(_ left: ServerStream, _ right: ServerStream) -> Bool {
-        let (first, second) = (left.deadline ?? .distantFuture, right.deadline ?? .distantFuture)
-        return first == second ? left.id < right.id : first < second
-    }
-
-    private mutating func put(_ stream: ServerStream, at position: Int) {
-        heap[position] = stream
-        stream.deadlineIndex = position
-    }
-
-    private mutating func moveUp(_ stream: ServerStream, from start: Int) {
-        var position = start
-        while position > 0 {
-            let parent = (position - 1) / 2
-            guard Self.isEarlier(stream, heap[parent]) else { break }
-            put(heap[parent], at: position)
-            position = parent
-        }
-        put(stream, at: position)
-    }
-
-    private mutating func moveDown(_ stream: ServerStream, from start: Int) {
-        var position = start
-        while true {
-            var child = 2 * position + 1
-            guard child < heap.count else { break }
-            if child + 1 < heap.count, Self.isEarlier(heap[child + 1], heap[child]) { child += 1 }
-            guard Self.isEarlier(heap[child], stream) else { break }
-            put(heap[child], at: position)
-            position = child
-        }
-        put(stream, at: position)
+extension ServerStream: HasDeadline {
+    /// Streams with equal deadlines are ordered by identifier, so that the order is always the same.
+    package func isDue(before other: ServerStream) -> Bool {
+        let (first, second) = (deadline ?? .distantFuture, other.deadline ?? .distantFuture)
+        return first == second ? id < other.id : first < second
     }
 }

@@ -32,7 +32,7 @@ package final class ServerStream {
     /// The stream's index in the handler's list.
     var position = 0
     /// The stream's index in the heap of deadlines; nil if the stream isn't in the heap.
-    var deadlineIndex: Int?
+    package var deadlineIndex: Int?
     /// The timeout as the client wrote it, for code that reads it as an HTTP header field; nil for gRPC calls.
     package let timeoutField: String?
     var request = RequestBuffer()
