@@ -343,7 +343,8 @@ let modules: [Target] = [
             "EtcdCondition", "EtcdBackup", "EtcdDataDirectory",
         ]),
     tests("EtcdMemberTasksTests", in: "Member", ["EtcdBase", "EtcdMemberTasks"]),
-    tests("EtcdHostLookupTests", in: "Network", ["EtcdHostLookup", nioCore, nioPosix]),
+    tests(
+        "EtcdHostLookupTests", in: "Network", ["EtcdHostLookup", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
     tests("EtcdListenerTests", in: "Network", ["EtcdListener", nioCore, nioPosix]),
     tests("EtcdServiceLookupTests", in: "Network", ["EtcdServiceLookup"]),
     tests(

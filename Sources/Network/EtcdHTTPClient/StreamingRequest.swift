@@ -125,7 +125,7 @@ package final class StreamingRequest: ChannelInboundHandler {
                     let (request, tls) = bound.value
                     let pipeline = channel.pipeline.syncOperations
                     if request.url.isSecure, let tls {
-                        if let proxy { try pipeline.addHandler(ProxyTunnel(proxy, to: request.url)) }
+                        if let proxy { try pipeline.addHandler(proxy.tunnel(to: request.url)) }
                         for handler in try tls.client(request.url.hostName) { try pipeline.addHandler(handler) }
                     }
                     try pipeline.addHTTPClientHandlers()

@@ -283,7 +283,7 @@ final class ChannelCore {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let proxy = settings.proxy {
-                        try channel.pipeline.syncOperations.addHandler(HTTPTunnelHandler(proxy, userAgent: settings.userAgent))
+                        try channel.pipeline.syncOperations.addHandler(proxy.tunnel(userAgent: settings.userAgent))
                     }
                     try settings.secure?(channel)
                     try channel.pipeline.syncOperations.addHandler(HTTP2ClientHandler(settings))
