@@ -58,28 +58,30 @@ final class CallDispatcher {
     ) -> CallID {
         let id = newID()
         writers[id] = writer
-        guard take(request) else {
+        guard take(request, from: connection) else {
             // A call keeps its request until it ends, so the refusal cannot wait for the member.
             eventLoop.assumeIsolated().execute { self.receive([.end(id, .requestTooManyRequests)]) }
-            add(.refused(connection))
             return id
         }
         add(.call(id, ClientCall(CheckedRequest(rpc, request, limits), metadata, connection: connection, trace: trace)))
         return id
     }
 
-    func request(_ id: CallID, _ rpc: RPC, _ request: Bytes) {
-        if take(request) { return add(.request(id, CheckedRequest(rpc, request, limits))) }
+    func request(_ id: CallID, _ rpc: RPC, _ request: Bytes, connection: ConnectionID) {
+        if take(request, from: connection) { return add(.request(id, CheckedRequest(rpc, request, limits))) }
         guard let writer = writers[id] else { return }
         end(id)
         eventLoop.assumeIsolated().execute { writer.finish(.requestTooManyRequests) }
     }
 
-    /// Counts a request in `handed`, or returns false if it does not fit.
-    private func take(_ request: Bytes) -> Bool {
+    /// Counts a request in `handed`, or returns false if it does not fit. The member then counts the refusal.
+    private func take(_ request: Bytes, from connection: ConnectionID) -> Bool {
         // Small requests need less memory than their streams, and a shared counter is slow.
         guard request.count > Limits.smallMessageBytes else { return true }
-        guard handed.hasRoom(for: request.count) else { return false }
+        guard handed.hasRoom(for: request.count) else {
+            add(.refused(connection))
+            return false
+        }
         handed.record(request.count)
         batchBytes += request.count
         return true

@@ -11,7 +11,7 @@ import NIOCore
 
 final class GRPCApplication: HTTP2ServerApplication {
     private let clientListener: ClientListener
-    private let origin: HTTPOrigin
+    fileprivate let origin: HTTPOrigin
     private var traffic: PortTraffic { origin.traffic }
     /// The data derived from the head of the last call. Most calls of a connection have the same head and reuse it.
     private var route: Route?
@@ -293,7 +293,7 @@ final class GRPCCall: CallResponder {
             guard rpc.isBidirectional else { return }
             observedStream()?.received(bytes, isFirst: false)
             application.usage(of: self)?.received(bytes.count)
-            application.calls.request(id, rpc, bytes)
+            application.calls.request(id, rpc, bytes, connection: application.origin.connection)
             requests.forward()
             if requests.isFull { stream.pauseRequests() }
             return

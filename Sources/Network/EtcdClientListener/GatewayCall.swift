@@ -220,7 +220,7 @@ final class GatewayCall {
         if let id {
             requests.forward()
             if requests.isFull { responder.pauseRequests() }
-            return calls.request(id, rpc, message)
+            return calls.request(id, rpc, message, connection: origin.connection)
         }
         let id = calls.begin(rpc, message, metadata, connection: origin.connection, trace: trace, GatewayResponses(self, conversions))
         self.id = id

@@ -41,4 +41,19 @@ struct HandedRequestsTests {
         for case .handed(let bytes) in events { calls.receive([.taken(bytes: bytes)]) }
         #expect(passed(bytes: 100_000) == 5)
     }
+
+    @Test("a large later request ends its stream, and the member counts the refusal for the stream's connection")
+    func laterRequest() {
+        let loop = EmbeddedEventLoop()
+        var sizes = PoolSizes()
+        sizes.requests = 1_000_000
+        var events: [ClientEvent] = []
+        let responder = Responder()
+        let calls = CallDispatcher(loop, RequestLimits(), ConnectionMemory(sizes).handed) { events += $0 }
+        let id = calls.begin(.watch, Bytes(), CallMetadata(), connection: 7, trace: nil, responder)
+        for _ in 0..<6 { calls.request(id, .watch, Bytes([UInt8](repeating: 1, count: 100_000)), connection: 7) }
+        loop.run()
+        #expect(responder.errors == [.requestTooManyRequests])
+        #expect(events.count { if case .refused(7) = $0 { true } else { false } } == 1)
+    }
 }
