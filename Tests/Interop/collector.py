@@ -8,7 +8,7 @@ import time
 import grpc
 
 import harness
-from test_grpc import fields
+from support.rpc import fields
 
 METHOD = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
 

@@ -18,7 +18,7 @@ from frames import (
 )
 from harness import wait_for
 from test_connections import resident
-from test_grpc import dict_of, field, fields
+from support.rpc import dict_of, field, fields
 from websocket import WebSocket
 
 RANGE, PUT, TXN, DELETE = (b"/etcdserverpb.KV/" + name for name in (b"Range", b"Put", b"Txn", b"DeleteRange"))

@@ -16,7 +16,7 @@ from cluster import Cluster, retry
 from harness import b64, etcdctl
 from test_connections import resident
 from test_differential import plain
-from test_grpc import field, fields
+from support.rpc import field, fields
 from test_peer_input import GOOD, ask
 from test_watch import Watch, number
 
@@ -661,17 +661,17 @@ def test_client_certificates_identify_users(tmp_path):
     cryptography()
     import subprocess
 
-    import test_tls
+    from support import tls
 
-    authority = test_tls.Authority(tmp_path)
+    authority = tls.Authority(tmp_path)
     server = authority.issue("server")
     root, user, stranger = (authority.issue(name, common_name=name) for name in ("root", "u", "stranger"))
     nameless = authority.issue("nameless", common_name=None)
     files = ["--cert-file", server[0], "--key-file", server[1], "--trusted-ca-file", authority.path]
-    member = test_tls.SecureMember(tmp_path / "data", extra=CHEAP + files + ["--client-cert-auth"])
+    member = tls.SecureMember(tmp_path / "data", extra=CHEAP + files + ["--client-cert-auth"])
 
     def ctl(certificate, *arguments):
-        done = test_tls.etcdctl(member, authority.path, certificate, arguments)
+        done = tls.etcdctl(member, authority.path, certificate, arguments)
         return done.stdout + done.stderr
 
     with member:

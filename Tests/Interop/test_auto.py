@@ -13,9 +13,9 @@ import pytest
 import harness
 from cluster import QUICK_ELECTIONS, Cluster, ClusterMember, ClusterWriters, retry
 from harness import wait_for
+from support.tls import Authority
 from test_discovery import DiscoveredMember, NameServer
 from test_disk import check
-from test_tls import Authority
 
 long = pytest.mark.long
 # A founder listens for five election timeouts. Only for members that are alone, or never get a leader.

@@ -16,7 +16,7 @@ from cryptography import x509
 
 import harness
 from processes import Process
-from test_tls import Authority
+from support.tls import Authority
 
 UTL = os.environ.get("UTL_UNDER_TEST", "")
 ROOT = Path(__file__).parents[2]

@@ -13,7 +13,7 @@ import pytest
 
 import harness
 from harness import etcdctl, wait_for
-from test_grpc import field
+from support.rpc import field
 
 LIMITS = "- address: 127.0.0.*\n  requests-per-second: 2\n  watches: 1\n"
 

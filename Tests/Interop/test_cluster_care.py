@@ -9,7 +9,7 @@ import pytest
 import harness
 from cluster import NO_REPAIR, Cluster, retry
 from harness import b64
-from test_tls import Authority
+from support.tls import Authority
 
 
 class SecureCluster(Cluster):

@@ -10,7 +10,7 @@ import grpc
 import pytest
 
 import harness
-from test_grpc import field
+from support.rpc import field
 
 BLOCK = (
     b"\x83\x86"

@@ -17,8 +17,8 @@ import pytest
 import boltfile
 import harness
 from cluster import Cluster
+from support.rpc import field, fields, varint
 from test_differential_auth import FLAGS, LIVE_SEEDS, RECORDED_SEEDS, verdict
-from test_grpc import field, fields, varint
 
 RECORDING = Path(__file__).with_name("differential_encodings.json")
 # Two look the same. The last three become equal if bytes that are not UTF-8 are replaced.

@@ -12,7 +12,7 @@ import pytest
 
 import harness
 from cluster import Cluster, ClusterMember, retry
-from test_tls import Authority, SecureMember, etcdctl
+from support.tls import Authority, SecureMember, etcdctl
 
 
 class DiscoveredMember(ClusterMember):

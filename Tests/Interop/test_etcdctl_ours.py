@@ -18,7 +18,7 @@ import pytest
 
 import harness
 import test_discovery
-import test_tls
+from support import tls
 from cluster import Cluster, retry
 from harness import wait_for
 from support.keys import OURS, call, environment
@@ -367,15 +367,15 @@ def test_endpoints_are_found_by_dns(ours, tmp_path):
 
 @pytest.mark.parametrize("kind", ["ours", "go"])
 def test_certificates_are_checked_and_presented(tmp_path, kind):
-    authority = test_tls.Authority(tmp_path)
+    authority = tls.Authority(tmp_path)
     server, client = authority.issue("server"), authority.issue("client")
-    other = test_tls.Authority(tmp_path, "other")
+    other = tls.Authority(tmp_path, "other")
     stranger = other.issue("stranger")
     extra = ["--cert-file", server[0], "--key-file", server[1], "--trusted-ca-file", authority.path, "--client-cert-auth"]
     program = harness.go_program("etcd") if kind == "go" else None
     junk = tmp_path / "junk.pem"
     junk.write_text("no certificate\n")
-    with test_tls.SecureMember(tmp_path / "m", program=program, extra=extra) as member:
+    with tls.SecureMember(tmp_path / "m", program=program, extra=extra) as member:
         own = ["--cert", client[0], "--key", client[1]]
         secure = ["--cacert", authority.path]
         assert ctl(f"https://{member.endpoint}", *secure, *own, "put", "a", "1") == "OK\n"

@@ -13,7 +13,7 @@ import pytest
 import harness
 from harness import b64
 from test_connections import resident
-from test_grpc import field
+from support.rpc import field
 from websocket import WebSocket
 
 

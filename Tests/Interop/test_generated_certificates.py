@@ -20,7 +20,7 @@ import pytest
 
 import harness
 from certificate_chains import KEYS, USERS, Certificate, Chain, key_pem, revocation_list
-from test_grpc import field
+from support.rpc import field
 
 RECORDING = Path(__file__).parent.parent / "Golden" / "3.7.1" / "certificate-verdicts.txt"
 RECORDED_SEEDS = {"client": 300, "server": 200}

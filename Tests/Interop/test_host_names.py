@@ -9,7 +9,7 @@ import pytest
 import harness
 from cluster import retry
 from test_cluster_care import SecureCluster, flags
-from test_tls import Authority
+from support.tls import Authority
 
 pytestmark = pytest.mark.skipif(
     subprocess.run(["unshare", "-m", "true"], capture_output=True).returncode != 0, reason="no namespaces here")

@@ -1,7 +1,7 @@
 """Responses share their connection, so that a small one does not wait for large ones."""
 
 import frames
-from test_grpc import field
+from support.rpc import field
 
 RANGES, PUT = range(1, 21, 2), 21
 

@@ -9,7 +9,7 @@ import pytest
 
 import harness
 from test_abuse import is_idle, others_are_served
-from test_grpc import dict_of, field, fields, unary
+from support.rpc import dict_of, field, fields, unary
 
 KV, LEASE = "/etcdserverpb.KV/", "/etcdserverpb.Lease/"
 COUNT = 20_000

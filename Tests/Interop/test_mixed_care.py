@@ -15,7 +15,7 @@ from test_auth import CHEAP, expect, key_pair, log_in, set_up
 from test_cluster import mix_name
 from test_cluster_care import SecureCluster, corrupt
 from test_data_directories import UNREACHED, clear, compacted, fill, member, state
-from test_grpc import field
+from support.rpc import field
 from test_lease_checkpoints import ask
 from test_mixed_releases import MIXES, quiet
 

@@ -18,8 +18,8 @@ import harness
 import pytest
 from cluster import Cluster
 from harness import wait_for
-from test_grpc import field, fields, unary
-from test_tls import Authority, SecureMember
+from support.rpc import field, fields, unary
+from support.tls import Authority, SecureMember
 from test_watch import Watch, lock_story, number, script
 
 KV, LEASE = "/etcdserverpb.KV/", "/etcdserverpb.Lease/"

@@ -6,7 +6,7 @@ import pytest
 import harness
 from harness import wait_for
 from test_auth import expect, log_in, permission
-from test_grpc import field, refused, unary
+from support.rpc import field, refused, unary
 from test_proxy import KV, Proxy, member_metric
 from test_watch import Watch
 

@@ -7,7 +7,7 @@ import re
 
 import grpc
 import harness
-from test_grpc import field
+from support.rpc import field
 
 SEED = int(os.environ.get("ETCD_RANDOM_REQUESTS_SEED", "1"))
 COUNT = int(os.environ.get("ETCD_RANDOM_REQUESTS", "800"))

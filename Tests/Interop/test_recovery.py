@@ -14,7 +14,7 @@ import pytest
 
 import boltfile
 import harness
-import test_tls
+from support import tls
 from cluster import NO_REPAIR, Cluster, retry
 from harness import b64
 from processes import Faults
@@ -164,7 +164,7 @@ def test_the_old_member_stays_if_the_new_one_has_ended():
 
 
 def test_certificates(tmp_path):
-    with test_tls.SecureMember(tmp_path / "data", extra=["--auto-tls"]) as member:
+    with tls.SecureMember(tmp_path / "data", extra=["--auto-tls"]) as member:
         words = [CTL, "--endpoints", f"https://{member.endpoint}", "--insecure-skip-tls-verify", "check", "upgrade", "--to", "3.7"]
         assert re.search("PASS  certificates: the first ends in 36[45] days\n", run(*words))
         assert "certificates" in failed(run(*words, "--certificate-validity", "9000h", "-w", "json", fails=True))

@@ -12,7 +12,7 @@ import harness
 from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster, retry
 from harness import b64
 from network import PartitionedCluster
-from test_grpc import field
+from support.rpc import field
 from test_without_leader import KEY, NEEDS_LEADER, answer, leaderless, stream
 
 # Members that were just started could not be added to or removed for five seconds otherwise.

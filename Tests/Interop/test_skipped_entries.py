@@ -6,8 +6,8 @@ import pytest
 
 import harness
 from cluster import NO_REPAIR, Cluster, retry
+from support.rpc import field
 from test_cluster_care import corrupt
-from test_grpc import field
 from test_peer_input import GOOD, ask
 
 

@@ -16,7 +16,7 @@ import pytest
 import harness
 from cluster import CEILING, Cluster
 from harness import b64, etcdctl, wait_for
-from test_grpc import field, unary
+from support.rpc import field, unary
 
 # Sends the requests whose log lines are compared.
 def script(member):

@@ -11,7 +11,7 @@ import pytest
 import harness
 from cluster import Cluster
 from test_auth import CHEAP, expect, log_in
-from test_tls import Authority, SecureMember, etcdctl
+from support.tls import Authority, SecureMember, etcdctl
 
 FLAG = ["--enable-status-page"]
 

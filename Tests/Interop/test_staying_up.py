@@ -23,9 +23,9 @@ import test_auth
 from boltfile import database
 from cluster import Cluster, retry
 from harness import b64, wait_for
+from support.tls import SecureMember, refusals
 from test_backup import needs_etcdutl, restore
 from test_proxy import Proxy
-from test_tls import SecureMember, refusals
 
 CTL, UTL = os.environ.get("CTL_UNDER_TEST", ""), os.environ.get("UTL_UNDER_TEST", "")
 needs_etcdctl = pytest.mark.skipif(not CTL, reason="CTL_UNDER_TEST names no etcdctl to test")

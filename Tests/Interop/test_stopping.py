@@ -10,7 +10,7 @@ import pytest
 
 import harness
 from cluster import Cluster, retry
-from test_grpc import field, fields, unary
+from support.rpc import field, fields, unary
 
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 # An election that a test has not caused would fail calls. Without this flag, a busy machine causes one if it gives a leader no

@@ -9,7 +9,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import x25519
 
 import harness
-from test_tls import Authority
+from support.tls import Authority
 from test_tls_rotation import RotatingMember
 
 HYBRID, X25519 = b"\x11\xec", b"\x00\x1d"

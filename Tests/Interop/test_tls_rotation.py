@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 import harness
 from cluster import Cluster, ClusterMember, retry
 from harness import b64
-from test_tls import Authority
+from support.tls import Authority
 
 
 def replace(path, content):

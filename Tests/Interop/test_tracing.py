@@ -9,7 +9,7 @@ import pytest
 import harness
 from collector import Collector, silent_port
 from harness import b64
-from test_grpc import field, unary
+from support.rpc import field, unary
 from test_watch import Watch
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import harness
 import pytest
-from test_grpc import field, fields, unary
+from support.rpc import field, fields, unary
 
 SEED = int(os.environ.get("ETCD_WATCH_SEED", "11"))
 # The watch ID of responses that are not for a single watcher.

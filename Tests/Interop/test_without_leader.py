@@ -10,7 +10,7 @@ import pytest
 import harness
 from cluster import QUICK_ELECTIONS, Cluster, retry
 from network import PartitionedCluster, Relay
-from test_grpc import field
+from support.rpc import field
 
 KEY = field(1, b"k") + field(2, b"v")
 NEEDS_LEADER = (("hasleader", "true"),)

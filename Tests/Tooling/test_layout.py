@@ -1,14 +1,22 @@
-"""Tests in the folders by topic take their helpers from `support`."""
+"""Tests take their helpers from `support`."""
 
 import re
+from pathlib import Path
 
 from support import ROOT
 
-# Their files are older than the rule.
-EXEMPT = {"Chart", "Image", "Interop", "Page"}
+TESTS = ROOT / "Tests"
+OLDER = set(Path(__file__).with_name("importers_of_tests.txt").read_text().splitlines()[1:])
 
 
-def test_no_file_of_tests_is_imported():
-    files = [path for folder in (ROOT / "Tests").iterdir() if folder.name not in EXEMPT for path in folder.rglob("*.py")]
-    assert files
-    assert [path for path in files if re.search(r"^\s*(from|import) .*\btest_", path.read_text(), re.MULTILINE)] == []
+def importers(module):
+    pattern = re.compile(rf"^\s*(from|import) .*\b{module}", re.MULTILINE)
+    return {str(path.relative_to(TESTS)) for path in TESTS.rglob("*.py") if pattern.search(path.read_text())}
+
+
+def test_no_new_file_imports_a_file_of_tests():
+    assert importers("test_") - OLDER == set()
+
+
+def test_the_list_of_older_files_shrinks():
+    assert OLDER - importers("test_") == set()

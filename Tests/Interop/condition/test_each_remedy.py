@@ -12,7 +12,7 @@ from boltfile import database
 from cluster import NO_REPAIR, QUICK_ELECTIONS, Cluster
 from harness import Member, b64, etcdctl, wait_for
 from support.members import RIGHT, call, findings, finish, overwrite, paste, value, voters, wait_remedy, wait_served
-from test_tls import Authority, SecureMember
+from support.tls import Authority, SecureMember
 
 # The cases of Remedy.Action, and the tests in this folder that follow their advice.
 TESTS = {
