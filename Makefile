@@ -136,6 +136,7 @@ interop: programs debug-build interop-tools ## Run all tests with Go's etcd, etc
 
 interop-debug: interop-tools ## Run those of them that need no optimisation, on the programs that `make unit` has built
 	dev/interop-tests.sh "$(CURDIR)/.build/debug" unoptimised
+	ETCD_UNDER_TEST="$(CURDIR)/.build/debug/etcd" timeout 600 $(SWIFT_TEST) --filter 'EtcdClientTests.*/tutorial\('
 
 interop-release: MARKS = "not unoptimised"
 interop-release: interop ## Run the others, on optimised programs

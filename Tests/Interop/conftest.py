@@ -8,9 +8,11 @@ import pytest
 sys.path.insert(0, str(Path(__file__).parent))
 
 import harness
+import readme_features
 import verdicts
 
-# The files that `make test` runs, on debug programs. The others move much data or wait long, and run in `make test-release`.
+# The files that `make test` runs, on debug programs, beside the single tests of readme_features.py. The others move much data or wait
+# long, and run in `make test-release`.
 UNOPTIMISED = {
     "access_log", "addresses", "clients", "cluster", "configuration_files", "differential", "differential_auth", "documentation",
     "etcdctl", "etcdctl_newer", "etcdutl_ours", "harness", "http_fields", "package_graph", "released", "start", "tls", "undo",
@@ -40,7 +42,8 @@ def member(tmp_path):
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
     for item in items:
-        if item.path.stem.removeprefix("test_") in UNOPTIMISED and not item.get_closest_marker("alone"):
+        is_quick = item.path.stem.removeprefix("test_") in UNOPTIMISED or readme_features.tries_a_feature(item.nodeid)
+        if is_quick and not item.get_closest_marker("alone"):
             item.add_marker(pytest.mark.unoptimised)
         if item.get_closest_marker("long") and not os.environ.get("ETCD_LONG_TESTS"):
             item.add_marker(pytest.mark.skip(reason="ETCD_LONG_TESTS is not set"))

@@ -2,7 +2,7 @@
 
 `differential_encodings.json` has the verdicts of Go etcd 3.7.1. With ETCD_GO_PROGRAMS of 3.7, that release also judges live. The mixed
 clusters work with every release, and each lets other requests into the log. ETCD_DIFFERENTIAL_AUTH_SEEDS is the number of seeds for
-those runs. To record again, run this file as a program, with ETCD_GO_PROGRAMS.
+those runs. To record again, run this file as a program, with PYTHONPATH=Tests and ETCD_GO_PROGRAMS.
 
 Left out are clusters with both Go etcd 3.7 and an older release, because each ends at entries that the other proposes."""
 

@@ -2,7 +2,8 @@
 must accept the same servers.
 
 Go's verdicts for the first seeds are recorded. If `ETCD_GO_PROGRAMS` has 3.7, it judges live, and `ETCD_CERTIFICATE_SEEDS` may name
-a greater number of seeds. After a change of the generator, record again: run this file with `python` and `ETCD_GO_PROGRAMS`.
+a greater number of seeds. After a change of the generator, record again: run this file with `PYTHONPATH=Tests` and
+`ETCD_GO_PROGRAMS`.
 """
 
 import concurrent.futures

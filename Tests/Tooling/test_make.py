@@ -89,7 +89,7 @@ def make(target, status=0, **variables):
 
 def test_passed_tests_print_only_steps_and_closing_lines(checkout):
     lines = make("test").splitlines()
-    closing = [PYTEST_END, *[*XCTEST_END.split("\n"), SWIFT_END] * 3, PYTEST_END]
+    closing = [PYTEST_END, *[*XCTEST_END.split("\n"), SWIFT_END] * 3, PYTEST_END, *XCTEST_END.split("\n"), SWIFT_END]
     assert [line for line in lines if not line.startswith("== ")] == closing
     assert "== step 4 of 6: make unit" in lines and lines[0] == "== all output is in .build/logs/test.log"
     log = (checkout / ".build/logs/test.log").read_text()
