@@ -51,6 +51,8 @@ package enum Limits {
     package static let smallReads = 32
     /// Hashes of the store that run at once. Further hashes wait. Decoding very large requests has a separate limit of equal size.
     package static let longJobs = 1
+    /// Anybody can send wrong passwords, so they get one thread for every two processors.
+    package static func passwordChecks(processors: Int) -> Int { max(1, processors / 2) }
     /// Password checks that wait for one user. Further logins of the user get `too many requests`.
     package static let waitingPasswords = 1024
     /// Internal: Their memory. A single password may be longer.

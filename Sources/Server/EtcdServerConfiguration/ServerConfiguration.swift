@@ -239,8 +239,7 @@ package struct RequestConfiguration: Sendable, Equatable {
     package func clientLoops(processors: Int) -> Int {
         Processors.loops(processors: processors, memoryBytes: memory.sizingBytes, tasks: tasksMax)
     }
-    /// Anybody can send wrong passwords, so they get one thread for every two processors.
-    package var passwordChecks: Int { max(1, clientLoops / 2) }
+    package var passwordChecks: Int { Limits.passwordChecks(processors: clientLoops) }
     /// The file with limits for clients; empty if there are none.
     package var clientLimitsFile = ""
     /// The content of this file at the start.

@@ -222,7 +222,7 @@ final class AuthService {
 
     /// Passwords keep their share of a lower limit. The host's threads are the most that a higher one gives them.
     func follow(processors: Int) {
-        admission.passwords.capacity = max(1, min(member.settings.services.passwordChecks, processors / 2))
+        admission.passwords.capacity = min(member.settings.services.passwordChecks, Limits.passwordChecks(processors: processors))
         runPasswordJobs()
     }
 
