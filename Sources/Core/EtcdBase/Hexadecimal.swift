@@ -12,7 +12,7 @@ package func paddedHexadecimal(_ value: UInt64) -> String {
 }
 
 /// The value of exactly sixteen hexadecimal digits, or nil for any other text.
-package func parsePaddedHexadecimal(_ digits: some StringProtocol) -> UInt64? {
+package func parsePaddedHexadecimal(_ digits: Substring) -> UInt64? {
     guard digits.utf8.count == 16, digits.utf8.allSatisfy({ $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "-") }) else {
         return nil
     }

@@ -26,9 +26,14 @@ package enum BackupFileName: Sendable, Hashable {
 
     /// - Returns: nil for files that do not belong to a backup.
     package init?(_ name: String) {
+        func split(_ text: Substring, at separator: Unicode.Scalar) -> [Substring] {
+            text.utf8.split(separator: UInt8(ascii: separator), omittingEmptySubsequences: false).map(Substring.init)
+        }
+        // A file has only one spelling.
+        if name.utf8.contains(where: (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains) { return nil }
         let isSealed = name.hasSuffix(Self.sealedSuffix)
-        let parts = (isSealed ? name.dropLast(Self.sealedSuffix.count) : name[...]).split(separator: ".")
-        let fields = parts.first?.split(separator: "-") ?? []
+        let parts = split(isSealed ? name.dropLast(Self.sealedSuffix.count) : name[...], at: ".")
+        let fields = split(parts[0], at: "-")
         let numbers = fields.dropFirst().compactMap { parsePaddedHexadecimal($0) }
         guard parts.count == 2, let kind = fields.first, numbers.count == fields.count - 1 else { return nil }
         switch (kind, parts[1], numbers.count) {
@@ -40,11 +45,10 @@ package enum BackupFileName: Sendable, Hashable {
                 first: numbers[0], last: numbers[1], previous: numbers[2], isSealed: isSealed, tag: numbers.dropFirst(3).first)
         case ("log", "partial", 3):
             self = .partialLog(first: numbers[0], member: numbers[1], previous: numbers[2], isSealed: isSealed)
-        case ("abandoned", "note", 3): self = .abandonment(history: numbers[0], index: numbers[1], time: Int64(bitPattern: numbers[2]))
+        case ("abandoned", "note", 3) where !isSealed:
+            self = .abandonment(history: numbers[0], index: numbers[1], time: Int64(bitPattern: numbers[2]))
         default: return nil
         }
-        // Refuses other spellings, such as upper-case digits.
-        if description != name { return nil }
     }
 
     /// The tag for a file that these bytes tell from all others.

@@ -103,7 +103,7 @@ package enum KubernetesCommand {
         let (disk, restored) = (POSIXFileSystem(), call.string("restored"))
         // They would leave no room for the next try.
         for token in try !restored.isEmpty && disk.exists(restored) ? disk.list(restored) : []
-        where parsePaddedHexadecimal(token) != nil && token != call.string("token") {
+        where parsePaddedHexadecimal(token[...]) != nil && token != call.string("token") {
             try disk.removeTree(join(restored, token))
         }
         guard try MemberDirectory(DataDirectory(call.arguments[0]), disk).hasTaken(record: call.string("record")) else { return }

@@ -30,4 +30,20 @@ struct FileNameTests {
         }
         #expect(BackupFileName("snapshot-00000000000000AB-00000000000000ab.db") == nil)
     }
+
+    @Test(
+        "no second spelling leads to a file",
+        arguments: ["snapshot-N-N.db", "log-N-N-N-N.entries", "log-N-N-N.partial", "abandoned-N-N-N.note"])
+    func spellings(pattern: String) throws {
+        let name = pattern.replacing("N", with: "00000000000000ab")
+        try #require(BackupFileName(name) != nil)
+        for position in Array(name.indices) + [name.endIndex] {
+            for added in ["-", ".", "+", "B", "0", "\u{301}", ".sealed"] {
+                for rest in [name[position...], name[position...].dropFirst()] {
+                    let other = name[..<position] + added + rest
+                    if let parsed = BackupFileName(String(other)) { #expect(parsed.description == other) }
+                }
+            }
+        }
+    }
 }

@@ -246,6 +246,6 @@ extension AccessedKeys {
 
 extension JSONValue {
     fileprivate var lease: Int64 {
-        self["lease"]?.string.flatMap { parsePaddedHexadecimal($0) }.map { Int64(bitPattern: $0) } ?? 0
+        self["lease"]?.string.flatMap { parsePaddedHexadecimal($0[...]) }.map { Int64(bitPattern: $0) } ?? 0
     }
 }
