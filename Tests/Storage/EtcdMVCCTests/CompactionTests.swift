@@ -68,6 +68,23 @@ struct CompactionTests {
         #expect(removed == [1000, 2300, 3300, 3310])
     }
 
+    @Test("rows that have left the key index count as memory until they have left the file")
+    func memory() throws {
+        let committer = try Committer(path: "db", fileSystem: SimulatedDisk(seed: 1), options: Self.options())
+        var backend = try Backend(reader: committer.beginRead())
+        var store = Store()
+        store.begin()
+        for _ in 0..<3000 { store.put("key", value: "v", lease: 0, to: &backend) }
+        _ = store.end()
+        try store.compact(2, in: &backend)
+        repeat { _ = store.compactionSlice(in: &backend, rowsMax: 10) } while store.isCompactingIndex
+        let (bytes, rows) = (store.indexBytes, 2999 - Int(store.compactedRows))
+        while store.isCompacting { _ = store.compactionSlice(in: &backend, rowsMax: 1000) }
+        let freed = bytes - store.indexBytes
+        #expect(rows > 2000)
+        #expect(freed >= rows * MemoryLayout<RevisionMark>.stride)
+    }
+
     @Test("dropped rows are returned in the order of their revisions, even if more are added meanwhile")
     func order() {
         var random = SeededRandom(seed: 2)
