@@ -183,6 +183,19 @@ struct LeadershipChangeTests {
         #expect(cluster[3].applied == ["bound in time", "in time", "parked", "late", "next"])
     }
 
+    @Test("a bound proposal frees its room when its term ends, although others stay parked")
+    func droppedBoundProposal() throws {
+        let cluster = try Cluster()
+        let term = cluster[1].consensus.status.term
+        cluster[1].consensus.transferLeadership(to: 2)
+        cluster[1].consensus.receive(Message(type: .propose, to: 1, from: 3, entries: [Entry(term: term, data: "a"), Entry(data: "b")]))
+        let both = cluster[1].consensus.parkedBytes
+        cluster[1].consensus.receive(Message(type: .appendResponse, to: 1, from: 2, term: term + 1))
+        try cluster.process(1)
+        let one = cluster[1].consensus.parkedBytes
+        #expect(one > 0 && 2 * one == both)
+    }
+
     /// Members of Go etcd forward changes at any time.
     @Test("a new leader keeps a change of the members until it has applied the entries from before its election")
     func earlyChange() throws {

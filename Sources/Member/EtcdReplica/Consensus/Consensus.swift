@@ -306,6 +306,7 @@ package struct Consensus: ~Copyable {
         if !parked.isEmpty {
             var kept: [Entry] = parked
             dropOtherTerms(from: &kept)
+            if kept.count < parked.count { parkedBytes = memoryBytes(kept[...]) }
             parked = kept
         }
         if canUnpark {
