@@ -47,11 +47,12 @@ extension Series {
                 }
             },
             Series("clusters with authentication keep every promise under faults", authentication),
-            Series("a member with a damaged database gives no wrong answer, and repairs itself", ceilings: [.unprovenMember: 32], damage),
-            Series("a damaged leader passes over a follower that needs a snapshot", ceilings: [.unprovenMember: 2]) { findings in
+            // Twelve of its runs lose the checksums of what they damage.
+            Series("a member with a damaged database gives no wrong answer, and repairs itself", ceilings: [.unprovenMember: 12], damage),
+            Series("a damaged leader passes over a follower that needs a snapshot") { findings in
                 for seed: UInt64 in [94, 305] { findings.run(.damaged(.lostFile, seed: seed)) }
             },
-            Series("frequent compactions do not put a confirmation off", ceilings: [.unprovenMember: 1]) {
+            Series("frequent compactions do not put a confirmation off") {
                 $0.run(.damaged(.flippedBits, seed: 195))
             },
             Series("an operator settles a tie between two voters", ceilings: [.unprovenMember: 1]) { findings in

@@ -3,9 +3,9 @@
 import EtcdSimulation
 
 extension Series {
-    /// Nearly every run has a member that is unproven for a while.
+    /// For 80 runs. In a tenth of all runs, an unproven member has a wrong state, and one in 80 ends with a believed database.
     private static let harmCeilings: [Exemption: Int] = [
-        .unprovenMember: 80, .lostRecords: 52, .believedDatabase: 3, .needsBackup: 2, .harmedVersion: 1, .wrongMajority: 1, .wrongLeases: 1,
+        .unprovenMember: 16, .lostRecords: 52, .believedDatabase: 3, .needsBackup: 2, .harmedVersion: 1, .wrongMajority: 1, .wrongLeases: 1,
         .harmedPeerURL: 1,
     ]
 
@@ -27,9 +27,7 @@ extension Series {
             Series("a damaged leader sends no snapshot, and blames nobody") { findings in
                 for seed in UInt64(1)...10 { findings.run(JoiningPlan.script(.damagedLeader).settings(seed: seed)) }
             },
-            Series(
-                "an alarm for a damaged follower ends, and a database that is ahead of its log is replaced", ceilings: [.unprovenMember: 10]
-            ) { findings in
+            Series("an alarm for a damaged follower ends, and a database that is ahead of its log is replaced") { findings in
                 for script: JoiningPlan.Script in [.damagedFollower, .databaseAhead] {
                     for seed in UInt64(1)...10 { findings.run(JoiningPlan.script(script).settings(seed: seed)) }
                 }

@@ -27,6 +27,10 @@ struct Series {
                 findings.expect(uses <= ceiling, "\(uses) runs use the exemption \(exemption), and not at most \(ceiling)")
             }
             print("\(findings.problems.isEmpty ? "ok    " : "FAILED") \(series.name)")
+            let used = Exemption.allCases.compactMap { kind in
+                series.ceilings[kind].map { "\(kind) \(findings.exemptions[kind] ?? 0)/\($0)" }
+            }
+            if !used.isEmpty { print("       exemptions and their ceilings: \(used.joined(separator: ", "))") }
             for problem in findings.problems { print("       \(problem)") }
             if !findings.problems.isEmpty { failed += 1 }
         }

@@ -1,7 +1,7 @@
 // What the checkers let pass, because the promises leave it out. A run records those that it has used, and each series has ceilings.
 
 package enum Exemption: String, Sendable, CaseIterable {
-    /// See `HarmMarks.isUnproven`.
+    /// The state of an unproven member has differed from a sound member's at the same entry; see `HarmMarks.isUnproven`.
     case unprovenMember
     /// Most voters are unproven, so they may confirm wrong data, and outvote a sound member.
     case wrongMajority
@@ -18,7 +18,7 @@ package enum Exemption: String, Sendable, CaseIterable {
 
     /// Nothing tells a changed storage version from a real one.
     case harmedVersion
-    /// No sound majority can contradict a harmed database that is ahead of its log.
+    /// No sound majority can contradict a harmed database that is ahead of its log, at a position that no batch has given it.
     case believedDatabase
     /// Too many logs or databases are lost for the cluster to heal.
     case needsBackup

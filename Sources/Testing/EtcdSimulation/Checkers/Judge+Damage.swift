@@ -27,9 +27,7 @@ extension Judge {
             keysAndUsers: "rows \(rows) revision \(view.latestRevision) compacted \(view.compactRevision) \(usersDigest(state))",
             leasesAndMembers: leasesAndMembersDigest(state), peerURLs: state.membership.members.map(\.peerURLs))
         if member.harm.hasDamagedCopy, !state.condition.isConfirmed { member.harm.isUnproven = true }
-        guard world.exempts(.unprovenMember, if: member.harm.isUnproven) else {
-            return try checkers.summaries.check(summary, at: index, member.id)
-        }
+        guard member.harm.isUnproven else { return try checkers.summaries.check(summary, at: index, member.id) }
         member.harm.claims.append((index, summary, state.condition.allows(.giveCopy)))
     }
 
@@ -43,7 +41,7 @@ extension Judge {
         guard let last = member.harm.claims.lastIndex(where: { checkers.summaries[$0.index] != nil }) else { return }
         for claim in member.harm.claims[...last] {
             guard let right = checkers.summaries[claim.index] else { continue }
-            member.harm.isWrong = claim.summary != right
+            member.harm.isWrong = world.exempts(.unprovenMember, if: claim.summary != right)
             if member.harm.isWrong { member.harm.hasDamage = true }
             if claim.summary.leasesAndMembers != right.leasesAndMembers { member.harm.hadWrongLeases = true }
             guard claim.isConfirmed, claim.summary.keysAndUsers != right.keysAndUsers else { continue }

@@ -1,6 +1,7 @@
 // A member of the simulated cluster: its disk, its clock and, while its process runs, the `Member` itself. Queues take the
 // place of the server's threads.
 
+import EtcdBackend
 import EtcdBase
 import EtcdCondition
 import EtcdFileIO
@@ -45,6 +46,8 @@ final class SimulatedMember {
     var unloaded: [LogIndex: Entry] = [:]
     var logReplies: [LogReply] = []
     var isLogBusy = false
+    /// The last entry of each batch that its database has got.
+    private(set) var storedPositions: Set<LogIndex> = []
     var commitQueue: [CommitRequest] = []
     var commitReplies: [CommitReply] = []
     var isCommitBusy = false
@@ -117,10 +120,15 @@ final class SimulatedMember {
         guard let state, let stopped = running?.stop(), let closed = running?.close() else { return }
         running = nil
         _ = try log?.receive(logQueue + stopped.log + closed.log)
+        notePositions(in: stopped.commit + closed.commit)
         _ = try commit?.receive(commitQueue + stopped.commit + closed.commit)
         _ = try commit?.saveKeyIndex(of: state.replica)
         if let log = log.take() { try log.close() }
         if let commit = commit.take() { commit.close() }
+    }
+
+    func notePositions(in requests: [CommitRequest]) {
+        for case .commit(let batch) in requests { storedPositions.insert(batch.consistentIndex) }
     }
 
     /// Ends the process and drops everything that was only in its memory.

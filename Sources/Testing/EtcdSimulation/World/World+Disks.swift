@@ -97,6 +97,7 @@ extension World {
 
     func write(_ requests: [CommitRequest], of member: SimulatedMember) {
         member.commitQueue += requests
+        member.notePositions(in: requests)
         startFile(member)
     }
 

@@ -159,20 +159,23 @@ extension World {
 
     func bootstrap(_ member: SimulatedMember, _ chosen: BootstrapSettings? = nil) throws {
         member.incarnation += 1
-        var hasKeyIndex = false, isKeyIndexComplete = false, isAhead = false
+        var hasKeyIndex = false, isKeyIndexComplete = false
+        var aheadAt: LogIndex?
         let bootstrapped = try Bootstrap(chosen ?? bootstrapSettings(member), fileSystem: member.disk) { event in
             if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
-            if case .databaseAheadOfLog = event { isAhead = true }
+            if case .databaseAheadOfLog(let applied, _) = event { aheadAt = applied }
             if case .distrustedDatabase = event {
                 self.counts.distrustedDatabases += 1
                 // After the loss of its last entries, a member gives up a sound database, too.
                 if member.marks.hasLostRecords { member.harm.hasDamage = true }
             }
         }.run()
-        if isAhead, !member.hasDamage, !member.marks.hasLostRecords {
+        if aheadAt != nil, !member.hasDamage, !member.marks.hasLostRecords {
             throw Violation(checker: "stored state", text: "the database of \(member.name) is ahead of its log")
         }
-        if isAhead, member.hasDamage, !judge.hasSoundMajority(answering: chosen?.doubtPolicy) {
+        // If only the log has lost its end, the database's position is right, and all promises hold.
+        let hasWrongPosition: Bool = aheadAt.map { !member.storedPositions.contains($0) } ?? false
+        if hasWrongPosition, member.hasDamage, !judge.hasSoundMajority(answering: chosen?.doubtPolicy) {
             record("\(member.name) believes a harmed database that is ahead of its log")
             throw Violation.end(.believedDatabase)
         }
