@@ -14,7 +14,9 @@ DEBUG_FLAGS ?= -debug-info-format none $(addprefix -Xswiftc , -warnings-as-error
 	-wmo -num-threads 2 -disable-batch-mode -no-emit-module-separately-wmo)
 # The results and times of all tests, for `make report`.
 REPORTS = .build/reports
-SWIFT_TEST = env SWIFT_ETCD_LOAD=1 ETCD_GOLDEN="$(ETCD_GOLDEN)" $(SWIFT) test $(DEBUG_FLAGS) --skip-build
+# One test for each thread. Swift Testing would begin thousands at once, and their time limits would run while they wait for a thread.
+TESTS_AT_ONCE = SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$$(nproc)
+SWIFT_TEST = env SWIFT_ETCD_LOAD=1 $(TESTS_AT_ONCE) ETCD_GOLDEN="$(ETCD_GOLDEN)" $(SWIFT) test $(DEBUG_FLAGS) --skip-build
 PYTEST = .venv/bin/python -m pytest --junitxml=$(REPORTS)/$@.xml
 GO_PROGRAM = $${ETCD_GO:-$$(PYTHONPATH=Tests/Interop .venv/bin/python -c 'import harness; print(harness.go_program("etcd"))')}
 # Quote each use of this and of CURDIR: the path of a checkout may have spaces.

@@ -62,7 +62,7 @@ def main() -> None:
     if not tests:
         sys.exit(f"{options.reports} has no results. Run `make test test-release` first; after .ci/run, use `dev/in-cache.sh make report`.")
 
-    # Swift Testing begins all tests at once, so that their times are mostly waits for a thread.
+    # The times of Swift Testing include the wait for a free thread.
     timed = [test for path, found in files.items() if not path.name.startswith("swift-") for test in found]
     print(f"The slowest Python tests; {options.reports} has all times:")
     for test in sorted(timed, key=lambda test: -test.seconds)[:SLOWEST_SHOWN]:
