@@ -229,7 +229,8 @@ struct LayeringTests {
     @Test("the member keeps waiting requests as values, and not as closures")
     func continuations() throws {
         for source in try Self.sources() where source.module == "EtcdMember" {
-            for (number, line) in source.lines.enumerated() {
+            // Patterns are slow, so they see only the lines that can match.
+            for (number, line) in source.lines.enumerated() where line.utf8.contains(where: "@>".utf8.contains) {
                 let code = String(line).replacing(#/(clock|pause): (@escaping )?\(?(@Sendable )?\(\) -> \w+/#, with: "")
                 let isStored = code.contains(#/^\s*(\w+ )*(let|var|case) [^={]*\) (throws\S* )?-> /#)
                 if code.contains("@escaping") || isStored { Issue.record("\(source.path):\(number + 1)") }

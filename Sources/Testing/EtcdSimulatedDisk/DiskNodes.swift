@@ -89,7 +89,7 @@ extension FileNode.View {
     func fill(_ range: Range<Int>, _ byte: UInt8) {
         let inside = range.clamped(to: 0..<length)
         guard !inside.isEmpty else { return }
-        UnsafeMutableRawBufferPointer(rebasing: memory[inside]).initializeMemory(as: UInt8.self, repeating: byte)
+        UnsafeMutableRawBufferPointer(rebasing: memory[inside]).fill(with: byte)
     }
 }
 

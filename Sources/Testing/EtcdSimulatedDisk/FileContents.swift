@@ -2,6 +2,16 @@
 //
 // Invariant: bytes of a stored block at or beyond `size` are zero, so that growing needs no clean-up.
 
+import Glibc
+
+extension UnsafeMutableRawBufferPointer {
+    /// Without optimisation, `initializeMemory` makes a call for each byte, and files have megabytes of zeros.
+    func fill(with byte: UInt8) {
+        // SAFETY: the address and the count are those of this buffer.
+        if let baseAddress { memset(baseAddress, Int32(byte), count) }
+    }
+}
+
 /// A file's bytes in copy-on-write blocks: the durable and the visible state share equal blocks.
 struct FileContents: Sendable {
     static let blockSize = 4096
@@ -24,7 +34,7 @@ struct FileContents: Sendable {
                     target.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[within..<within + length]))
                 }
             } else {
-                target.initializeMemory(as: UInt8.self, repeating: 0)
+                target.fill(with: 0)
             }
             done += length
         }
