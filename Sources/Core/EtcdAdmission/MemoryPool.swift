@@ -129,10 +129,14 @@ package final class MemoryPool {
     }
 
     package func checkInvariants() throws(BrokenInvariant) {
-        let users = accounts.values.map(\.account).filter { $0.bytes != 0 }
-        try invariant("No caller frees more than it has used.", users.allSatisfy { $0.bytes > 0 })
-        try invariant("A pool's bytes are those of its callers.", bytes == users.reduce(0) { $0 + $1.bytes })
-        try invariant("Only callers that use memory have a share of a pool.", weights == users.reduce(0) { $0 + $1.weight })
+        var (usedBytes, usedWeights) = (0, 0)
+        for entry in accounts.values where entry.account.bytes != 0 {
+            try invariant("No caller frees more than it has used.", entry.account.bytes > 0)
+            usedBytes += entry.account.bytes
+            usedWeights += entry.account.weight
+        }
+        try invariant("A pool's bytes are those of its callers.", bytes == usedBytes)
+        try invariant("Only callers that use memory have a share of a pool.", weights == usedWeights)
     }
 
     /// Whether any caller may lack room.

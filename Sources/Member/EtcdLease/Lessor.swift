@@ -59,19 +59,27 @@ package struct Lessor: Sendable {
     }
 
     package func checkInvariants() throws(BrokenInvariant) {
-        let queued = Set(deadlines.entries.map(\.id))
-        var (keyCount, expected) = (0, SetSum())
+        var (keyCount, keyBytes, expected) = (0, 0, SetSum())
+        var unqueued: Set<LeaseID> = []
         for (id, lease) in leases {
-            try invariant("Each key of a lease is attached to this lease.", lease.keys.allSatisfy { attachments[$0] == id })
             try invariant("Leases expire on the primary, and only there.", (lease.expiry != nil) == isPrimary)
-            try invariant("The primary has each lease in its queue of deadlines.", !isPrimary || queued.contains(id))
-            keyCount += lease.keys.count
             expected.insert(UInt64(bitPattern: id), UInt64(bitPattern: lease.grantedTTL))
+            if isPrimary { unqueued.insert(id) }
+            if lease.keys.count == 0 { continue }
+            for key in lease.keys {
+                try invariant("Each key of a lease is attached to this lease.", attachments[key] == id)
+                keyCount += 1
+                keyBytes += key.count
+            }
         }
+        for entry in deadlines.entries { unqueued.remove(entry.id) }
+        try invariant("The primary has each lease in its queue of deadlines.", unqueued.isEmpty)
         try invariant("Each attached key belongs to a lease.", attachments.count == keyCount)
-        try invariant("The attached keys are counted with their size.", attachedBytes == attachments.keys.reduce(0) { $0 + $1.count })
+        try invariant("The attached keys are counted with their size.", attachedBytes == keyBytes)
         try invariant("The checksum is that of the leases.", sum == expected)
-        try invariant("Only the primary pauses, or plans checkpoints.", isPrimary || pausedSince == nil && checkpoints.first == nil)
+        if isPrimary { return }
+        try invariant("Only the primary pauses.", pausedSince == nil)
+        try invariant("Only the primary plans checkpoints.", checkpoints.first == nil)
     }
 
     // MARK: Granting and revoking
