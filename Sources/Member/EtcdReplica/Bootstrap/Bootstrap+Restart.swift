@@ -224,7 +224,7 @@ extension Bootstrap {
                         + "changed", damage: .log)
             }
         }
-        record(.databaseAheadOfLog(applied: applied, logEnd: scanned.coveredIndex))
+        record(.databaseAheadOfLog(applied: applied, term: meta.term, logEnd: scanned.coveredIndex))
         return true
     }
 

@@ -29,7 +29,7 @@ package enum BootstrapEvent: Sendable {
     /// The database is kept, and a repair will replace it; see `DoubtPolicy.distrustsDatabase`.
     case distrustedDatabase(path: String)
     /// The log lacks entries that the database has applied.
-    case databaseAheadOfLog(applied: LogIndex, logEnd: LogIndex)
+    case databaseAheadOfLog(applied: LogIndex, term: Term, logEnd: LogIndex)
     /// The members in the database were not those of the log.
     case membershipCorrected(MembershipCorrection)
     case startingLocalMember(MemberID, ClusterID)

@@ -52,7 +52,7 @@ extension ServerLogger {
             warn(
                 "--recover-without has no effect, because it names no other voter",
                 [.strings("member-ids", lost.sorted().map { hexadecimal($0) })])
-        case .databaseAheadOfLog(let applied, let logEnd):
+        case .databaseAheadOfLog(let applied, _, let logEnd):
             warn(
                 "the WAL lacks entries that the database has applied: the disk lost them, or the directory was copied from a "
                     + "running member; going on from the database, as from a snapshot",

@@ -18,7 +18,7 @@ package enum Exemption: String, Sendable, CaseIterable {
 
     /// Nothing tells a changed storage version from a real one.
     case harmedVersion
-    /// No sound majority can contradict a harmed database that is ahead of its log, at a position that no batch has given it.
+    /// No sound majority can contradict a harmed database that is ahead of its log, at an index and term that no batch has given it.
     case believedDatabase
     /// Too many logs or databases are lost for the cluster to heal.
     case needsBackup

@@ -47,7 +47,7 @@ final class SimulatedMember {
     var logReplies: [LogReply] = []
     var isLogBusy = false
     /// The last entry of each batch that its database has got.
-    private(set) var storedPositions: Set<LogIndex> = []
+    private(set) var storedPositions: Set<Position> = []
     var commitQueue: [CommitRequest] = []
     var commitReplies: [CommitReply] = []
     var isCommitBusy = false
@@ -127,8 +127,13 @@ final class SimulatedMember {
         if let commit = commit.take() { commit.close() }
     }
 
+    struct Position: Hashable {
+        let index: LogIndex
+        let term: Term
+    }
+
     func notePositions(in requests: [CommitRequest]) {
-        for case .commit(let batch) in requests { storedPositions.insert(batch.consistentIndex) }
+        for case .commit(let batch) in requests { storedPositions.insert(Position(index: batch.consistentIndex, term: batch.term)) }
     }
 
     /// Ends the process and drops everything that was only in its memory.

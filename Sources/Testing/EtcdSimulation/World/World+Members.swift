@@ -160,10 +160,10 @@ extension World {
     func bootstrap(_ member: SimulatedMember, _ chosen: BootstrapSettings? = nil) throws {
         member.incarnation += 1
         var hasKeyIndex = false, isKeyIndexComplete = false
-        var aheadAt: (applied: LogIndex, logEnd: LogIndex)?
+        var aheadAt: SimulatedMember.Position?
         let bootstrapped = try Bootstrap(chosen ?? bootstrapSettings(member), fileSystem: member.disk) { event in
             if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
-            if case .databaseAheadOfLog(let applied, let logEnd) = event { aheadAt = (applied, logEnd) }
+            if case .databaseAheadOfLog(let applied, let term, _) = event { aheadAt = .init(index: applied, term: term) }
             if case .distrustedDatabase = event {
                 self.counts.distrustedDatabases += 1
                 // After the loss of its last entries, a member gives up a sound database, too.
@@ -173,9 +173,8 @@ extension World {
         if aheadAt != nil, !member.hasDamage, !member.marks.hasLostRecords {
             throw Violation(checker: "stored state", text: "the database of \(member.name) is ahead of its log")
         }
-        // If only the log has lost its end, the database's position is right, and all promises hold. If the log has an entry
-        // with that index, the database has a wrong term.
-        let hasWrongPosition: Bool = aheadAt.map { $0.applied <= $0.logEnd || !member.storedPositions.contains($0.applied) } ?? false
+        // If only the log has lost its end, the database's position is right, and all promises hold.
+        let hasWrongPosition: Bool = aheadAt.map { !member.storedPositions.contains($0) } ?? false
         if hasWrongPosition, member.hasDamage, !judge.hasSoundMajority(answering: chosen?.doubtPolicy) {
             record("\(member.name) believes a harmed database that is ahead of its log")
             throw Violation.end(.believedDatabase)
