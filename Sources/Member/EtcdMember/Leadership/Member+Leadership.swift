@@ -72,7 +72,7 @@ extension Member {
         guard status.role == .follower, status.lead == id, state.replica.consensus.usesPreVote else { return }
         // Higher priorities go first, so that leadership need not move again.
         let voters: [(priority: Int64, id: MemberID)] = state.membership.voters.filter { $0.id != id }.map {
-            (($0.id == status.id ? state.settings.role : state.roles[$0.id])?.leaderPriority ?? 1, $0.id)
+            (state.priority(of: $0.id), $0.id)
         }
         guard let rank = voters.sorted(by: >).firstIndex(where: { $0.id == status.id }) else { return }
         state.record(.earlyElection(formerLeader: id))
