@@ -39,7 +39,7 @@ struct BackgroundTasks {
     var isCheckpointTime = false
     /// Running compactions by revision.
     var compactions: [Int64: Compaction] = [:]
-    var heldCommits: HeldCommits = HeldCommits()
+    var heldReplies: HeldReplies = HeldReplies()
 }
 
 extension Member {

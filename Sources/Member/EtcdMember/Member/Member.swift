@@ -158,7 +158,7 @@ package struct Member: ~Copyable {
             tickLeadership()
             if state.memory.budget.isLimited { services.fitPools() }
             services.expire(now: state.now)
-            releaseHeldCommits()
+            releaseHeldReplies()
         case .seal: state.sealBatch()
         case .runPeriodicTasks(let unixOffset, let supportingCheckpoints):
             state.unixOffset = unixOffset

@@ -5,7 +5,7 @@ import EtcdReplica
 import EtcdStateMachine
 
 /// The replies of the backend writer, from one that has to wait.
-struct HeldCommits {
+struct HeldReplies {
     fileprivate var replies: [CommitReply] = []
     fileprivate var since: Instant?
 }
@@ -15,19 +15,19 @@ extension Member {
     private static let viewWaitMax: Duration = .seconds(60)
 
     mutating func receive(_ replies: [CommitReply]) {
-        tasks.heldCommits.replies += replies
-        releaseHeldCommits()
+        tasks.heldReplies.replies += replies
+        releaseHeldReplies()
     }
 
-    mutating func releaseHeldCommits() {
-        while let reply = tasks.heldCommits.replies.first {
+    mutating func releaseHeldReplies() {
+        while let reply = tasks.heldReplies.replies.first {
             if reply.lacksKeys, state.replica.hasViews() {
-                let since: Instant = tasks.heldCommits.since ?? state.now
-                tasks.heldCommits.since = since
+                let since: Instant = tasks.heldReplies.since ?? state.now
+                tasks.heldReplies.since = since
                 if state.now - since < Self.viewWaitMax { return }
             }
-            tasks.heldCommits.since = nil
-            committed(tasks.heldCommits.replies.removeFirst())
+            tasks.heldReplies.since = nil
+            committed(tasks.heldReplies.replies.removeFirst())
         }
     }
 }
