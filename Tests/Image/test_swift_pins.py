@@ -1,5 +1,6 @@
 """Swift packages are pinned by version and files, so that the build works with any copy of their repositories."""
 
+import os
 import subprocess
 
 import pytest
@@ -31,6 +32,14 @@ def test_the_same_files_under_another_commit_match(tmp_path, annotated):
     first, second = repository(tmp_path / "a", "original"), repository(tmp_path / "b", "copy", annotated=annotated)
     assert first != second
     assert resolve(tmp_path / "a", tmp_path / "b") == (second, [])
+
+
+def test_a_second_build_leaves_the_resolved_file_alone(tmp_path):
+    repository(tmp_path / "a", "original")
+    resolve(tmp_path / "a", tmp_path / "a")
+    os.utime(tmp_path / "a/Package.resolved", (1, 1))
+    resolve(tmp_path / "a", tmp_path / "a")
+    assert (tmp_path / "a/Package.resolved").stat().st_mtime == 1
 
 
 def test_other_files_under_the_same_version_are_named(tmp_path):

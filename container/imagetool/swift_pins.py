@@ -51,7 +51,10 @@ def write_resolved(path: Path, pins: list[Pin]) -> None:
         location, version = pin["location"], pin["version"]
         state = {"revision": known.get((location, version)) or tag_commit(location, version), "version": version}
         entries.append({"identity": pin["identity"], "kind": "remoteSourceControl", "location": location, "state": state})
-    path.write_text(json.dumps({"pins": entries, "version": 2}, indent=2))
+    text = json.dumps({"pins": entries, "version": 2}, indent=2)
+    # SwiftPM plans the whole build again whenever this file has been written.
+    if not path.exists() or path.read_text() != text:
+        path.write_text(text)
 
 
 def differences(pins: list[Pin], resolved: dict[str, Pin], checkout: Callable[[str], Path]) -> list[str]:
