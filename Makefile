@@ -93,7 +93,7 @@ docs-serve: docs ## Build the site, and show it at http://127.0.0.1:8000: SITE_P
 ##@ Steps of the tests
 
 test-release: ## Test the optimised programs, simulator, images, package, chart, status page and site, compile the fuzz targets and benchmarks, and report the audit
-	@MAKE="$(MAKE)" dev/steps.sh programs interop-release image-test+simulation-suite+extra-builds test-chart test-page test-docs
+	@MAKE="$(MAKE)" dev/steps.sh programs interop-release+simulation-suite image-test+extra-builds test-chart test-page test-docs
 	@$(MAKE) --no-print-directory image-audit || echo "The audit has failed. That stops a release, but not these tests."
 
 report: ## Print the times of `make test test-release`, and fail if they have skipped a test that Tests/skips.txt does not list
@@ -144,7 +144,8 @@ interop-release: MARKS = "not unoptimised"
 interop-release: interop ## Run the others, on optimised programs
 
 simulation-suite: programs ## Run the simulator's tests that need many seeds, optimised
-	"$(PROGRAMS)/simulate" --suite
+	@# It takes only processor time that nobody else wants, so that tests with timeouts can run beside it.
+	chrt --idle 0 "$(PROGRAMS)/simulate" --suite
 
 extra-builds: export SWIFT_ETCD_FUZZ = 1
 extra-builds: export SWIFT_ETCD_MICROBENCH = 1
