@@ -109,7 +109,9 @@ def clang(*words):
 
 def environment():
     """The variables of the build: pkg-config finds the archives instead of the system's libraries."""
-    return {**os.environ, "PKG_CONFIG_PATH": str(ARCHIVES), "SWIFT_ETCD_PROGRAMS": "1"}
+    # SwiftPM plans the whole build again if any variable has changed, and those of make differ from target to target.
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(("MAKE", "MFLAGS"))}
+    return {**kept, "PKG_CONFIG_PATH": str(ARCHIVES), "SWIFT_ETCD_PROGRAMS": "1"}
 
 
 def copy_sources():
