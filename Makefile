@@ -172,7 +172,7 @@ image-test: programs image-tools ## Build and test the images and the Debian pac
 	dev/unpack-program.sh docker-registry docker-registry
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) build $(VARIANTS)
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) deb
-	IMAGE_ALLOW_NEWER=1 $(PYTEST) -q Tests/Image
+	IMAGE_ALLOW_NEWER=1 $(PYTEST) -q --numprocesses 2 --dist loadfile Tests/Image
 
 ##@ Long tests
 

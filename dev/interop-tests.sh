@@ -10,7 +10,7 @@ again=$(mktemp)
 trap 'rm -f "$again"' EXIT
 status=0
 # Debug programs keep the cores busy sooner. With many more processes, calls that hash a password can time out.
-if [ "$2" = unoptimised ]; then processes=2; else processes=6; fi
+if [ "$2" = unoptimised ]; then processes=3; else processes=6; fi
 report=.build/reports/interop-$(basename "${1:-programs}")
 run() { "${PYTHON:-.venv/bin/python}" -m pytest -q --timeout 600 "$@" Tests/Interop || status=1; }
 
