@@ -156,10 +156,8 @@ extension BackupDirectory {
 extension BackupHistory {
     /// The forked chains that only a comparison places here. They are never pruned, so they outlast that proof, and need a record.
     fileprivate var adoptedBranches: [BackupLineage.Predecessor] {
-        let forked = chains.filter(\.isForked)
         let name = id
-        if forked.contains(where: { $0.hasGivenName(name) }) { return [] }
-        return forked.map { chain in
+        return chains.filter { $0.isForked && !$0.hasGivenName(name) }.map { chain in
             let end = chain.lastIndex
             return .init(id: chain.branch ?? chain.id.number, index: end, time: chain.lastTime, fork: .init(restored: end, seen: end))
         }
