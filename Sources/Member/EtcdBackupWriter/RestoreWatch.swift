@@ -33,6 +33,8 @@ package final class RestoreWatch: Sendable {
         var isForked: Bool = false
         /// The highest number of a finished file in the member's chain.
         var lastSequence: UInt64 = 0
+        /// Of the member's chain. Unlike `State.digests`, they include the files of earlier processes, and of clones.
+        var forkPoints: Set<UInt64> = []
         var endsOfOthers: [LogIndex] = []
         var hasOtherKey: Bool = false
         var memory: BackupCatalog.Memory = .init()
@@ -194,7 +196,8 @@ package final class RestoreWatch: Sendable {
             state.endOfMembers = added.filter { known.ids.contains(where: $0.isTagged) }.map(\.lastIndex).max() ?? 0
             let hasStranger = added.contains { name in
                 switch name {
-                case .log(_, _, let previous, _, _): state.digests.contains(previous) || !known.ids.contains(where: name.isTagged)
+                case .log(_, _, let previous, _, _):
+                    state.digests.contains(previous) || known.forkPoints.contains(previous) || !known.ids.contains(where: name.isTagged)
                 case .partialLog(_, let member, _, _): !known.members.contains(member)
                 case .snapshot, .partialSnapshot, .abandonment: false
                 }
@@ -262,7 +265,9 @@ package final class RestoreWatch: Sendable {
         known.snapshots = Set(history.snapshots.map(\.name))
         known.endOfHistory = history.lastIndex
         known.isForked = history.chains.contains { $0.id == own.chain && $0.isForked }
-        known.lastSequence = history.chains.first { $0.id == own.chain }?.files.last(where: \.isFinished)?.start.sequence ?? 0
+        let chain = history.chains.first { $0.id == own.chain }
+        known.lastSequence = chain?.files.last(where: \.isFinished)?.start.sequence ?? 0
+        known.forkPoints = chain?.forkPoints(inLast: Self.digestsMax) ?? []
         known.endsOfOthers = reading.histories.filter { $0.id != history.id }.suffix(Self.watchedHistoriesMax).map(\.lastIndex)
         // The member leaves a forked chain, and does not know its branch before. The other two cases end by themselves, too.
         if known.isForked || history.snapshots.isEmpty || history.ancestors.contains(where: { $0.doubt == .neverOpened }) { return known }

@@ -209,7 +209,7 @@ package struct BackupCatalog: Sendable {
     }
 
     package var logs: some Sequence<BackupFile> {
-        let others = chains.flatMap(\.duplicates) + damaged.map(\.file)
+        let others = chains.flatMap(\.duplicates).map(\.file) + damaged.map(\.file)
         return [AnySequence(chains.lazy.flatMap(\.files).map(\.file)), AnySequence(others)].joined()
     }
 

@@ -13,15 +13,21 @@ package struct BackupChain: Sendable {
     /// Nil unless the chain has forked. Each branch has the common files, and is named after its first own one.
     var branch: UInt64?
     /// Files whose whole content another one has, such as a copy of an unfinished file.
-    var duplicates: [BackupFile] = []
+    var duplicates: [BackupLogFile] = []
 
     package var isForked: Bool { branch != nil || branchID != nil }
-    var allFiles: [BackupFile] { duplicates + files.map(\.file) }
+    var allFiles: [BackupFile] { (duplicates + files).map(\.file) }
 
     func isSame(as other: BackupChain) -> Bool { id == other.id && branch == other.branch }
 
     /// Whether a history was named after this chain. The name stays valid when the other branch is gone.
     func hasGivenName(_ name: UInt64) -> Bool { name == branch ?? id.number || files.contains { $0.tag == name } }
+
+    /// The digests from which a copy of the member's disk can go on: those that the last files follow, and the ends of their duplicates.
+    package func forkPoints(inLast count: Int) -> Set<UInt64> {
+        let starts = Set(files.suffix(count).map(\.start.digest.number))
+        return starts.union(duplicates.filter { starts.contains($0.start.digest.number) }.map(\.end.digest.number))
+    }
 
     package var source: BackupSource { files[0].start.source }
     /// The end of the last log file. Its `snapshot` is the newest one whose file exists.

@@ -143,7 +143,7 @@ extension BackupChain {
         let earlier = files.prefix { $0.start.snapshot != snapshot && $0.end.index <= snapshot.mark.index && $0.end.index < entry }
         var part = BackupChain(files: earlier.filter { $0.file != compared })
         part.snapshots = Array(snapshots.prefix { $0 != snapshot })
-        part.duplicates = duplicates.filter { $0.name.lastIndex < snapshot.mark.index }
+        part.duplicates = duplicates.filter { $0.file.name.lastIndex < snapshot.mark.index }
         return part
     }
 }

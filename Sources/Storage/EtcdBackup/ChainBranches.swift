@@ -10,13 +10,14 @@ extension BackupDirectory {
         var sorted = files
         sorted.sort { $0.rank < $1.rank }
         if zip(sorted, sorted.dropFirst()).allSatisfy({ $1.canFollow($0) }) { return [BackupChain(files: sorted)] }
-        let duplicates = duplicates(among: sorted)
-        sorted.removeAll { duplicates.contains($0.file) }
+        let spare = duplicates(among: sorted)
+        let duplicates = sorted.filter { spare.contains($0.file) }
+        sorted.removeAll { spare.contains($0.file) }
         let paths = Self.paths(through: sorted)
         let uses = Dictionary(paths.joined().map { ($0, 1) }, uniquingKeysWith: +)
         return paths.map { path in
             var chain = BackupChain(files: path.map { sorted[$0] })
-            chain.duplicates = Array(duplicates).inOrder
+            chain.duplicates = duplicates
             guard paths.count > 1, let own = path.first(where: { uses[$0] == 1 }) else { return chain }
             let name = sorted[own].file.name
             chain.branch = name.tag ?? BackupFileName.tag(of: Bytes(name.description))
