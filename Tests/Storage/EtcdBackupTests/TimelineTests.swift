@@ -122,6 +122,17 @@ struct TimelineTests {
         #expect(try choice() == 60 && directory.checkedPlan(for: .revision(30), in: history(60), &catalog).plan.revision == 30)
     }
 
+    @Test func aNewHistoryDoesNotTakeTheIdentifierOfAForkedOne() throws {
+        // Three copies of one disk leave the history at the same entry, so they derive the same identifier.
+        let clones = [Writer(text: "old", member: 2, branch: 31), Writer(text: "old", member: 3, branch: 32)]
+        let starts = try clones.map { try $0.open(directory, at: 30) }
+        for (clone, start) in zip(clones, starts) { try clone.write(directory, after: start, to: 35) }
+        try Writer(text: "old", member: 4).run(directory, 30, 30)
+        let histories = try directory.reading().histories
+        #expect(starts[0].lineage?.id == starts[1].lineage?.id)
+        #expect(histories.flatMap(\.chains).filter { $0.lineage?.id == starts[0].lineage?.id }.map(\.source.memberID).sorted() == [2, 3])
+    }
+
     @Test func aCopyOfAnUnfinishedFileIsNoFork() throws {
         var log = try directory.beginLog(after: old.open(directory, at: 40))
         try log.write(41...42)

@@ -104,6 +104,11 @@ extension [BackupHistory] {
         return found.count == 1 ? found[0] : nil
     }
 
+    /// Whether any history has or had this identifier. After a fork, the files of all branches have it, although it names none of them.
+    func haveUsed(_ id: UInt64) -> Bool {
+        flatMap(\.chains).contains { $0.historyID == id || $0.lineage?.id == id || $0.hasGivenName(id) }
+    }
+
     /// The histories with writes that a cluster lacks if it is restored from `history`, the oldest first. Unlike `continues`, this also
     /// counts a successor beside which `history` went on.
     /// - Parameter history: nil for a restore from elsewhere, which lacks the writes of all.

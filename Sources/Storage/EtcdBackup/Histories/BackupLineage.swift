@@ -123,7 +123,7 @@ extension BackupDirectory {
         // Members that leave a history together must agree on the new one, also if they have no further request to compare.
         let last = entry(start.index)?.fingerprint?.value ?? start.term
         let derived = note.id.map { relatives.isEmpty ? $0 : BackupFileName.tag(of: encodedPair($0 ^ start.index, last)) }
-        let id = derived.flatMap { histories.known(as: $0) == nil ? $0 : nil } ?? start.chain.number
+        let id = derived.flatMap { histories.haveUsed($0) ? nil : $0 } ?? start.chain.number
         return BackupLineage(id: id, predecessors: histories.predecessors(from: note), origin: note.id, startTime: start.mark.time)
     }
 
