@@ -31,6 +31,8 @@ package final class RestoreWatch: Sendable {
         var snapshots: Set<BackupFileName> = []
         var endOfHistory: LogIndex = 0
         var isForked: Bool = false
+        /// Whether the history may fall apart with the member's next entry.
+        var isJoinedByEnd: Bool = false
         /// The highest number of a finished file in the member's chain.
         var lastSequence: UInt64 = 0
         /// Of the member's chain. Unlike `State.digests`, they include the files of earlier processes, and of clones.
@@ -194,6 +196,7 @@ package final class RestoreWatch: Sendable {
             // Another member is ahead for a second, and not until the next look.
             let isBehind = state.endOfMembers > state.own?.index ?? 0
             state.endOfMembers = added.filter { known.ids.contains(where: $0.isTagged) }.map(\.lastIndex).max() ?? 0
+            let hasOutgrownProof = known.isJoinedByEnd && state.own?.index ?? 0 > known.endOfHistory
             let hasStranger = added.contains { name in
                 switch name {
                 case .log(_, _, let previous, _, _):
@@ -202,7 +205,7 @@ package final class RestoreWatch: Sendable {
                 case .snapshot, .partialSnapshot, .abandonment: false
                 }
             }
-            guard now >= state.restsUntil, !state.isSettled || isBehind || hasStranger else { return false }
+            guard now >= state.restsUntil, !state.isSettled || isBehind || hasOutgrownProof || hasStranger else { return false }
             state.restsUntil = now + min(Self.restMax, .seconds(60) * (known.logCount / Self.filesPerMinute))
             return true
         }
@@ -265,6 +268,7 @@ package final class RestoreWatch: Sendable {
         known.snapshots = Set(history.snapshots.map(\.name))
         known.endOfHistory = history.lastIndex
         known.isForked = history.chains.contains { $0.id == own.chain && $0.isForked }
+        known.isJoinedByEnd = history.chains.contains(where: \.isJoinedByEnd)
         let chain = history.chains.first { $0.id == own.chain }
         known.lastSequence = chain?.files.last(where: \.isFinished)?.start.sequence ?? 0
         known.forkPoints = chain?.forkPoints(inLast: Self.digestsMax) ?? []

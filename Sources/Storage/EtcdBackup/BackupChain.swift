@@ -14,6 +14,8 @@ package struct BackupChain: Sendable {
     var branch: UInt64?
     /// Files whose whole content another one has, such as a copy of an unfinished file.
     var duplicates: [BackupLogFile] = []
+    /// Whether only a common last request joins it to other chains of its history. That proof ends with the next entry.
+    package internal(set) var isJoinedByEnd: Bool = false
 
     package var isForked: Bool { branch != nil || branchID != nil }
     var allFiles: [BackupFile] { (duplicates + files).map(\.file) }

@@ -57,11 +57,14 @@ extension BackupDirectory {
         }
         (proven + pairs.filter { chains[$0].claimsLog(of: chains[$1]) }).forEach(join)
         // The members of an idle cluster may have named its history differently, and have no entry to compare.
+        var placed = chains
         for (one, other) in pairs where groups[one] != groups[other] {
             let endTogether = (group(of: one) + group(of: other)).allSatisfy { chains[$0].lastIndex <= reach((one, other)) }
-            if endTogether, let last = lastRequest(of: chains[one]), last == lastRequest(of: chains[other]) { join(one, other) }
+            guard endTogether, let last = lastRequest(of: chains[one]), last == lastRequest(of: chains[other]) else { continue }
+            join(one, other)
+            if groups[one] == groups[other] { placed[one].isJoinedByEnd = true }
         }
-        return Set(groups).sorted().map { group in chains.indices.filter { groups[$0] == group }.map { chains[$0] } }
+        return Set(groups).sorted().map { group in chains.indices.filter { groups[$0] == group }.map { placed[$0] } }
     }
 }
 
