@@ -39,6 +39,8 @@ final class SiteMachine {
     var key: BackupKey?
     var clockErrorSeconds: Int64 = 0
     var process: SiteProcess?
+    /// How many entries of its cluster it has. Without a quorum, it gets no further ones.
+    var entryCount: Int = 0
 
     init(id: MemberID, _ destination: SiteDestination, key: BackupKey?) {
         self.id = id
@@ -76,6 +78,7 @@ final class SiteProcess: BackupHost {
 
     init(_ life: SiteLife, _ cluster: SiteCluster, _ machine: SiteMachine, isForced: Bool) throws {
         (self.life, self.cluster, self.machine) = (life, cluster, machine)
+        if cluster.hasQuorum { machine.entryCount = cluster.data.entries.count }
         let (disk, note) = (machine.disk, cluster.data.note)
         try disk.removeTree("wal")
         log = try WriteAheadLog.create(disk, "wal", metadata: "meta", options: .init(segmentSizeBytes: 4096))
@@ -100,12 +103,14 @@ final class SiteProcess: BackupHost {
         return watch.keysDiffer ? "the keys differ" : watch.verdict?.problem
     }
 
+    private var entries: ArraySlice<Entry> { cluster.data.entries.prefix(cluster.hasQuorum ? .max : machine.entryCount) }
+
     /// Does the work of one second.
     func run() throws {
-        let data = cluster.data
-        if let last = data.entries.last, saved < data.entries.count {
-            try log.save(Array(data.entries[saved...]), HardState(term: last.term, vote: 1, commit: last.index))
-            saved = data.entries.count
+        machine.entryCount = entries.count
+        if let last = entries.last, saved < entries.count {
+            try log.save(Array(entries[saved...]), HardState(term: last.term, vote: 1, commit: last.index))
+            saved = entries.count
         }
         let begun = Instant(nanoseconds: 0) + .seconds(life.second)
         now = begun
@@ -130,9 +135,9 @@ final class SiteProcess: BackupHost {
     }
 
     private func answer(needsDatabase: Bool) throws {
-        let (index, state) = (cluster.data.index, cluster.data.state)
+        let (index, state) = (LogIndex(entries.count), cluster.data.states[entries.count])
         let mark = BackupMark(time: unixTime, index: index, revision: state.revision)
-        var position = MemberPosition(mark: mark, term: cluster.data.entries.last?.term ?? 0, isCurrent: cluster.hasQuorum)
+        var position = MemberPosition(mark: mark, term: entries.last?.term ?? 0, isCurrent: cluster.hasQuorum)
         position.isBehindGate = life.second < cluster.opensAt ?? .max
         answers.last.withLock { $0.position = position }
         guard needsDatabase else { return }
