@@ -16,22 +16,30 @@ package struct VolumeRoom: Sendable, Equatable {
     ///   - freeBytes: on the volume of the database.
     ///   - totalBytes: the size of that volume. A tiny one has a smaller reserve, so that it is below those of logs and backups.
     ///   - logFreeBytes: on that of the WAL; nil if it is the same one.
+    ///   - logBytes: what the WAL's files take, with a prepared segment. All but the last segment count as `segmentBytes`.
+    ///   - keptSegments: how many segments a purge leaves on a nearly full volume.
     ///   - needsSegment: whether the WAL will soon need a segment that is not allocated.
     ///   - quotaBytes: 0 if there is none.
     package init(
-        freeBytes: Int, totalBytes: Int, logFreeBytes: Int?, databaseBytes: Int, logBytes: Int, segmentBytes: Int, needsSegment: Bool,
-        quotaBytes: Int
+        freeBytes: Int, totalBytes: Int, logFreeBytes: Int?, databaseBytes: Int, logBytes: Int, segmentBytes: Int, keptSegments: Int,
+        needsSegment: Bool, quotaBytes: Int
     ) {
-        let segment: Int = needsSegment ? segmentBytes : 0
-        let logRoom: Int = logFreeBytes.flatMap { needsSegment ? $0 - segment - Self.reservedBytes : nil } ?? .max
-        bytes = min(freeBytes - min(Self.reservedBytes, totalBytes / 50) - (logFreeBytes == nil ? segment : 0), logRoom)
+        // Members allocate and purge segments at different moments. If that changed their room, a quorum could take writes for which
+        // another member has no space. So the kept segments and the next one always count, unless the volume can never hold them.
+        let share: Int = min(keptSegments + 1, (totalBytes - 2 * Self.reservedBytes) / segmentBytes) * segmentBytes
+        let restOfLast: Int = (segmentBytes - logBytes % segmentBytes) % segmentBytes
+        let next: Int = needsSegment ? segmentBytes : 0
+        let logNeeds: Int = logFreeBytes == nil ? max(share - logBytes, restOfLast + next) : next
+        let forDatabase: Int = freeBytes - (logFreeBytes == nil ? logNeeds : 0)
+        let logRoom: Int = logFreeBytes.flatMap { needsSegment ? $0 - logNeeds - Self.reservedBytes : nil } ?? .max
+        bytes = min(forDatabase - min(Self.reservedBytes, totalBytes / 50), logRoom)
         // Writes need a new segment from time to time, before an old one is purged.
         let cycle: Int = segmentBytes + Self.reservedBytes
-        let spare: Int = freeBytes - (logFreeBytes == nil ? cycle : Self.reservedBytes)
+        let spare: Int = forDatabase - (logFreeBytes == nil ? cycle : Self.reservedBytes)
         let fillsBeforeQuota: Bool = quotaBytes == 0 || spare < quotaBytes - databaseBytes
-        isFilling = bytes < Self.fullBytes || logFreeBytes ?? freeBytes < cycle || fillsBeforeQuota && spare < databaseBytes / 4
+        isFilling = bytes < Self.fullBytes || logFreeBytes ?? forDatabase < cycle || fillsBeforeQuota && spare < databaseBytes / 4
         let log: String = logFreeBytes.map { ", \($0 >> 20) MiB free for the WAL" } ?? ""
-        let kept: String = needsSegment ? ", and the WAL's next file needs \(segmentBytes >> 20) MiB" : ""
+        let kept: String = logNeeds >> 20 > 0 ? ", and the WAL needs another \(logNeeds >> 20) MiB" : ""
         detail = "\(freeBytes >> 20) MiB free\(log)\(kept); database \(databaseBytes >> 20) MiB, WAL \(logBytes >> 20) MiB"
     }
 

@@ -22,10 +22,10 @@ PUT = json.dumps({"key": b64("key"), "value": b64("v" * 500_000)}).encode()
 
 
 @contextlib.contextmanager
-def on_volumes(folder, size, mebibytes=300):
-    cluster = Cluster(folder, ["ours"] * size)
+def on_volumes(folder, sizes):
+    cluster = Cluster(folder, ["ours"] * len(sizes))
     try:
-        for member in cluster.members:
+        for member, mebibytes in zip(cluster.members, sizes, strict=True):
             member.directory.mkdir()
             subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mebibytes}m,mode=700", "none", member.directory], check=True)
         with cluster:
@@ -49,7 +49,8 @@ def fill(cluster):
     def write(member):
         refusals = 0
         while refusals < 40:
-            assert member.process.is_running(), member.log_tail()
+            for other in cluster.members:
+                assert other.process.is_running(), other.log_tail()
             with contextlib.suppress(OSError, http.client.HTTPException):
                 status, body = member.request("/v3/kv/put", PUT)
                 refusals = refusals + 1 if "room on their volumes" in body.get("message", "") else 0
@@ -60,9 +61,10 @@ def fill(cluster):
         list(threads.map(write, (cluster.members * 6)[:6]))
 
 
-@pytest.mark.parametrize("size", [1, 3])
-def test_a_compaction_frees_volumes_that_clients_have_filled(tmp_path, size):
-    with on_volumes(tmp_path, size) as cluster:
+# With a little more space, a member reaches each threshold later than the quorum does.
+@pytest.mark.parametrize("sizes", [[300], [300, 300, 300], [300, 300, 304]], ids=str)
+def test_a_compaction_frees_volumes_that_clients_have_filled(tmp_path, sizes):
+    with on_volumes(tmp_path, sizes) as cluster:
         first = cluster.members[0]
         fill(cluster)
         assert "volume-full" in findings(first)
@@ -75,7 +77,7 @@ def test_a_compaction_frees_volumes_that_clients_have_filled(tmp_path, size):
 
 
 def test_a_member_works_on_a_crowded_volume_and_starts_on_a_full_one(tmp_path):
-    with on_volumes(tmp_path, 1) as cluster, contextlib.ExitStack() as files:
+    with on_volumes(tmp_path, [300]) as cluster, contextlib.ExitStack() as files:
         member, = cluster.members
         member.put("a", "b")
         other = files.enter_context(open(member.directory / "other", "wb"))

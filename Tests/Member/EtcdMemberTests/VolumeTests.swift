@@ -7,10 +7,13 @@ import Testing
 
 @Suite("A member on a small volume")
 struct VolumeTests {
-    private func room(free: Int, logFree: Int? = nil, database: Int = 100, needsSegment: Bool = false, quota: Int = 2000) -> VolumeRoom {
+    private func room(
+        free: Int, total: Int = 4096, logFree: Int? = nil, database: Int = 100, log: Int = 128, kept: Int = 1, needsSegment: Bool = false,
+        quota: Int = 2000
+    ) -> VolumeRoom {
         VolumeRoom(
-            freeBytes: free << 20, totalBytes: 1 << 32, logFreeBytes: logFree.map { $0 << 20 }, databaseBytes: database << 20, logBytes: 0,
-            segmentBytes: 64 << 20, needsSegment: needsSegment, quotaBytes: quota << 20)
+            freeBytes: free << 20, totalBytes: total << 20, logFreeBytes: logFree.map { $0 << 20 }, databaseBytes: database << 20,
+            logBytes: log << 20, segmentBytes: 64 << 20, keptSegments: kept, needsSegment: needsSegment, quotaBytes: quota << 20)
     }
 
     @Test("the next segment counts only on the WAL's volume, and only if it is not allocated")
@@ -18,6 +21,23 @@ struct VolumeTests {
         #expect(room(free: 30).bytes == 22 << 20 && room(free: 30, needsSegment: true).isFull)
         #expect(room(free: 30, logFree: 500, needsSegment: true).bytes == 22 << 20)
         #expect(!room(free: 500, logFree: 1).isFull && room(free: 500, logFree: 60, needsSegment: true).isFull)
+    }
+
+    @Test("allocating and purging segments changes neither the room nor the warning", arguments: [1, 2])
+    func segmentsComeAndGo(kept: Int) {
+        let share = (kept + 1) * 64
+        for log in [1, 40, 64, 100, share] {
+            let measured = room(free: 30 + share - log, log: log, kept: kept)
+            #expect(measured.bytes == 22 << 20 && measured.isFilling, "with \(log) MiB in the WAL")
+        }
+        // Segments beyond the share may be impossible to purge.
+        #expect(room(free: 30, log: share + 64, kept: kept).bytes == 22 << 20)
+        #expect(room(free: 30 + 54, log: share + 10, kept: kept).bytes == 22 << 20)
+    }
+
+    @Test("a volume that can never hold two segments still takes writes")
+    func tinyVolume() {
+        #expect(room(free: 36, total: 100, database: 0, log: 64).bytes == 34 << 20)
     }
 
     @Test("there is a warning only if the volume ends before the quota")

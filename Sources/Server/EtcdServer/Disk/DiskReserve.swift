@@ -107,8 +107,10 @@ struct WriteReserve: SpaceReserve {
     /// How the names of the large files begin. Raft's snapshot files may use the reserve.
     private static let prefixes = ["db.tmp", "tmp", "key-index"]
 
-    let walDirectory: String
+    let layout: DataDirectory
     let meter: DiskMeter
+
+    private var walDirectory: String { layout.wal }
 
     /// What the disks offer to a new log and a leader's database, beside the files that are there.
     static func roomForNewMember(in layout: DataDirectory) -> DiskRoom {
@@ -127,7 +129,9 @@ struct WriteReserve: SpaceReserve {
     func preallocationCheck(forFile path: String) -> SpaceCheck? {
         guard path.hasPrefix(walDirectory + "/"), (try? WALDirectory.holdsLog(POSIXFileSystem(), walDirectory)) == true else { return nil }
         return { (bytes) throws(InsufficientSpace) in
-            let reserved: UInt64 = Self.baseBytes + 2 * UInt64(clamping: meter.uncommittedBytes.load(ordering: .relaxed))
+            var reserved: UInt64 = Self.baseBytes + 2 * UInt64(clamping: meter.uncommittedBytes.load(ordering: .relaxed))
+            // The database goes on growing until the old segments are purged, and other members may have purged theirs already.
+            if DiskSpace.isShared(layout.snapshots, walDirectory) { reserved += bytes }
             if DiskSpace(walDirectory)?.usable ?? .max < bytes + reserved { throw InsufficientSpace(description: "no room for a segment") }
         }
     }

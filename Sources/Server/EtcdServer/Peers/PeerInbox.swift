@@ -68,7 +68,7 @@ final class PeerInbox: PeerTransportDelegate {
     func openSnapshotSink(for message: Message) throws -> any SnapshotSink {
         snapshotsReceived += 1
         let (serial, directory) = (snapshotsReceived, member.configuration.snapshotDirectory)
-        let reserve = WriteReserve(walDirectory: member.configuration.effectiveWALDirectory, meter: member.threads.diskMeter)
+        let reserve = WriteReserve(layout: member.configuration.layout, meter: member.threads.diskMeter)
         let files = ReservingFileSystem(POSIXFileSystem(), reserve: reserve)
         return SnapshotFileSink(pool: pool, eventLoop: member.eventLoop, meter: member.threads.diskMeter) {
             try SnapshotReceiver(files, directory: directory, for: message, number: serial)

@@ -20,7 +20,7 @@ extension MemberHost {
         let meter = DiskMeter()
         let files = ReservingFileSystem(
             MeteredFileSystem(meter: meter, walDirectory: settings.directory.wal, database: settings.directory.database),
-            reserve: WriteReserve(walDirectory: settings.directory.wal, meter: meter))
+            reserve: WriteReserve(layout: settings.directory, meter: meter))
         let notice = LockNotice(settings.databasePath, logger)
         defer { notice.end() }
         let bootstrap = Bootstrap(settings, fileSystem: files) { event in

@@ -44,19 +44,25 @@ final class VolumeGauge: Sendable {
 
     private func measure(databaseBytes: UInt64) {
         let (files, layout): (POSIXFileSystem, DataDirectory) = (POSIXFileSystem(), configuration.layout)
-        guard let disk = DiskSpace(layout.snapshots) else { return measured(nil, false) }
         let segmentBytes: Int = Int(WriteAheadLog.Options().segmentSizeBytes)
-        let segments: Int = ((try? files.list(layout.wal)) ?? []).count { $0.hasSuffix(".wal") }
+        let segments: [String] = ((try? files.list(layout.wal)) ?? []).filter { $0.hasSuffix(".wal") }
+        // On a nearly full volume, the last segment grows with its writes.
+        let lastBytes: UInt64 = segments.max().flatMap { try? files.status("\(layout.wal)/\($0)") }?.sizeBytes ?? 0
+        let wholeSegments: Int = segments.dropLast().count + (WALDirectory.hasPreparedSegment(files, layout.wal) ? 1 : 0)
+        // Measured after the WAL, so that a segment that is allocated in between does not count as free.
+        guard let disk = DiskSpace(layout.snapshots) else { return measured(nil, false) }
+        // A backup may still be reading the segment before the last one.
+        let kept: Int = configuration.backup.isEnabled && configuration.raft.maxWALs != 1 ? 2 : 1
         let isShared: Bool = DiskSpace.isShared(layout.snapshots, layout.wal)
         let room: VolumeRoom = VolumeRoom(
             freeBytes: Int(clamping: disk.usable), totalBytes: Int(clamping: disk.total),
             logFreeBytes: isShared ? nil : Int(clamping: DiskSpace(layout.wal)?.usable ?? .max),
-            databaseBytes: Int(clamping: databaseBytes), logBytes: segments * segmentBytes, segmentBytes: segmentBytes,
-            needsSegment: meter.needsSegment.load(ordering: .relaxed),
+            databaseBytes: Int(clamping: databaseBytes),
+            logBytes: wholeSegments * segmentBytes + min(segmentBytes, Int(clamping: lastBytes)),
+            segmentBytes: segmentBytes, keptSegments: kept, needsSegment: meter.needsSegment.load(ordering: .relaxed),
             quotaBytes: Int(clamping: configuration.storage.effectiveQuotaBytes ?? 0))
-        // A backup may still be reading the segment before the last one. With `--max-wals=0`, the operator wants all segments.
-        let kept: Int = room.isFull && !configuration.backup.isEnabled || configuration.raft.maxWALs == 1 ? 1 : 2
-        let hasOldSegments: Bool = configuration.raft.maxWALs > 0 && segments > kept
+        // With `--max-wals=0`, the operator wants all segments.
+        let hasOldSegments: Bool = configuration.raft.maxWALs > 0 && segments.count > kept
         measured(room, hasOldSegments)
         guard room.isFilling, hasOldSegments else { return }
         // The housekeeper reports errors.
