@@ -174,6 +174,8 @@ private final class BackupWork: BackupHost {
             if failing.removeValue(forKey: .log) != nil { logger.info("backups continue", [destination]) }
         case .savedSnapshot(let mark, let sizeBytes, let took):
             failing[.snapshot] = nil
+            // Whoever has read the log line must find the snapshot in the metrics.
+            if bucket == nil { meter.record { $0.snapshotAt = Double(mark.time) / 1e9 } }
             let fields: [LogField] = [.uint("index", mark.index), .int("revision", mark.revision), .uint("size-bytes", sizeBytes)]
             logger.info("saved full backup", [destination] + fields + [.duration("took", took)])
         case .lostFile(let name):
