@@ -24,20 +24,30 @@ package struct VolumeRoom: Sendable, Equatable {
         freeBytes: Int, totalBytes: Int, logFreeBytes: Int?, databaseBytes: Int, logBytes: Int, segmentBytes: Int, keptSegments: Int,
         needsSegment: Bool, quotaBytes: Int
     ) {
-        // Members allocate and purge segments at different moments. If that changed their room, a quorum could take writes for which
-        // another member has no space. So the kept segments and the next one always count, unless the volume can never hold them.
-        let share: Int = min(keptSegments + 1, (totalBytes - 2 * Self.reservedBytes) / segmentBytes) * segmentBytes
-        let restOfLast: Int = (segmentBytes - logBytes % segmentBytes) % segmentBytes
         let next: Int = needsSegment ? segmentBytes : 0
-        let logNeeds: Int = logFreeBytes == nil ? max(share - logBytes, restOfLast + next) : next
-        let forDatabase: Int = freeBytes - (logFreeBytes == nil ? logNeeds : 0)
-        let logRoom: Int = logFreeBytes.flatMap { needsSegment ? $0 - logNeeds - Self.reservedBytes : nil } ?? .max
-        bytes = min(forDatabase - min(Self.reservedBytes, totalBytes / 50), logRoom)
+        let reserve: Int = min(Self.reservedBytes, totalBytes / 50)
         // Writes need a new segment from time to time, before an old one is purged.
         let cycle: Int = segmentBytes + Self.reservedBytes
-        let spare: Int = forDatabase - (logFreeBytes == nil ? cycle : Self.reservedBytes)
+        let logNeeds: Int
+        let forLog: Int
+        let spare: Int
+        if let logFreeBytes {
+            logNeeds = next
+            forLog = logFreeBytes
+            spare = freeBytes - Self.reservedBytes
+            bytes = min(freeBytes - reserve, needsSegment ? logFreeBytes - cycle : .max)
+        } else {
+            // Members allocate and purge segments at different moments. If that changed their room, a quorum could take writes for which
+            // another member has no space. So the kept segments and the next one always count, unless the volume can never hold them.
+            let share: Int = min(keptSegments + 1, (totalBytes - 2 * Self.reservedBytes) / segmentBytes) * segmentBytes
+            let restOfLast: Int = (segmentBytes - logBytes % segmentBytes) % segmentBytes
+            logNeeds = max(share - logBytes, restOfLast + next)
+            forLog = freeBytes - logNeeds
+            spare = forLog - cycle
+            bytes = forLog - reserve
+        }
         let fillsBeforeQuota: Bool = quotaBytes == 0 || spare < quotaBytes - databaseBytes
-        isFilling = bytes < Self.fullBytes || logFreeBytes ?? forDatabase < cycle || fillsBeforeQuota && spare < databaseBytes / 4
+        isFilling = bytes < Self.fullBytes || forLog < cycle || fillsBeforeQuota && spare < databaseBytes / 4
         let log: String = logFreeBytes.map { ", \($0 >> 20) MiB free for the WAL" } ?? ""
         let kept: String = logNeeds >> 20 > 0 ? ", and the WAL needs another \(logNeeds >> 20) MiB" : ""
         detail = "\(freeBytes >> 20) MiB free\(log)\(kept); database \(databaseBytes >> 20) MiB, WAL \(logBytes >> 20) MiB"
