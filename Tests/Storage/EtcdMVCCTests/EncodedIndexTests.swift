@@ -44,17 +44,20 @@ struct EncodedIndexTests {
     private struct Restored {
         let attachments: [LeaseAttachment]
         let index: KeyIndex
+        let unconfirmed: [ClosedRange<Int64>]
     }
 
-    private static func restored(_ blocks: [Bytes], _ reader: ReadTransaction, isComplete: Bool = true) throws -> Restored? {
+    private static func restored(_ blocks: [Bytes], _ reader: ReadTransaction, isComplete: Bool = true, isBehind: Bool = false) throws
+        -> Restored?
+    {
         var store = Store()
         var rest = blocks[...]
-        guard let attachments = try store.restore(reader, isComplete: isComplete, index: { rest.popFirst() }) else {
+        guard let attachments = try store.restore(reader, isComplete: isComplete, isBehind: isBehind, index: { rest.popFirst() }) else {
             let (count, revision) = (store.index.count, store.currentRevision)
             #expect(count == 0 && revision == 1, "a refused index has changed the store")
             return nil
         }
-        return Restored(attachments: attachments, index: store.index)
+        return Restored(attachments: attachments, index: store.index, unconfirmed: store.unconfirmedRevisions)
     }
 
     @Test("damaged blocks are refused, or give an index that satisfies the invariants")
@@ -105,7 +108,7 @@ struct EncodedIndexTests {
 
     /// A store with a key, and its encoded index. `change` then changes the store.
     private static func restoredAfter(
-        _ change: (inout Store, inout Backend) throws -> Void
+        isBehind: Bool = false, _ change: (inout Store, inout Backend) throws -> Void
     ) throws -> Restored? {
         var committer = try Committer(path: "db", fileSystem: SimulatedDisk(seed: 1))
         var backend = try Backend(reader: committer.beginRead())
@@ -119,7 +122,7 @@ struct EncodedIndexTests {
         try change(&store, &backend)
         while store.isCompacting { _ = store.compactionSlice(in: &backend) }
         if let batch = backend.seal() { _ = try committer.commit([batch]) }
-        return try restored(blocks, committer.beginRead(), isComplete: false)
+        return try restored(blocks, committer.beginRead(), isComplete: false, isBehind: isBehind)
     }
 
     private static func put(_ key: Bytes, lease: LeaseID = 0, _ store: inout Store, _ backend: inout Backend) {
@@ -148,6 +151,13 @@ struct EncodedIndexTests {
         #expect(found.attachments.sorted { $0.key < $1.key }.map(\.key) == ["a", "b", "d"])
         #expect(found.attachments.sorted { $0.key < $1.key }.map(\.lease) == [7, 8, 9])
         #expect(found.index.checkInvariants() == [])
+    }
+
+    @Test("if the database has applied more than the index, its last revision is unconfirmed, because damage may hide later rows")
+    func hiddenRows() throws {
+        #expect(try Self.restoredAfter { _, _ in }?.unconfirmed == [])
+        #expect(try Self.restoredAfter(isBehind: true) { _, _ in }?.unconfirmed == [4...4])
+        #expect(try Self.restoredAfter(isBehind: true) { store, backend in Self.put("d", &store, &backend) }?.unconfirmed == [5...5])
     }
 
     @Test("an old index loses the keys that a later compaction has removed together with their tombstones")

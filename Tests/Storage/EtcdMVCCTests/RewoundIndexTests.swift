@@ -45,7 +45,9 @@ struct RewoundIndexTests {
             let found = try rewound.restore(state, isSameHistory: true, newerIndex: { rest.popFirst() })
             let (expected, isSame) = (try read.restore(state), rewound.hasSameKeys(as: read))
             #expect(isSame && found?.map { "\($0)" }.sorted() == expected.map { "\($0)" }.sorted())
-            if seed == 1 { #expect(rewound.unconfirmedRowCount == 0) }
+            // Only the file says where its history ends.
+            let (end, doubted) = (rewound.currentRevision, rewound.unconfirmedRevisions)
+            if seed == 1 { #expect(doubted == (end < store.currentRevision ? [end...end] : [])) }
         }
     }
 }

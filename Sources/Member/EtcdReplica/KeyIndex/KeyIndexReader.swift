@@ -89,7 +89,8 @@ final class KeyIndexReader {
         }
         return try store.restore(
             reader, isComplete: isUnchanged, isContinued: journal.last?.applied ?? 0 >= applied,
-            isSameHistory: isUnchanged || isLogged == true, index: index,
+            isBehind: max(first.applied, journal.last?.applied ?? 0) < applied, isSameHistory: isUnchanged || isLogged == true,
+            index: index,
             journal: {
                 let block = position.read(file, isJournal: true).flatMap(JournalBlock.init(encoded:))
                 return block.flatMap { $0.applied <= applied ? $0.rows : nil }

@@ -12,14 +12,15 @@ extension Store {
     /// - Parameters:
     ///   - isComplete: whether the database still has the state of the encoded store. Otherwise it has a later state.
     ///   - isContinued: whether the journal has all commits since then.
+    ///   - isBehind: whether the database has applied entries that neither the index nor the journal includes.
     ///   - isSameHistory: whether the caller has proved that the entries behind the index are this member's. If not, all rows are read.
     ///   - next: returns the next block of `encodeIndex`; nil if there is none.
     ///   - journal: returns the next block of `encodeJournal`; nil if there is none.
     /// - Returns: the keys that are attached to leases. Nil if the blocks are malformed, or do not belong to the database. The store is
     ///   still empty then.
     package mutating func restore(
-        _ reader: ReadTransaction, isComplete: Bool, isContinued: Bool = false, isSameHistory: Bool = true, index next: () -> Bytes?,
-        journal: () -> Bytes? = { nil }
+        _ reader: ReadTransaction, isComplete: Bool, isContinued: Bool = false, isBehind: Bool = false, isSameHistory: Bool = true,
+        index next: () -> Bytes?, journal: () -> Bytes? = { nil }
     ) throws(MVCCError) -> [LeaseAttachment]? {
         let meta = try onBackend { () throws(BBoltError) in try StoredMeta(reader) }
         let (finished, scheduled) = (meta.finishedCompactRevision, meta.scheduledCompactRevision)
@@ -52,7 +53,8 @@ extension Store {
         guard let unchanged = decoded.attachments(reader) else { return nil }
         let current = max(known, newer.newest, compactRevision)
         index = decoded.index
-        unconfirmed = index.finishLoading(unconfirmed: summary.unconfirmed + (current > known ? [known + 1...current] : []))
+        let runs = summary.unconfirmed + (current > known ? [known + 1...current] : [])
+        unconfirmed = index.finishLoading(unconfirmed: isBehind || decoded.hasGap ? Self.doubtingEnd(current, runs) : runs)
         restored(currentRevision: current, compactRevision: compactRevision)
         if scheduled > finished {
             // The compaction begins again with the first key. Rows that have already left the index would otherwise stay in the
@@ -81,11 +83,17 @@ extension Store {
         decoded.index = rewound.index
         guard let unchanged = decoded.attachments(reader) else { return nil }
         index = rewound.index
-        unconfirmed = index.finishLoading(
-            unconfirmed: rewound.hasRowsFromFile ? [all] : summary.unconfirmed.filter { $0.overlaps(all) }.map { $0.clamped(to: all) })
+        let runs = rewound.hasRowsFromFile ? [all] : summary.unconfirmed.filter { $0.overlaps(all) }.map { $0.clamped(to: all) }
+        let mayLackRows = rewound.revision < summary.currentRevision
+        unconfirmed = index.finishLoading(unconfirmed: mayLackRows ? Self.doubtingEnd(rewound.revision, runs) : runs)
         restored(currentRevision: rewound.revision, compactRevision: compactRevision)
         if meta.scheduledCompactRevision > meta.finishedCompactRevision { removal = Removal(revision: meta.scheduledCompactRevision) }
         return unchanged + rewound.leases
+    }
+
+    /// Adds the last revision to the unconfirmed runs. Only the file says that no row follows it, and damage may hide such rows.
+    private static func doubtingEnd(_ revision: Int64, _ runs: [ClosedRange<Int64>]) -> [ClosedRange<Int64>] {
+        runs.last?.upperBound ?? 0 >= revision ? runs : runs + [revision...revision]
     }
 
     /// The checksums of all rows in the blocks, without a database; empty if the blocks are malformed.
@@ -136,6 +144,8 @@ private struct DecodedIndex {
     var index = KeyIndex()
     /// The index has all changes up to this main revision.
     private(set) var revision: Int64
+    /// Whether the journal has later rows, which do not follow that revision.
+    private(set) var hasGap: Bool = false
     private var leased: [LeasedKey] = []
 
     init?(_ summary: IndexSummary, _ next: () -> Bytes?) {
@@ -165,7 +175,7 @@ private struct DecodedIndex {
     /// Adds the rows of the journal that follow the index without a gap. Returns false if a block is malformed.
     mutating func addJournal(_ next: () -> Bytes?) -> Bool {
         var loader = RowLoader()
-        var (first, hasGap) = (Revision(main: revision + 1), false)
+        var first = Revision(main: revision + 1)
         while !hasGap, let block = next() {
             let isSound = block.withUnsafeBytes { block in
                 var (reader, previous) = (BlockReader(block), Int64(0))
