@@ -126,4 +126,16 @@ struct StoreCheckTests {
         #expect(try problem(put: "b", deleted: "f") == .corruptRow(Revision(main: 3)))
         #expect(Self.isDifferent(try problem(put: "b", deleted: "c"), at: 6))
     }
+
+    @Test("a compacted row is damage if it is malformed, because other members refuse a copy with it")
+    func malformedCompactedRows() throws {
+        let otherRevision = try Self.problem(hasCompactedRows: true, compactRevision: 6) {
+            $0.putRevision(RevisionKey(Revision(main: 2)), value: Self.row(3, "a", created: 2, version: 1))
+        }
+        #expect(Self.isDifferent(otherRevision, at: 2))
+        let hugeSubRevision = try Self.problem(compactRevision: 6) {
+            $0.putRevision(RevisionKey(Revision(main: 3, sub: 1 << 40), isTombstone: true), value: KeyValue(key: "f").encoded())
+        }
+        #expect(Self.isDifferent(hugeSubRevision, at: 3))
+    }
 }

@@ -105,6 +105,12 @@ struct IndexRow {
 }
 
 extension IndexRow {
+    /// Whether a member that loads the file can index this row.
+    static func isWellFormed(_ row: RevisionKey, value: UnsafeRawBufferPointer) -> Bool {
+        let mark = RevisionMark(row.revision, isTombstone: row.isTombstone)
+        return mark.rowKey == row && mark.main >= 0 && IndexRow(mark, value: value) != nil
+    }
+
     /// Returns nil if the row is malformed.
     init?(_ mark: RevisionMark, value: UnsafeRawBufferPointer) {
         // `etcdutl snapshot restore --bump-revision` leaves an empty row. etcd treats its empty key like any other key in
@@ -169,9 +175,7 @@ extension ReadTransaction {
             position = try checkKeys(from: position, bytesMax: 16 << 20) { bucket, key, value in
                 guard bucket == name else { return nil }
                 guard let row = RevisionKey(key) else { return "a row without a revision" }
-                let mark = RevisionMark(row.revision, isTombstone: row.isTombstone)
-                let isSound = mark.rowKey == row && mark.main >= 0 && IndexRow(mark, value: value) != nil
-                return isSound ? nil : "the row of revision \(mark.main) is damaged"
+                return IndexRow.isWellFormed(row, value: value) ? nil : "the row of revision \(row.revision.main) is damaged"
             }
             dropResidentPages()
         } while position != nil

@@ -167,7 +167,8 @@ private struct State: Sendable {
     /// - Parameter unhidden: gets the rows that are harmless only if a tombstone follows.
     /// - Returns: false if the row is not harmless in any case.
     func isHidden(_ row: RevisionKey, _ value: UnsafeRawBufferPointer, _ unhidden: inout [UInt64: Revision]) -> Bool {
-        guard let pair = StoredPair(value) else { return false }
+        // Other members refuse a copy with a malformed row.
+        guard IndexRow.isWellFormed(row, value: value), let pair = StoredPair(value) else { return false }
         if let kept = IndexNode.find(index.root, pair.key, { $0 })?.keptRevision(at: compactRevision) {
             return kept > row.revision
         }
