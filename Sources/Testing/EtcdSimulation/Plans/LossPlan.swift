@@ -6,6 +6,7 @@ import EtcdCondition
 import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
+import EtcdMemberTasks
 import EtcdMembership
 import EtcdMessages
 import EtcdRaft
@@ -239,7 +240,10 @@ final class LossPlan: WorldPart {
             if world.isWhole { return true }
             if world.joining.isHistoryLost { return false }
             // A voter with a damaged log that the operator's recovery has removed waits, until its directory is moved away.
-            for member in members where member.marks.isSpoilt && givenUp.contains(member.id) {
+            // So does a learner with a damaged log that has lost its place to another learner.
+            for member in members where member.marks.isSpoilt {
+                let isEvicted = !member.marks.wasVoter && !member.marks.isGivenUp && member.answers?.code == .memberRemoved
+                guard isEvicted || givenUp.contains(member.id) else { continue }
                 if world.survivors.contains(where: { $0.state?.membership.removed.contains(member.id) == true }) {
                     world.loseDisk(of: member)
                 }
