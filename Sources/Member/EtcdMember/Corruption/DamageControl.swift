@@ -31,6 +31,8 @@ struct DamageControl {
 
 extension MemberServices {
     package var repairStatus: RepairStatus { damage.repair.status }
+    /// Why this member gives no copy for a repair, although its condition allows it.
+    package var copyObstacle: CopyAnswer? { damage.comparison.copyObstacle }
 
     func rowsSummed(_ sum: UInt64) {
         switch damage.digests.summed(sum) {

@@ -12,6 +12,8 @@ import EtcdStateMachine
 struct StateSummary: Equatable {
     /// What a member claims to be right when it counts as confirmed.
     let keysAndUsers: String
+    /// It claims these, too, unless it withholds copies because of them. A tie says nothing: the hashes of etcd 3.4 differ on each member.
+    let passwords: String
     let leasesAndMembers: String
     let peerURLs: [[String]]
 }
@@ -23,12 +25,15 @@ extension Judge {
         else { return }
         let (view, index): (StoreView, LogIndex) = (state.view, state.appliedIndex)
         let rows: UInt64 = view.rowChecksums.sum(through: view.latestRevision)
+        let users: String = usersDigest(state, withPasswords: false)
         let summary: StateSummary = StateSummary(
-            keysAndUsers: "rows \(rows) revision \(view.latestRevision) compacted \(view.compactRevision) \(usersDigest(state))",
+            keysAndUsers: "rows \(rows) revision \(view.latestRevision) compacted \(view.compactRevision) \(users)",
+            passwords: usersDigest(state),
             leasesAndMembers: leasesAndMembersDigest(state), peerURLs: state.membership.members.map(\.peerURLs))
         if member.harm.hasDamagedCopy, !state.condition.isConfirmed { member.harm.isUnproven = true }
         guard member.harm.isUnproven else { return try checkers.summaries.check(summary, at: index, member.id) }
-        member.harm.claims.append((index, summary, state.condition.allows(.giveCopy)))
+        let claimsPasswords: Bool = member.running?.services.copyObstacle != .otherPasswords
+        member.harm.claims.append((index, summary, state.condition.allows(.giveCopy), claimsPasswords))
     }
 
     func forgetPromises(of member: SimulatedMember) {
@@ -44,7 +49,8 @@ extension Judge {
             member.harm.isWrong = world.exempts(.unprovenMember, if: claim.summary != right)
             if member.harm.isWrong { member.harm.hasDamage = true }
             if claim.summary.leasesAndMembers != right.leasesAndMembers { member.harm.hadWrongLeases = true }
-            guard claim.isConfirmed, claim.summary.keysAndUsers != right.keysAndUsers else { continue }
+            let hasWrongPasswords: Bool = claim.claimsPasswords && claim.summary.passwords != right.passwords
+            guard claim.isConfirmed, claim.summary.keysAndUsers != right.keysAndUsers || hasWrongPasswords else { continue }
             if world.exempts(.wrongLeases, if: member.harm.hadWrongLeases) || world.exempts(.wrongMajority, if: mayHaveWrongMajority) {
                 continue
             }

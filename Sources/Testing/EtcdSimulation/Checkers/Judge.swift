@@ -129,16 +129,17 @@ final class Judge: WorldPart {
         return "leases \(lessor.leases.count) \(digest(leases.bytes)) members \(membership.members.count) \(digest(members.bytes))"
     }
 
-    func usersDigest(_ state: MemberState) -> String {
+    func usersDigest(_ state: MemberState, withPasswords: Bool = true) -> String {
         let auth = state.replica.stateMachine.auth
-        return "auth \(auth.isEnabled) \(auth.revision) \(digest(auth))"
+        return "auth \(auth.isEnabled) \(auth.revision) \(digest(auth, withPasswords: withPasswords))"
     }
 
-    private func digest(_ auth: AuthStore) -> UInt64 {
+    private func digest(_ auth: AuthStore, withPasswords: Bool) -> UInt64 {
         var writer = WireWriter()
         for user in auth.userNames.compactMap(auth.user) {
+            let password = withPasswords ? user.password : Bytes()
             // A missing option means the same as one that is off.
-            for field in [user.name, user.password, [user.hasNoPassword == true ? 1 : 0]] + user.roles { writer.explicit(1, field) }
+            for field in [user.name, password, [user.hasNoPassword == true ? 1 : 0]] + user.roles { writer.explicit(1, field) }
         }
         for name in auth.roleNames { writer.explicit(2, auth.role(name)?.encoded ?? Bytes()) }
         return digest(writer.bytes)

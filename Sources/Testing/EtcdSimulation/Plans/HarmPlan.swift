@@ -28,7 +28,7 @@ struct HarmMarks {
     /// Whether such a member has sent it a copy. Its keys and users were confirmed, but a difference in leases withholds no copy.
     var awaitsUnprovenCopy: Bool = false
     /// The states of such a member that no sound one has reached yet.
-    var claims: [(index: LogIndex, summary: StateSummary, isConfirmed: Bool)] = []
+    var claims: [(index: LogIndex, summary: StateSummary, isConfirmed: Bool, claimsPasswords: Bool)] = []
     /// Whether its last state that could be compared was wrong.
     var isWrong: Bool = false
     /// Whether its leases were wrong, so that its keys may have come to differ after they were confirmed.
