@@ -38,7 +38,8 @@ final class SimulatedMember {
     private var clientEvents: [ClientEvent] = []
     var isIterationScheduled = false
     /// Jobs that have begun on simulated threads, by their numbers.
-    var jobs: [UInt64: (token: UInt64, job: Job)] = [:]
+    /// A job keeps reading the file that it began with, also if a sound one replaces that file.
+    var jobs: [UInt64: (token: UInt64, job: Job, hadDamage: Bool)] = [:]
     /// When the connection to each other member began; unreachable members are missing.
     var connections: [MemberID: Instant] = [:]
     var logQueue: [LogRequest] = []

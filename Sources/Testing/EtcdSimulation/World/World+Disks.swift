@@ -148,7 +148,7 @@ extension World {
 
     func begin(_ job: Job, _ token: UInt64, of member: SimulatedMember) {
         let number = newNumber()
-        member.jobs[number] = (token, job)
+        member.jobs[number] = (token, job, member.hasDamage)
         if job.kind == .smallRead { counts.diskReads += 1 }
         if job.kind == .entry { counts.entryJobs += 1 }
         let delay = UInt64.random(in: 50_000...(job.kind == .entry || job.kind == .log ? 10_000_000 : 50_000_000), using: &rng)
@@ -156,11 +156,11 @@ extension World {
     }
 
     func finishJob(_ member: SimulatedMember, _ number: UInt64) throws(Violation) {
-        guard let (token, job) = member.jobs.removeValue(forKey: number) else { return }
+        guard let (token, job, hadDamage) = member.jobs.removeValue(forKey: number) else { return }
         let result = job.run(SimulatedCredentials(jobNumber: number))
         if case .history(let outcome) = result {
             counts.catchUpScans += 1
-            if case .failure(let error) = outcome, !member.hasDamage {
+            if case .failure(let error) = outcome, !hadDamage, !member.hasDamage {
                 throw Violation(checker: "watch", text: "\(member.name) cannot read its past: \(error)")
             }
         }
