@@ -60,7 +60,7 @@ final class Operator: WorldPart {
             return true
         case .saveOpenFile, .repairKeys, .repairOthers, .rebuildDatabase, .restoreBackup, .restoreDatabase:
             // A voter that a wrong majority has outvoted has told the others that it is damaged.
-            guard judge.soundVoters(besides: member).contains(where: { !$0.harm.hasMetWrongMajority }), !judge.isStranded else {
+            guard judge.soundVoters(besides: member).contains(where: { !$0.harm.hasMetWrongMajority }), !judge.seemsStranded else {
                 return false
             }
             throw Violation(

@@ -102,7 +102,9 @@ extension Judge {
 
     func noteReplacement(of member: SimulatedMember) {
         let isUnproven: Bool = exchange(&member.harm.awaitsUnprovenCopy, with: false)
-        if !exchange(&member.harm.outlastsReplacement, with: false), !member.harm.hasDamagedCopy { member.harm = HarmMarks() }
+        if !exchange(&member.harm.outlastsReplacement, with: false), !member.harm.hasDamagedCopy {
+            member.harm = HarmMarks(repairedAt: member.hasDamage ? now : member.harm.repairedAt)
+        }
         if isUnproven { member.harm.isUnproven = true }
     }
 
@@ -118,7 +120,10 @@ extension Judge {
 
     var needsBackup: Bool {
         let voters: [SimulatedMember] = members.filter { world.newestMembership?.member($0.id)?.isLearner == false }
-        let withLog: Int = voters.count { !$0.marks.isSpoilt && $0.marks.refusal?.needsReplacement != true }
+        // Lost records come back from the others, unless one of them is lost, too.
+        let withLog: Int = voters.count {
+            !$0.marks.isSpoilt && $0.marks.refusal?.needsReplacement != true && !($0.isLogInDoubt && $0.marks.hasLostRecords)
+        }
         return isStranded || isOutvotedForGood || voters.contains(where: \.marks.hasDatabaseCostLog) && 2 * withLog <= voters.count
     }
 
@@ -129,7 +134,14 @@ extension Judge {
     }
 
     /// Whether every sound voter needs a snapshot, which no damaged member sends. Only a backup helps then.
-    var isStranded: Bool {
+    var isStranded: Bool { isStranded(counting: \.hasDamage) }
+
+    /// The same, as far as the leader can know: it asks the voters for their damage every two seconds.
+    var seemsStranded: Bool {
+        isStranded { $0.hasDamage || $0.harm.repairedAt.map { now < $0 + .milliseconds(2000) } == true }
+    }
+
+    private func isStranded(counting isDamaged: (SimulatedMember) -> Bool) -> Bool {
         let voters: [SimulatedMember] = members.filter {
             world.newestMembership?.member($0.id)?.isLearner == false && !$0.marks.isSpoilt && $0.marks.refusal == nil
         }
@@ -137,7 +149,7 @@ extension Judge {
         else {
             return false
         }
-        return voters.allSatisfy { $0.hasDamage || $0.state?.appliedIndex ?? .max < first - 1 }
+        return voters.allSatisfy { isDamaged($0) || $0.state?.appliedIndex ?? .max < first - 1 }
     }
 
     /// Whether another voter has files that nothing has harmed.

@@ -11,6 +11,7 @@ import EtcdMemberTasks
 import EtcdMembership
 import EtcdReplica
 import EtcdSimulatedDisk
+import EtcdWAL
 
 /// What only the checkers know about a member's database.
 struct HarmMarks {
@@ -35,6 +36,8 @@ struct HarmMarks {
     var hadWrongLeases: Bool = false
     /// Whether it was outvoted while most voters were unproven. Its note of that outlasts a restart.
     var hasMetWrongMajority: Bool = false
+    /// When a copy has ended its damage. Other members learn of that only with their next survey.
+    var repairedAt: VirtualTime?
 }
 
 final class HarmPlan: WorldPart {
@@ -138,8 +141,14 @@ final class HarmPlan: WorldPart {
         }
     }
 
+    /// To be called when the last segment has been deleted. The member may go on only if a purge could have deleted it by then.
     func expectStop(of member: SimulatedMember) {
+        let directory: DataDirectory = SimulatedMember.directory
+        let older: [String] = (try? member.disk.list(directory.wal)) ?? []
         world.later(on: member, after: .milliseconds(3000)) {
+            let segments: [String] = ((try? member.disk.list(directory.wal)) ?? []).filter { !older.contains($0) }
+            let next: LogIndex? = segments.compactMap { WALFileName($0)?.firstIndex }.min()
+            if let next, next < member.marks.snapshotIndex { return }
             throw Violation(checker: "durability", text: "\(member.name) goes on acknowledging entries, but its log is deleted")
         }
     }

@@ -162,6 +162,8 @@ struct JoiningMarks {
     var hasUnreadDamage = false
     /// Whether the newest snapshot file may be harmed. Together with the database, that costs the member its ID.
     var hasDamagedSnapshot = false
+    /// That of the last snapshot file that it has saved.
+    var snapshotIndex: LogIndex = 0
     /// Whether it has given up a sound log, because the position in its harmed database contradicts it.
     var hasDatabaseCostLog = false
     /// Whether the operator starts it with `--initial-cluster-state=existing`.

@@ -57,7 +57,7 @@ extension World {
                 throw Violation(checker: "repair", text: "\(member.name) is sound, but says: \(corruption.cause)")
             }
         case .compactionHashed where !member.hasDamage: try judge.compareCompactionHashes(of: member)
-        case .snapshotSaved: member.marks.hasDamagedSnapshot = false
+        case .snapshotSaved(let index): (member.marks.hasDamagedSnapshot, member.marks.snapshotIndex) = (false, index)
         case .keysAgreed: counts.agreements += 1
         case .quotaExceeded: counts.alarmsRaised += 1
         case .quota(.alarmEnds): counts.alarmsEnded += 1
