@@ -124,7 +124,10 @@ extension Judge {
         let withLog: Int = voters.count {
             !$0.marks.isSpoilt && $0.marks.refusal?.needsReplacement != true && !($0.isLogInDoubt && $0.marks.hasLostRecords)
         }
-        return isStranded || isOutvotedForGood || voters.contains(where: \.marks.hasDatabaseCostLog) && 2 * withLog <= voters.count
+        // These include a voter that has set its data aside.
+        let ids: [MemberID] = world.newestMembership?.voters.map(\.id) ?? []
+        let hasDatabaseCostLog: Bool = !world.joining.logsLostToDatabases.isDisjoint(with: ids)
+        return isStranded || isOutvotedForGood || hasDatabaseCostLog && 2 * withLog <= ids.count
     }
 
     /// Whether a wrong majority has outvoted every sound voter. The manual says to restore the cluster from such a voter's file.

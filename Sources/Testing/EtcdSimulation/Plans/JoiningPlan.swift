@@ -164,8 +164,6 @@ struct JoiningMarks {
     var hasDamagedSnapshot = false
     /// That of the last snapshot file that it has saved.
     var snapshotIndex: LogIndex = 0
-    /// Whether it has given up a sound log, because the position in its harmed database contradicts it.
-    var hasDatabaseCostLog = false
     /// Whether the operator starts it with `--initial-cluster-state=existing`.
     var startsByHand = false
     /// Whether the operator is adding it.
@@ -194,6 +192,8 @@ struct JoiningMarks {
 }
 
 struct SimulatedJoining {
+    /// The members that have given up a sound log, because the position in their harmed database contradicts it.
+    var logsLostToDatabases: Set<MemberID> = []
     /// The cluster that was founded last, which the checkers follow.
     var clusterID: ClusterID = 0
     var earlierClusters: Set<ClusterID> = []

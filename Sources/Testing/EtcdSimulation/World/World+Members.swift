@@ -140,7 +140,7 @@ extension World {
             if settings.harmsFiles, member.hasDamage || member.marks.hasLostRecords, let damage = (error as? BootstrapError)?.damage {
                 record("\(member.name) does not start: \(error)")
                 member.marks.refusal = .damage(damage)
-                if damage == .log, !member.marks.hasLostRecords { member.marks.hasDatabaseCostLog = true }
+                if damage == .log, !member.marks.hasLostRecords { joining.logsLostToDatabases.insert(member.id) }
                 return scheduleRestart(member)
             }
             if member.hasDamage, refusal == .otherVersion { throw .end(.harmedVersion) }

@@ -84,7 +84,7 @@ extension World {
             guard member.marks.isSpoilt || member.marks.hasLostRecords || member.hasDamage else {
                 throw Violation(checker: "healing", text: "\(member.name) gives up sound files: \(damage)")
             }
-            if !member.marks.isSpoilt, !member.marks.hasLostRecords { member.marks.hasDatabaseCostLog = true }
+            if !member.marks.isSpoilt, !member.marks.hasLostRecords { joining.logsLostToDatabases.insert(member.id) }
             member.marks.isSpoilt = true
         case .staysOut:
             guard member.marks.isGivenUp || member.marks.hasFormerData else {
