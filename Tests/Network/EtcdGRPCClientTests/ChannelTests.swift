@@ -204,6 +204,19 @@ struct ChannelTests {
         )
     }
 
+    @Test(
+        "a server that notices the deadline first gives the same failure as the timer",
+        arguments: [CallFailure(reset: 8), CallFailure(.unknown, "context deadline exceeded", .server)])
+    func serverNoticesDeadline(failure: CallFailure) {
+        let deadline = NIODeadline.uptimeNanoseconds(5_000_000_000)
+        #expect(failure.considering(deadline: deadline, now: deadline + .milliseconds(1)) == .deadlineExceeded)
+        // These come from a limit of the server's own.
+        #expect(failure.considering(deadline: deadline, now: deadline - .seconds(1)) == failure)
+        #expect(failure.considering(deadline: nil, now: deadline) == failure)
+        let other = CallFailure(.unknown, "mutex: session is expired", .server)
+        #expect(other.considering(deadline: deadline, now: deadline) == other)
+    }
+
     @Test("keepalive probes detect a server that falls silent after its settings")
     func keepalive() async throws {
         let server = try await RawServer([Frame.settings().bytes])

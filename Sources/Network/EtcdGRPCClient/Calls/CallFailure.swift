@@ -1,6 +1,8 @@
 // How calls fail. The most important part is whether the server may have processed the call: writes are repeated only if it
 // certainly has not.
 
+import NIOCore
+
 /// gRPC's status codes, without the one for success.
 package enum StatusCode: Int, Sendable, Hashable {
     case cancelled = 1, unknown, invalidArgument, deadlineExceeded, notFound, alreadyExists, permissionDenied
@@ -53,6 +55,15 @@ package struct CallFailure: Error, Sendable, Hashable {
     )
 
     static func unprocessed(_ reason: String) -> CallFailure { CallFailure(.unavailable, reason, .unprocessed) }
+
+    /// The server knows the call's deadline, too, and may end the call before this side's timer fires. The result must be the same.
+    func considering(deadline: NIODeadline?, now: NIODeadline) -> CallFailure {
+        guard let deadline, deadline - now <= .milliseconds(20) else { return self }
+        let isReset: Bool = code == .cancelled && origin == .interrupted
+        // Go etcd 3.5 sends the error of its context without a code.
+        let isOfContext: Bool = code == .unknown && message == Self.deadlineExceeded.message
+        return isReset || isOfContext ? .deadlineExceeded : self
+    }
 
     /// The server closed the stream with RST_STREAM.
     init(reset number: UInt32) {

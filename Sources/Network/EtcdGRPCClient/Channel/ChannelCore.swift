@@ -205,15 +205,7 @@ final class ChannelCore {
             call.hasResponse = true
             call.receiver?.callReceived(message)
         case .drained(let call): if !call.isOver { call.receiver?.callDrained() }
-        case .ended(let call, var failure):
-            // The server knows the call's deadline, too, and may end the call before this side notices that the deadline has
-            // passed.
-            if failure?.code == .cancelled, failure?.origin == .interrupted, let deadline = call.deadline,
-                deadline - .now() <= .milliseconds(20)
-            {
-                failure = .deadlineExceeded
-            }
-            end(call, failure)
+        case .ended(let call, let failure): end(call, failure?.considering(deadline: call.deadline, now: .now()))
         }
     }
 
