@@ -160,6 +160,31 @@ struct EncodedIndexTests {
         #expect(try Self.restoredAfter(isBehind: true) { store, backend in Self.put("d", &store, &backend) }?.unconfirmed == [5...5])
     }
 
+    @Test("a gap in the journal leaves the last revision unconfirmed, although the file has no later row", arguments: [false, true])
+    func gapInJournal(hasGap: Bool) throws {
+        var committer = try Committer(path: "db", fileSystem: SimulatedDisk(seed: 1))
+        var backend = try Backend(reader: committer.beginRead())
+        var store = Store()
+        var blocks: [Bytes] = []
+        var batches: [SealedBatch] = []
+        for key in ["a", "b", "c"] as [Bytes] {
+            Self.put(key, &store, &backend)
+            if let batch = backend.seal() { batches.append(batch) }
+            guard key == "a" else { continue }
+            store.indexSnapshot.encode {
+                blocks.append($0)
+                return true
+            }
+        }
+        _ = try committer.commit([batches[0]])
+        var (index, journal) = (blocks[...], hasGap ? [encodeJournal(of: [batches[2]])] : [])
+        var restored = Store()
+        let found = try restored.restore(
+            committer.beginRead(), isComplete: false, index: { index.popFirst() }, journal: { journal.popLast() })
+        let unconfirmed = restored.unconfirmedRevisions
+        #expect(found != nil && unconfirmed == (hasGap ? [2...2] : []))
+    }
+
     @Test("an old index loses the keys that a later compaction has removed together with their tombstones")
     func compactions() throws {
         // Revision 4 is the newest of the index.
