@@ -23,8 +23,6 @@ final class DatabaseRepair {
     private static let stepTime = Duration.seconds(5)
     /// How often the source is asked whether the copy is still on its way.
     private static let pollInterval = Duration.milliseconds(500)
-    /// How often a damaged member asks the voters whether they are damaged, too.
-    private static let surveyInterval = Duration.seconds(2)
     /// The sender detects a connection that hangs, so this only ends the wait for a source whose disk hangs.
     private static let transferTime = Duration.seconds(3600)
     /// The log commits nothing without a leader, and this member may be unable to campaign until it applies again.
@@ -56,6 +54,8 @@ final class DatabaseRepair {
     private var answers: [MemberID: CopyAnswer] = [:]
     /// Whether each voter has said that it is damaged, when it was last asked. The remedy depends on that, also without a repair.
     private var areDamaged: [MemberID: Bool] = [:]
+    /// The voters that have answered since the last survey began.
+    private var surveyed: Set<MemberID> = []
     private var nextSurvey = Instant(nanoseconds: 0)
     /// Identifies the attempt. It differs between starts, because a source remembers the last one.
     private var number: UInt64
@@ -139,8 +139,18 @@ final class DatabaseRepair {
         guard damage != nil else { return (areDamaged, nextSurvey) = ([:], now) }
         let connected = member.membership.voters.map(\.id).filter { member.activeSince($0) != nil }
         guard now >= nextSurvey, !connected.isEmpty else { return }
-        nextSurvey = now + Self.surveyInterval
+        nextSurvey = now + Member.damageSurveyInterval
+        surveyed = []
         for id in connected { member.ask(id, .copy(CopyRequest(from: localID, number: 0, indexMin: nil)), number: 0) }
+    }
+
+    private func note(_ id: MemberID, isDamaged: Bool) {
+        if isDamaged, !knowsDamage(of: id) {
+            // Until now, this voter may have given a copy to one that was damaged at an earlier survey. That one has to say so again.
+            areDamaged = areDamaged.filter { !$0.value || surveyed.contains($0.key) }
+        }
+        areDamaged[id] = isDamaged
+        surveyed.insert(id)
     }
 
     /// Ends this member's CORRUPT alarm after a repair.
@@ -218,7 +228,7 @@ final class DatabaseRepair {
     }
 
     func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
-        if case .copy(let answer) = answer, damage != nil { areDamaged[query.target] = answer == .damaged }
+        if case .copy(let answer) = answer, damage != nil { note(query.target, isDamaged: answer == .damaged) }
         guard query.number == number, number != 0 else { return }
         answers[query.target] = if case .copy(let answer) = answer { answer } else { nil }
         switch (phase, answer) {

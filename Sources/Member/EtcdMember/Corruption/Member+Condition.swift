@@ -35,6 +35,9 @@ extension MemberState {
 }
 
 extension Member {
+    /// How often a damaged member asks the voters whether they are damaged, too.
+    package static let damageSurveyInterval: Duration = .seconds(2)
+
     mutating func followCondition() {
         state.replica.collectEvidence()
         guard state.condition != followedCondition else { return }
