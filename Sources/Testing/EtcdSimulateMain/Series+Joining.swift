@@ -21,7 +21,8 @@ extension Series {
             Series("commits do not make a damaged branch page worse") { findings in
                 for seed in UInt64(1)...20 { findings.run(JoiningPlan.script(.damagedBranch).settings(seed: seed)) }
             },
-            Series("a repair spreads no disputed password or peer URL", ceilings: [.unprovenMember: 12, .wrongMajority: 6]) { findings in
+            Series("a repair spreads no disputed password or peer URL", ceilings: [.unprovenMember: 12, .disputedPasswords: 4]) {
+                findings in
                 for seed in UInt64(1)...12 { findings.run(JoiningPlan.script(.disputedCopy).settings(seed: seed)) }
             },
             Series("a damaged leader sends no snapshot, and blames nobody") { findings in

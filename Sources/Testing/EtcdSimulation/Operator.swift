@@ -60,9 +60,10 @@ final class Operator: WorldPart {
             return true
         case .saveOpenFile, .repairKeys, .repairOthers, .rebuildDatabase, .restoreBackup, .restoreDatabase:
             // A voter that a wrong majority has outvoted has told the others that it is damaged.
-            guard judge.soundVoters(besides: member).contains(where: { !$0.harm.hasMetWrongMajority }), !judge.seemsStranded else {
+            guard judge.soundVoters(besides: member).contains(where: { !$0.harm.hasMetWrongMajority }), !judge.isStranded else {
                 return false
             }
+            if world.exempts(.unheardRepair, if: judge.seemsStranded) { return false }
             throw Violation(
                 checker: "advice", text: "another voter is sound, but \(member.name) advises \(finding.remedy.action): \(world.summary)")
         case .makePlace:

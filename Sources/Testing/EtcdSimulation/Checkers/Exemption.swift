@@ -7,6 +7,14 @@ package enum Exemption: String, Sendable, CaseIterable {
     case wrongMajority
     /// The keys of a confirmed member have come to differ, because its leases were wrong.
     case wrongLeases
+    /// A confirmed member has wrong password hashes, and withholds copies because of them.
+    case disputedPasswords
+    /// A harmed revision of a compaction leaves rows behind, which the member can tell from compacted ones only after the compaction.
+    case harmedCompaction
+    /// A damaged leader advises a backup, because it has not yet heard of a voter's repair.
+    case unheardRepair
+    /// A member goes on without a deleted segment, which a new segment and a snapshot have made obsolete.
+    case obsoleteSegment
     /// No checksum covers the peer URLs in a database.
     case harmedPeerURL
     /// `Durability` forgets the promises of a member whose log was harmed.

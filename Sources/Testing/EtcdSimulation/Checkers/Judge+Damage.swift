@@ -49,8 +49,9 @@ extension Judge {
             member.harm.isWrong = world.exempts(.unprovenMember, if: claim.summary != right)
             if member.harm.isWrong { member.harm.hasDamage = true }
             if claim.summary.leasesAndMembers != right.leasesAndMembers { member.harm.hadWrongLeases = true }
-            let hasWrongPasswords: Bool = claim.claimsPasswords && claim.summary.passwords != right.passwords
-            guard claim.isConfirmed, claim.summary.keysAndUsers != right.keysAndUsers || hasWrongPasswords else { continue }
+            let hasWrongKeysOrUsers: Bool = claim.summary.keysAndUsers != right.keysAndUsers
+            guard claim.isConfirmed, hasWrongKeysOrUsers || claim.summary.passwords != right.passwords else { continue }
+            if world.exempts(.disputedPasswords, if: !hasWrongKeysOrUsers && !claim.claimsPasswords) { continue }
             if world.exempts(.wrongLeases, if: member.harm.hadWrongLeases) || world.exempts(.wrongMajority, if: mayHaveWrongMajority) {
                 continue
             }
@@ -139,9 +140,10 @@ extension Judge {
     /// Whether every sound voter needs a snapshot, which no damaged member sends. Only a backup helps then.
     var isStranded: Bool { isStranded(counting: \.hasDamage) }
 
-    /// The same, as far as the leader can know: it asks the voters for their damage every two seconds.
+    /// The same, as far as the leader can know from its last survey.
     var seemsStranded: Bool {
-        isStranded { $0.hasDamage || $0.harm.repairedAt.map { now < $0 + .milliseconds(2000) } == true }
+        let interval: VirtualTime = VirtualTime(Member.damageSurveyInterval)
+        return isStranded { $0.hasDamage || $0.harm.repairedAt.map { now < $0 + interval } == true }
     }
 
     private func isStranded(counting isDamaged: (SimulatedMember) -> Bool) -> Bool {

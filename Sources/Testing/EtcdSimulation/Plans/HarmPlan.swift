@@ -19,6 +19,8 @@ struct HarmMarks {
     var hasDamage: Bool = false
     /// Whether the member's check of its file has not passed since.
     var isUnchecked: Bool = false
+    /// Whether a bit of a compaction's revision was flipped.
+    var hasHarmedCompaction: Bool = false
     /// Whether the harm may have met the file that is replacing the database.
     var outlastsReplacement: Bool = false
     /// Whether it has met a received file, of which the member has no checksums yet.
@@ -132,6 +134,7 @@ final class HarmPlan: WorldPart {
             member.disk.makeUnreadable(path, at: range.lowerBound)
         case .flipSetting:
             let name: String = Self.settingNames.randomElement(using: &rng) ?? ""
+            if name.hasSuffix("CompactRev") { member.harm.hasHarmedCompaction = true }
             // Numbers have eight bytes, with the lowest one last.
             let (byte, bit): (Int, Int) =
                 name == "authEnabled" ? (0, 0) : (.random(in: 6...7, using: &rng), .random(in: 0..<8, using: &rng))
@@ -145,10 +148,10 @@ final class HarmPlan: WorldPart {
     func expectStop(of member: SimulatedMember) {
         let directory: DataDirectory = SimulatedMember.directory
         let older: [String] = (try? member.disk.list(directory.wal)) ?? []
-        world.later(on: member, after: .milliseconds(3000)) {
+        world.later(on: member, after: .milliseconds(3000)) { [self] in
             let segments: [String] = ((try? member.disk.list(directory.wal)) ?? []).filter { !older.contains($0) }
             let next: LogIndex? = segments.compactMap { WALFileName($0)?.firstIndex }.min()
-            if let next, next < member.marks.snapshotIndex { return }
+            if world.exempts(.obsoleteSegment, if: next ?? .max < member.marks.snapshotIndex) { return }
             throw Violation(checker: "durability", text: "\(member.name) goes on acknowledging entries, but its log is deleted")
         }
     }

@@ -56,8 +56,8 @@ final class LossPlan: WorldPart {
         }
         let healedAt = now
         try run(until: now + .milliseconds(UInt64(settings.servingSeconds) * 1000))
-        // A harmed revision of a compaction leaves rows behind, which the member can tell from compacted ones only afterwards.
-        if members.contains(where: { $0.hasDamage && $0.state?.condition.damage != nil }) { _ = try awaitHealing() }
+        let hasLateDamage: Bool = members.contains { $0.harm.hasHarmedCompaction && $0.state?.condition.damage != nil }
+        if world.exempts(.harmedCompaction, if: hasLateDamage) { _ = try awaitHealing() }
         try run(until: now + .milliseconds(20_000)) { world.lastAcknowledged > healedAt }
         guard world.lastAcknowledged > healedAt, world.isWhole else {
             throw Violation(checker: "healing", text: "not for long: \(world.summary)")
