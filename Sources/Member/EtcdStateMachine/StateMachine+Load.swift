@@ -46,6 +46,8 @@ extension StateMachine {
             throw .store(error)
         }
         let auth = try loadAuth(reader)
+        // If damage hides the keys and the applied index, the store takes the file for a new one, which needs no confirmation.
+        if meta.consistentIndex == 0, auth.isEnabled || auth.revision > 1 { store.doubtUsers() }
         var alarms: [AlarmMember] = []
         for (key, _) in try rows(of: .alarm, reader) {
             guard let alarm = try? AlarmMember(decoding: key) else { throw .malformedRow(bucket: "alarm", key: "\(key)") }
