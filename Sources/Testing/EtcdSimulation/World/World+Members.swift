@@ -246,7 +246,10 @@ extension World {
     private func finished(_ task: DatabaseTask?, _ problem: String?, of member: SimulatedMember) {
         if let problem { return record("\(member.name) has a problem with its database: \(problem)") }
         if task == .check { counts.databaseChecks += 1 }
-        if task == .check, isHealed { member.harm.isUnchecked = false }
+        // The simulated mapping has all bytes. An unreadable sector ends the process only at its next tick; see `readMapping`.
+        if task == .check, isHealed, !member.disk.hasUnreadableSector(SimulatedMember.directory.database) {
+            member.harm.isUnchecked = false
+        }
         if task == .search { counts.searchesOfFreePages += 1 }
     }
 
