@@ -160,9 +160,11 @@ extension RaftNode {
     private mutating func handleAcknowledgement(_ message: Message, from position: Int) {
         let isUpdated = tracker.progress[position: position].acknowledge(message.index)
         // The response to a probe shows that the logs match, even if it acknowledges nothing new.
+        // A late message of an earlier term is answered with index 0. Taken for a match, that would cost the follower a snapshot.
         let endsProbing =
             tracker.progress[position: position].state == .probe
             && tracker.progress[position: position].match == message.index
+            && (message.index > 0 || tracker.progress[position: position].next == 1)
         guard isUpdated || endsProbing else { return }
         let lacksNext = log.lacks(tracker.progress[position: position].next, for: message.from)
         if !isUpdated, exchange(&tracker.progress[position: position].isProbeRepeated, with: false), !lacksNext {

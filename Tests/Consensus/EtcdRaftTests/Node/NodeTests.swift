@@ -25,6 +25,18 @@ struct NodeTests {
         }
     }
 
+    @Test("a follower's answer to a message of an earlier term does not send the leader back to the beginning of its log")
+    func lateAnswer() throws {
+        let cluster = try TestCluster(voters: [1, 2], logs: [1: [1, 2]], terms: [1: 2])
+        try cluster[1].with { try $0.campaign() }
+        cluster.pump(1)
+        try cluster[1].step(Message(type: .voteResponse, to: 1, from: 2, term: 3))
+        cluster.pump(1)
+        try cluster[1].step(Message(type: .appendResponse, to: 1, from: 2, term: 3))
+        cluster.pump(1)
+        #expect(cluster.sent.filter { $0.type == .append }.map(\.index) == [2])
+    }
+
     // MARK: Starting
 
     @Test("an invalid configuration is refused")
