@@ -88,7 +88,11 @@ final class DatabaseRepair {
     /// Whether a CORRUPT alarm may be about the data that a repair has replaced.
     var isRecent: Bool { repairs.last.map { now < $0 + Self.alarmTime } ?? false }
 
-    func knowsDamage(of id: MemberID) -> Bool { areDamaged[id] == true }
+    /// A silent voter may have taken a copy since its answer, if another one is sound.
+    func knowsDamage(of id: MemberID) -> Bool {
+        areDamaged[id] == true && (member.activeSince(id) != nil || !areDamaged.values.contains(false))
+    }
+
     func knowsNoDamage(of id: MemberID) -> Bool { areDamaged[id] == false }
 
     /// Whether a repair runs, or will begin without an operator.
@@ -145,7 +149,7 @@ final class DatabaseRepair {
     }
 
     private func note(_ id: MemberID, isDamaged: Bool) {
-        if isDamaged, !knowsDamage(of: id) {
+        if isDamaged, areDamaged[id] != true {
             // Until now, this voter may have given a copy to one that was damaged at an earlier survey. That one has to say so again.
             areDamaged = areDamaged.filter { !$0.value || surveyed.contains($0.key) }
         }
