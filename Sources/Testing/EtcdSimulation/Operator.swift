@@ -63,7 +63,7 @@ final class Operator: WorldPart {
             guard judge.soundVoters(besides: member).contains(where: { !$0.harm.hasMetWrongMajority }), !judge.isStranded else {
                 return false
             }
-            if world.exempts(.unheardRepair, if: judge.seemsStranded) { return false }
+            if world.exempts(.outdatedAdvice, if: judge.hasJustStrandedOthers(member)) { return false }
             throw Violation(
                 checker: "advice", text: "another voter is sound, but \(member.name) advises \(finding.remedy.action): \(world.summary)")
         case .makePlace:

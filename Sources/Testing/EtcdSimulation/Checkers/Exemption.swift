@@ -11,8 +11,8 @@ package enum Exemption: String, Sendable, CaseIterable {
     case disputedPasswords
     /// A harmed revision of a compaction leaves rows behind, which the member can tell from compacted ones only after the compaction.
     case harmedCompaction
-    /// A damaged leader advises a backup, because it has not yet heard of a voter's repair.
-    case unheardRepair
+    /// A damaged member still advises a backup, just after all sound voters have needed its snapshot.
+    case outdatedAdvice
     /// A member goes on without a deleted segment, which a new segment and a snapshot have made obsolete.
     case obsoleteSegment
     /// No checksum covers the peer URLs in a database.

@@ -104,7 +104,7 @@ extension Judge {
     func noteReplacement(of member: SimulatedMember) {
         let isUnproven: Bool = exchange(&member.harm.awaitsUnprovenCopy, with: false)
         if !exchange(&member.harm.outlastsReplacement, with: false), !member.harm.hasDamagedCopy {
-            member.harm = HarmMarks(repairedAt: member.hasDamage ? now : member.harm.repairedAt)
+            member.harm = HarmMarks()
         }
         if isUnproven { member.harm.isUnproven = true }
     }
@@ -138,15 +138,7 @@ extension Judge {
     }
 
     /// Whether every sound voter needs a snapshot, which no damaged member sends. Only a backup helps then.
-    var isStranded: Bool { isStranded(counting: \.hasDamage) }
-
-    /// The same, as far as the leader can know from its last survey.
-    var seemsStranded: Bool {
-        let interval: VirtualTime = VirtualTime(Member.damageSurveyInterval)
-        return isStranded { $0.hasDamage || $0.harm.repairedAt.map { now < $0 + interval } == true }
-    }
-
-    private func isStranded(counting isDamaged: (SimulatedMember) -> Bool) -> Bool {
+    var isStranded: Bool {
         let voters: [SimulatedMember] = members.filter {
             world.newestMembership?.member($0.id)?.isLearner == false && !$0.marks.isSpoilt && $0.marks.refusal == nil
         }
@@ -154,7 +146,12 @@ extension Judge {
         else {
             return false
         }
-        return voters.allSatisfy { isDamaged($0) || $0.state?.appliedIndex ?? .max < first - 1 }
+        return voters.allSatisfy { $0.hasDamage || $0.state?.appliedIndex ?? .max < first - 1 }
+    }
+
+    /// Whether this member may not have noticed yet that the voters are no longer stranded: it hears of a repair with its next survey.
+    func hasJustStrandedOthers(_ member: SimulatedMember) -> Bool {
+        member.harm.strandedOthersAt.map { now < $0 + VirtualTime(Member.damageSurveyInterval) } ?? false
     }
 
     /// Whether another voter has files that nothing has harmed.

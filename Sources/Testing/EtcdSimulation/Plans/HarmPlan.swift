@@ -38,8 +38,8 @@ struct HarmMarks {
     var hadWrongLeases: Bool = false
     /// Whether it was outvoted while most voters were unproven. Its note of that outlasts a restart.
     var hasMetWrongMajority: Bool = false
-    /// When a copy has ended its damage. Other members learn of that only with their next survey.
-    var repairedAt: VirtualTime?
+    /// When it has last led while all sound voters needed its snapshot.
+    var strandedOthersAt: VirtualTime?
 }
 
 final class HarmPlan: WorldPart {
