@@ -1,6 +1,7 @@
 """Runs the package's maintainer scripts with dpkg, beside stand-ins for Debian's packages. Tests/Systemd has the real ones."""
 
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -19,6 +20,21 @@ SETTINGS = "etc/default/etcd"
 INSTALL = "dpkg -i --force-depends --force-confold"
 # apt removes a conflicting package before it unpacks ours, and dpkg afterwards.
 REPLACE = {"apt": f"dpkg -r etcd-server; {INSTALL} ours.deb", "dpkg": f"{INSTALL} ours.deb"}
+# The answer Y to dpkg's question, which it asks although the package's file is unchanged.
+ANSWER_Y = "dpkg -i --force-depends --force-confask --force-confnew ours.deb"
+OWN = "ETCD_DATA_DIR=/srv/etcd\nETCD_CLIENT_CERT_AUTH=true\n"
+WRITE_OWN = f"printf '{OWN}' > /{SETTINGS}"
+# A running systemd, as far as the scripts can tell. The member runs while /run/active exists.
+SYSTEMD = """
+mkdir -p /run/systemd/system
+: > /run/calls
+rm -f /usr/bin/systemctl /usr/sbin/policy-rc.d
+cat > /usr/bin/systemctl <<'END'
+#!/bin/sh
+case "$*" in *is-active*) test -e /run/active;; *is-enabled*) echo enabled;; *) echo "$@" >> /run/calls;; esac
+END
+chmod +x /usr/bin/systemctl
+"""
 DEBIANS_POSTINST = f"""#!/bin/sh -e
 getent passwd etcd || useradd --system --user-group etcd
 mkdir -p /{DATA}
@@ -81,6 +97,8 @@ def packages(tmp_path_factory):
         deb.service()
         deb.control()
         (deb.TREE / "DEBIAN/preinst").unlink()
+        for script in ["postinst", "prerm", "postrm"]:
+            shutil.copyfile(ROOT / "Tests/Systemd/previous" / script, deb.TREE / "DEBIAN" / script)
         pack(deb.TREE)
     return folder
 
@@ -172,6 +190,66 @@ def test_the_operators_mask_stays(system):
     system.run(f"{INSTALL} debian-13.deb; systemctl --root=/ mask etcd; {REPLACE['apt']}")
     assert system.run("readlink /etc/systemd/system/etcd.service") == "/dev/null\n"
     assert system.has(DROP_IN)
+
+
+@pytest.mark.parametrize("before", [
+    f"{INSTALL} debian-13.deb; {WRITE_OWN}",
+    f"{INSTALL} debian-13.deb; {WRITE_OWN}; dpkg -r etcd-server",
+    f"{INSTALL} previous.deb; {WRITE_OWN}",
+    f"{INSTALL} previous.deb; {WRITE_OWN}; cp /{SETTINGS} /{SETTINGS}.dpkg-old",
+    f"{INSTALL} ours.deb; {WRITE_OWN}; dpkg -r swift-etcd",
+    f"{INSTALL} previous.deb; {WRITE_OWN}; mv /{SETTINGS} /var/lib/linked; ln -s /var/lib/linked /{SETTINGS}",
+], ids=["dpkg", "apt", "upgrade", "earlier-copy", "removed", "link"])
+def test_the_settings_stay_after_the_answer_y(system, before):
+    system.run(before)
+    # Some versions of dpkg never replace a linked file.
+    assert "keeps your /etc/default/etcd" in system.run(ANSWER_Y) or "ln -s" in before
+    system.run("dpkg -P etcd-server")
+    assert system.run(f"cat /{SETTINGS}; stat -L -c '%a %G' /{SETTINGS}") == OWN + "640 etcd\n"
+    assert "keeps your" not in system.run(f"{INSTALL} ours.deb")
+    system.run("dpkg -P swift-etcd")
+    assert system.run("find /etc/default /var/lib -maxdepth 1 -name '*.dpkg-earlier'") == ""
+
+
+@pytest.mark.parametrize("repair", ["dpkg --configure --force-depends -a", f"{INSTALL} ours.deb"])
+def test_the_settings_come_back_after_an_interruption(system, repair):
+    postinst = "/var/lib/dpkg/info/swift-etcd.postinst"
+    system.run(f"""
+        {INSTALL} debian-13.deb; {WRITE_OWN}; dpkg --unpack ours.deb
+        cp {postinst} saved; printf '#!/bin/sh\\nexit 1' > {postinst}
+        dpkg --configure --force-depends --force-confnew -a || cp saved {postinst}""")
+    assert system.run(f"cat /{SETTINGS}.dpkg-old") == OWN
+    system.run(repair)
+    assert system.run(f"cat /{SETTINGS}") == OWN
+
+
+def test_settings_that_were_replaced_earlier_do_not_come_back(system):
+    """The member has served without them since, so they would take its present data away."""
+    system.run(f"{INSTALL} previous.deb; printf '{OWN}' > /{SETTINGS}.dpkg-old; {ANSWER_Y}")
+    assert system.run(f"cat /{SETTINGS}.dpkg-old /{SETTINGS}") == OWN + (deb.SOURCES / "etcd.default").read_text()
+
+
+def test_a_member_whose_settings_were_purged_does_not_start_at_the_next_boot(system):
+    enabled = "systemctl --root=/ is-enabled etcd || true"
+    system.run(f"{INSTALL} ours.deb; {WRITE_OWN}; systemctl --root=/ enable etcd; dpkg -r swift-etcd; {INSTALL} ours.deb")
+    assert system.run(f"cat /{SETTINGS}; {enabled}") == OWN + "enabled\n"
+    system.run(f"dpkg -P swift-etcd; {INSTALL} ours.deb")
+    assert system.run(enabled) == "disabled\n"
+
+
+def test_our_purge_leaves_a_member_alone_that_went_back_to_debians_package(system):
+    system.run(f"{INSTALL} debian-13.deb; {WRITE_OWN}; {REPLACE['apt']}; dpkg -r swift-etcd; {INSTALL} debian-13.deb; dpkg -P swift-etcd")
+    assert system.run(f"cat /{SETTINGS}; systemctl --root=/ is-enabled etcd") == OWN + "enabled\n"
+
+
+@pytest.mark.parametrize(("policy", "runs", "actions"), [
+    (None, True, ["restart", "stop"]), (0, True, ["restart", "stop"]), (101, True, []), (None, False, ["stop"])])
+def test_an_upgrade_and_a_removal_obey_the_policy(system, policy, runs, actions):
+    system.run(SYSTEMD + ("touch active" if runs else ""))
+    if policy is not None:
+        system.run(f"printf '#!/bin/sh\\nexit {policy}' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d")
+    system.run(f"{INSTALL} ours.deb; {INSTALL} ours.deb; dpkg -r swift-etcd")
+    assert [call.split()[-2] for call in system.run("cat calls").splitlines() if call.endswith("etcd.service")] == actions
 
 
 def test_the_settings_file_is_that_of_the_last_release():

@@ -88,6 +88,18 @@ def test_a_new_member_keeps_its_data_when_the_package_is_removed(boot, debian):
     assert machine.run("etcdctl get greeting --print-value-only") == "hello\n"
 
 
+@pytest.mark.parametrize("debian", [12, 13])
+def test_an_upgrade_restarts_no_member_if_the_policy_forbids_it(boot, previous, debian):
+    machine = boot(debian)
+    machine.receive(previous)
+    machine.run("apt-get install -y ./previous.deb; systemctl enable --now etcd")
+    machine.run("printf '#!/bin/sh\\nexit 101' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d")
+    started = "systemctl is-active etcd; systemctl show etcd --property=InvocationID"
+    before = machine.run(started)
+    machine.run(PAGE["upgrade"])
+    assert machine.run(started) == before
+
+
 @pytest.mark.parametrize("tool", INSTALL)
 def test_a_member_of_debian_13_keeps_its_name_settings_and_data(boot, tool):
     machine = boot(13)
@@ -98,7 +110,8 @@ def test_a_member_of_debian_13_keeps_its_name_settings_and_data(boot, tool):
     assert_ours_survives_the_purge(machine, debians_member())
 
 
-def test_a_member_keeps_folders_rights_and_drop_ins_of_the_operator(boot):
+@pytest.mark.parametrize("answer", ["confold", "confnew"])
+def test_a_member_keeps_folders_rights_and_drop_ins_of_the_operator(boot, answer):
     machine = boot(13)
     machine.run("""
         mkdir -m 777 /srv/etcd /home/wal
@@ -109,7 +122,7 @@ def test_a_member_keeps_folders_rights_and_drop_ins_of_the_operator(boot):
         install -m 660 -g secrets /dev/null /var/log/etcd.log""")
     flags = ["--wal-dir=/home/wal/m1", "--log-outputs=/var/log/etcd.log", "--listen-metrics-urls=http://127.0.0.1:81"]
     run_debians_member(machine, f'ETCD_DATA_DIR=/srv/etcd/m1\nDAEMON_ARGS="{" ".join(flags)}"')
-    machine.run(PAGE["replace"])
+    machine.run(PAGE["replace"].replace("confold", answer))
     assert_ours_survives_the_purge(machine, debians_member(name="chosen", directory="/srv/etcd/m1", flags=flags))
 
 
