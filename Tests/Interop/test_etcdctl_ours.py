@@ -575,11 +575,9 @@ def test_make_mirror_copies_changes(source, destination, request):
     ctl(destination, "del", copy, "--prefix")
     with Running(source, "make-mirror", "--prefix", prefix, "--dest-prefix", copy, "--rev", str(revision), destination.endpoint):
         wait_for(lambda: copied() == {copy + "b": "6"})
-    # Without --dest-prefix, keys keep their prefix if everything is copied, and lose it if only changes after a revision
-    # are copied, as with Go's 3.7.
     ctl(source, "put", prefix + copy + "x", "7")
     mirror = ["make-mirror", "--prefix", prefix]
-    with Running(source, *mirror, "--rev", str(revision), "--max-txn-ops", "0", destination.endpoint):
+    with Running(source, *mirror, "--no-dest-prefix", "--rev", str(revision), "--max-txn-ops", "0", destination.endpoint):
         wait_for(lambda: copied() == {copy + "b": "6", copy + "x": "7"})
     with Running(source, *mirror, "--rev", "1", destination.endpoint):
         wait_for(lambda: prefix + "b" in ctl(destination, "get", prefix, "--prefix", "--keys-only").split())

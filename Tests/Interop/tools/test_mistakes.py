@@ -9,7 +9,7 @@ import pytest
 import harness
 from cluster import Cluster
 from processes import Process
-from support.members import value
+from support.keys import state
 from support.operating import tool
 
 
@@ -29,16 +29,15 @@ def test_an_unknown_subcommand_fails_in_every_group():
         assert (done.returncode, done.stdout) == (1, "") and 'unknown command "zzz"' in done.stderr, path
 
 
-@pytest.mark.parametrize("flags, warns", [(["--rev=2"], True), (["--rev=2", "--no-dest-prefix"], False)])
-def test_a_mirror_warns_if_it_drops_the_prefix_unasked(member, flags, warns):
-    member.put("my shop/k", "v")
-    command = [Path(harness.OURS).with_name("etcdctl"), f"--endpoints={member.endpoint}", "make-mirror", "--prefix=my shop/"]
-    with subprocess.Popen([*command, *flags, member.endpoint], stderr=subprocess.PIPE, text=True) as mirror:
-        try:
-            harness.wait_for(lambda: value(member) == "v")
-        finally:
-            mirror.kill()
-        assert ("--dest-prefix='my shop/'" in mirror.stderr.read()) == warns
+@pytest.mark.parametrize("flags, key", [([], b"shop/mode"), (["--no-dest-prefix"], b"mode")])
+def test_a_resumed_mirror_drops_the_prefix_only_on_request(member, tmp_path, flags, key):
+    revision = member.put("shop/mode", "copied")
+    with harness.Member(tmp_path / "destination") as destination:
+        destination.put("mode", "unrelated")
+        command = [Path(harness.OURS).with_name("etcdctl"), f"--endpoints={member.endpoint}", "make-mirror", "--prefix=shop/"]
+        mirror = Process([*command, f"--rev={revision}", *flags, destination.endpoint], tmp_path / "log")
+        harness.wait_for(lambda: b"copied" in state(destination).values())
+        assert state(destination) == {b"mode": b"unrelated", key: b"copied"} and mirror.log_path.read_text() == ""
 
 
 @pytest.mark.parametrize("flags", ["", "--endpoints={} --hex"])

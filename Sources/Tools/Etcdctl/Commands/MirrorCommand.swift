@@ -19,8 +19,7 @@ enum MirrorCommand {
         long: """
             Copies the keys with a prefix to the cluster at <destination>, and then applies every change there, until the
             process gets a signal. Every thirty seconds it prints how many keys it has written. Leases and earlier versions of
-            the keys are not copied. Keys that exist only at the destination stay there. With --rev, the keys are written
-            without their prefix, unless --dest-prefix is set.
+            the keys are not copied. Keys that exist only at the destination stay there.
             """,
         example: """
               etcdctl make-mirror --prefix /config/ 10.0.0.20:2379
@@ -30,7 +29,7 @@ enum MirrorCommand {
             Flag("prefix", nil, .string, "", "copy only keys with this prefix"),
             Flag("rev", nil, .int, "0", "copy only the changes from this revision on (0: copy the existing keys first)"),
             Flag("max-txn-ops", nil, .uint, "128", "maximum number of changes in one transaction at the destination"),
-            Flag("dest-prefix", nil, .string, "", "prefix at the destination (default: that of --prefix, or none with --rev)"),
+            Flag("dest-prefix", nil, .string, "", "prefix at the destination (default: that of --prefix)"),
             Flag("no-dest-prefix", nil, .bool, "", "write the keys without the prefix"),
             Flag("dest-cert", nil, .string, "", "the client's TLS certificate file for the destination"),
             Flag("dest-key", nil, .string, "", "the client's TLS key file for the destination"),
@@ -80,14 +79,8 @@ enum MirrorCommand {
         await Mirror.warnIfUnreachable(destination, within: patience)
         let prefix = Data(word: call.string("prefix")), other = Data(word: call.string("dest-prefix"))
         let revision = call.int("rev")
-        // As in Go's etcdctl, the prefix is only kept by default if the existing keys are copied first.
-        let usesDefault = other.isEmpty && !call.bool("no-dest-prefix")
-        let keepsPrefix = usesDefault && !Mirror.skipsCopy(revision)
-        if usesDefault, !keepsPrefix, !prefix.isEmpty {
-            Terminal.error(
-                "Warning: with --rev, the keys are written without their prefix. To keep it, add "
-                    + "--dest-prefix=\(call.string("prefix").shellWord); to drop it without this warning, add --no-dest-prefix.\n")
-        }
+        // Go's etcdctl drops the prefix with --rev, so that a resumed mirror overwrites unrelated keys.
+        let keepsPrefix = other.isEmpty && !call.bool("no-dest-prefix")
         let operationsMax = call.unsigned("max-txn-ops")
         let copied = Counter()
         let mirror = Mirror(
@@ -145,9 +138,6 @@ private struct Mirror: Sendable {
     /// The time limit for such a request. Large values and slow connections need more than the usual limit of a command.
     private static let pageTimeout = Duration.seconds(3600)
 
-    /// Whether following starts at `revision`, without copying the existing keys.
-    static func skipsCopy(_ revision: Int64) -> Bool { revision > 1 }
-
     /// Writes wait for the destination without a limit, so a wrong address or an expired certificate would look like an idle mirror.
     static func warnIfUnreachable(_ destination: Client, within timeout: Duration) async {
         do throws(ClientError) {
@@ -173,7 +163,7 @@ private struct Mirror: Sendable {
     func run(from start: Int64) async throws {
         var first = prefix, last = Data()
         KeyRequests.setPrefix(&first, &last)
-        let begin = Self.skipsCopy(start) ? start : try await copy(first, last) + 1
+        let begin = start > 1 ? start : try await copy(first, last) + 1
         try await source.watch(
             .with { [first, last] in
                 $0.key = first
