@@ -223,7 +223,7 @@ def test_compacted_revisions_come_from_backups(tmp_path):
         assert (report["put"], left(report)) == (2, {b"/a/3": "deleted"})
         report = undo(member, revision, *source, TMPDIR=str(temporary))
         assert left(report) == {b"/a/2": "changed", b"/a/3": "deleted"}
-        assert f"a compaction hides the changes up to revision {revision + 2}" in report["warnings"][0]
+        assert "warnings" not in report
         assert state(member) == {b"/a/1": b"1", b"/a/2": b"new", b"/b": b"kept", b"/c": b"1"}
         assert not list(temporary.iterdir())
 
@@ -234,6 +234,24 @@ def test_compacted_revisions_come_from_backups(tmp_path):
             compact(other, delete(other, "/a/"))
             assert text in refusal(other, "undo", revision, *source)
             assert state(other) == {b"/b": b"different"}
+
+
+def test_a_compacted_second_deletion_is_not_undone(tmp_path):
+    backups, snapshot = tmp_path / "backups", tmp_path / "s.db"
+    with start(tmp_path, "ours", f"--backup-to={backups}") as member:
+        wait_for(lambda: "saved full backup" in member.log())
+        write(member, {b"/a/mistake": b"old", b"/a/revoked": b"old", b"/kept": b""})
+        revision = delete(member, "/a/")
+        ctl(member, "snapshot", "save", str(snapshot))
+        write(member, {b"/a/revoked": b"new"})
+        write(member, {b"/a/revoked": None})
+        compact(member, write(member, {b"/later": b""}))
+        member.stop()
+        member.start()
+        refused = refusal(member, "undo", revision, f"--from={snapshot}")
+        assert undo(member, *re.search("use (.*) in place", refused)[1].split(), f"--from={snapshot}", "--dry-run")["put"] == 2
+        assert left(undo(member, revision, f"--from={backups}")) == {b"/a/revoked": "deleted"}
+        assert state(member) == {b"/a/mistake": b"old", b"/kept": b"", b"/later": b""}
 
 
 def test_only_the_history_of_the_running_cluster_is_used(tmp_path):
@@ -280,7 +298,9 @@ def test_only_the_history_of_the_running_cluster_is_used(tmp_path):
             compact(member, write(member, {key: None}))
             refused = refusal(member, *words)
             assert "name it with --history" in refused and refused.count(text) == 2
-        assert undo(member, *words[1:], f"--history={second[:8]}")["put"] == 1 and state(member) == {b"/a": b"second"}
+        assert "the backups end at revision 4" in refusal(member, *words, f"--history={second[:8]}")
+        report = undo(member, *words[1:], "--since", "--until=6", "--prefix=/a", f"--history={second[:8]}")
+        assert report["put"] == 1 and state(member) == {b"/a": b"second"}
     finally:
         member.kill()
 

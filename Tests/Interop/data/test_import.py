@@ -144,10 +144,13 @@ def test_undo_from_a_snapshot(member, tmp_path):
     write(member, dict.fromkeys([b"/a/deleted", b"/b/deleted", b"/c/deleted"]) | {b"/a/updated": b"wrong", b"/a/created": b"wrong"})
     compact(member, write(member, {b"/a/later": b"new", b"/a/newer": b"new"}))
     assert "has revisions 1 to 2, not 3" in refusal(member, "undo", 4, "--from", source)
-    report = undo(member, 3, "--from", source, "--prefix=/a/", "--prefix=/c/")
-    assert left(report) == {b"/a/later": "changed"} and "up to revision 4" in report["warnings"][0]
-    old = dict.fromkeys([b"/a/deleted", b"/a/updated", b"/c/deleted", b"/kept"], b"old")
-    assert state(member) == old | {b"/a/later": b"new", b"/a/newer": b"new"}
+    # Nothing tells the changes of revision 3 from those of revision 4.
+    selection, before = ["--from", source, "--prefix=/a/", "--prefix=/c/"], state(member)
+    refused = refusal(member, "undo", 3, *selection)
+    assert "use --since=3 --until=4 in place" in refused and "--rev=2" in refused and state(member) == before
+    assert b'put "/b/deleted"' in run(member, "import", "--dry-run", "--from", source, "--rev=2", code=1).stdout
+    assert not left(undo(member, "--since=3", "--until=4", *selection))
+    assert state(member) == dict.fromkeys([b"/a/deleted", b"/a/updated", b"/a/later", b"/c/deleted", b"/kept"], b"old")
     (tmp_path / "other").mkdir()
     with start(tmp_path / "other") as other:
         write(other, {b"/kept": b"different"})

@@ -30,7 +30,7 @@ struct HistorySearch {
     /// - Parameters:
     ///   - revisions: the newest first, because its store usually has the older ones, too.
     ///   - name: the value of `--history`; empty if the user has named none.
-    func states(at revisions: [Int64], name: String) async throws -> [StoreState] {
+    func states(at revisions: [Int64], name: String) async throws -> (BackupHistory, [StoreState]) {
         var (history, store) = try await find(.revision(revisions.min() ?? 0), name: name)
         var states: [StoreState] = []
         for revision in revisions {
@@ -41,7 +41,7 @@ struct HistorySearch {
             states.append(state)
         }
         Terminal.error("The old values are from history \(history.name) of the backups.\n")
-        return states
+        return (history, states)
     }
 
     /// The last revision before a time, to the second.

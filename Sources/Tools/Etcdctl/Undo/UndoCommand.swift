@@ -15,7 +15,8 @@ enum UndoCommand {
         long: """
             Reverts the changes of a revision. Changed and deleted keys get their previous values and leases back, and created keys are
             deleted. "etcdctl history --prefix" finds the revision. If the revision is compacted, --from reads the old values from
-            backups, or from a snapshot file that contains the previous revision.
+            backups, or from a snapshot file that contains the previous revision. If the compaction hides which revision has
+            changed a key, nothing is written, and the error names the --since and --until that undo the whole period.
 
             --since and --until also take a time, such as '10m ago' or 2026-12-17T14:05:00Z. The cluster keeps no times, so this needs
             --from. The backups know them to the second.
@@ -133,7 +134,7 @@ enum UndoCommand {
         if differences.isEmpty, !call.bool("since") {
             throw CommandExit(ExitCode.error, "revision \(first) has changed no key" + (selection.isEverything ? "" : " that is selected"))
         }
-        if let warning = states.warning { writer.report.warn(warning) }
+        let compacted = try await CompactedDeletions(among: differences, states, writer.cluster)
         // A time such as '10m ago' would mean other revisions the next time.
         let until: [String] = hasTime ? ["--since=\(first) --until=\(last) in place of its times"] : isOpenEnded ? ["--until=\(last)"] : []
         let lead = hasTime ? "To repeat this command, use" : "The last revision to undo is \(last). To repeat this command, add"
@@ -144,7 +145,7 @@ enum UndoCommand {
             let flags = until + (isCompacted && !hasTime ? ["--from"] : [])
             return "The undo is incomplete: repeat the command" + (flags.isEmpty ? "" : " with " + flags.joined(separator: " and "))
         }
-        var run = UndoRun(states, differences)
+        var run = UndoRun(states, differences, compacted)
         try await writer.run(keys: differences.count, advice: advice) { try await run.run(&$0) }
     }
 

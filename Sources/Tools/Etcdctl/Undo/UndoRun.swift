@@ -5,6 +5,7 @@
 
 import EtcdBase
 import EtcdClient
+import EtcdCommandLineKit
 import EtcdMessages
 import FoundationEssentials
 import SwiftProtobuf
@@ -12,12 +13,14 @@ import SwiftProtobuf
 struct UndoRun {
     private let states: UndoStates
     private let differences: [KeyDifference]
+    private let compacted: CompactedDeletions
     /// The last deletion of each key after the undone revisions; nil until one is asked for.
     private var laterDeletions: [Bytes: Int64]?
 
-    init(_ states: UndoStates, _ differences: [KeyDifference]) {
+    init(_ states: UndoStates, _ differences: [KeyDifference], _ compacted: CompactedDeletions) {
         self.states = states
         self.differences = differences
+        self.compacted = compacted
     }
 
     mutating func run(_ writer: inout KeyWriter) async throws {
@@ -46,8 +49,9 @@ struct UndoRun {
         var (steps, bytes): ([KeyStep], Int) = ([], 0)
         for (index, difference) in batch.enumerated() {
             if difference.after == 0, present[index] == nil, laterDeletions == nil {
-                // Creating the key again takes a revision, so the deletion is at least the second one after the undone ones.
-                laterDeletions = try await deletions(from: states.after.revision + 2, through: writer.cluster.latest, &writer)
+                let (found, isComplete) = try await deletions(from: compacted.end, through: writer.cluster.latest, writer.cluster)
+                guard isComplete else { throw CommandExit(ExitCode.error, "a new compaction hides which keys were deleted later") }
+                laterDeletions = compacted.revisions.merging(found) { $1 }
             }
             let action = KeyAction(
                 difference, old: old[index], undone: undone[index], present: present[index], deletion: laterDeletions?[difference.key],
@@ -59,19 +63,17 @@ struct UndoRun {
     }
 
     /// The last further deletion of each key that the undone revisions have deleted.
-    private func deletions(from first: Int64, through last: Int64, _ writer: inout KeyWriter) async throws -> [Bytes: Int64] {
-        guard first <= last else { return [:] }
+    private func deletions(from first: Int64, through last: Int64, _ cluster: ClusterHistory) async throws
+        -> (found: [Bytes: Int64], isComplete: Bool)
+    {
+        guard first <= last else { return ([:], true) }
         let keys = Set(differences.lazy.filter { $0.after == 0 }.map(\.key))
-        let (found, start) = try await writer.cluster.reduce(from: first, through: last, needsPuts: false, into: [Bytes: Int64]()) {
+        let (found, _) = try await cluster.reduce(from: first, through: last, needsPuts: false, into: [Bytes: Int64]()) {
             if $1.type == .delete, case let key = Bytes($1.kv.key), keys.contains(key) { $0[key] = $1.kv.modRevision }
         }
         // Old releases of Go etcd also drop the deletions of a compaction's own revision.
-        if try await writer.cluster.isCompacted(first - 1) {
-            writer.report.warn(
-                "a compaction hides the changes up to revision \(start). "
-                    + "A key that was created and deleted again until then is put back anyway")
-        }
-        return found
+        let isCompacted: Bool = try await cluster.isCompacted(first - 1)
+        return (found, !isCompacted)
     }
 
     /// Deletes the keys again that another client has created and deleted between the start of the command and their write.
@@ -79,7 +81,8 @@ struct UndoRun {
         let (cluster, written) = (writer.cluster, writer.report.written)
         // If all revisions since the start are of this run, nobody else has written.
         guard let last = written.max(), last - cluster.latest > written.count, laterDeletions != nil else { return }
-        let found = try await deletions(from: cluster.latest + 1, through: last, &writer)
+        let (found, isComplete) = try await deletions(from: cluster.latest + 1, through: last, cluster)
+        if !isComplete { writer.report.warn("a compaction hides which keys were created and deleted again while this command ran") }
         var keys = found.keys.sorted()[...]
         while case let batch = Array(keys.prefix(KeyWriter.batchKeysMax)), !batch.isEmpty {
             keys = keys.dropFirst(batch.count)

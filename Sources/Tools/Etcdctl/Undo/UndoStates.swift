@@ -1,5 +1,6 @@
 // The states before and after the revisions that undo takes back. Each comes from the cluster, unless it is compacted.
 
+import EtcdBackup
 import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
@@ -9,13 +10,12 @@ import SwiftProtobuf
 
 struct UndoStates {
     let before: StoreState
-    /// If neither a snapshot nor the cluster has the last of the revisions, this is the oldest state of the cluster.
     let after: StoreState
-    private let last: Int64
+    /// Nil unless a state comes from continuous backups.
+    private(set) var backup: (files: BackupStates, history: BackupHistory)?
 
     init(around revisions: ClosedRange<Int64>, _ cluster: ClusterHistory, hasTime: Bool, _ call: Invocation) async throws {
         let (old, new, path) = (revisions.lowerBound - 1, revisions.upperBound, call.string("from"))
-        last = new
         guard try await cluster.isCompacted(old) else {
             if !path.isEmpty, !hasTime { Terminal.error("The cluster still has revision \(old), so the backups are not read.\n") }
             (before, after) = (cluster.state(at: old), cluster.state(at: new))
@@ -30,10 +30,11 @@ struct UndoStates {
         let source = try KeySource(call)
         let needsBoth = try await cluster.isCompacted(new)
         if source.kind == .backup {
-            let states = try await HistorySearch.run(cluster, call) {
-                try await $0.states(at: needsBoth ? [new, old] : [old], name: call.string("history"))
+            let (files, (history, states)) = try await HistorySearch.run(cluster, call) { search in
+                (search.backups, try await search.states(at: needsBoth ? [new, old] : [old], name: call.string("history")))
             }
             (before, after) = needsBoth ? (states[1], states[0]) : (states[0], cluster.state(at: new))
+            backup = (files, history)
             return
         }
         let store = try await source.store(.all)
@@ -48,8 +49,19 @@ struct UndoStates {
         } else if store.has(new) {
             after = store.state(at: new)
         } else {
-            after = cluster.state(at: try await cluster.oldestRevision())
+            let oldest: Int64 = try await cluster.oldestRevision()
+            throw CommandExit(
+                ExitCode.error,
+                "neither \(path) nor the cluster has revision \(new), so its changes cannot be told from later ones. "
+                    + Self.advice(from: revisions.lowerBound, through: oldest))
         }
+    }
+
+    /// The commands that work although a compaction hides the single changes up to revision `oldest`.
+    static func advice(from first: Int64, through oldest: Int64) -> String {
+        "Nothing was written. To undo all changes of the selected keys up to revision \(oldest), use --since=\(first) --until=\(oldest) "
+            + "in place of the revisions or times that you gave. To list the keys of revision \(first - 1) that are missing now, "
+            + "run \"etcdctl import --dry-run\" with the same --from and --rev=\(first - 1)"
     }
 
     private static func requireOwn(_ store: OfflineStore, at revision: Int64, _ cluster: ClusterHistory, _ path: String) async throws {
@@ -67,23 +79,13 @@ struct UndoStates {
             ExitCode.error, "\(path) is not of this cluster's history: \(reason). \"etcdctl import --from\" takes any snapshot")
     }
 
-    /// What the user has to know if `after` is a later state.
-    var warning: String? {
-        if after.revision == last { return nil }
-        return "neither the snapshot nor the cluster has revision \(last). "
-            + "Keys that were deleted later, up to revision \(after.revision), are put back anyway, "
-            + "and those that were updated are listed as left"
-    }
-
-    /// The keys that the revisions have changed, or may have, in the order of their creation.
+    /// The keys that the revisions have changed, in the order of their creation.
     func differences(in selection: KeySelection) async throws -> [KeyDifference] {
         var found: [KeyDifference] = []
         var comparison = StateComparison(before, after, in: selection)
         while let (key, old, new) = try await comparison.next() {
-            guard old?.modRevision != new?.modRevision, let creation = (old ?? new)?.createRevision, creation <= last else { continue }
-            // A revision beyond `last` must not pass for one of those to undo.
-            found.append(
-                KeyDifference(key: key, before: old?.modRevision ?? 0, after: min(new?.modRevision ?? 0, last), creation: creation))
+            guard old?.modRevision != new?.modRevision, let creation = (old ?? new)?.createRevision else { continue }
+            found.append(KeyDifference(key: key, before: old?.modRevision ?? 0, after: new?.modRevision ?? 0, creation: creation))
         }
         found.sort { ($0.creation, $0.key) < ($1.creation, $1.key) }
         return found
