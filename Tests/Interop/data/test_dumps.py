@@ -33,7 +33,8 @@ def test_dumps_bring_back_values_and_leases(tmp_path, kind):
         before, keys_only = contents(), go_dump(member, "--keys-only")
         gateway = member.post("/v3/kv/range", {"key": encoded(b"/"), "range_end": encoded(b"0")})[1]
         assert b"incomplete" in run(member, "import", "-", stdin=go_dump(member, "--limit=2"), code=3).stderr
-        assert b"--keys-only" in run(member, "import", "-", "--overwrite", stdin=keys_only, code=3).stderr
+        for flags in ([], ["--overwrite"]):
+            assert b"--keys-only" in run(member, "import", "-", *flags, stdin=keys_only, code=3).stderr
         assert contents() == before
         for dump in (go_dump(member), json.dumps(gateway, indent=2).replace("\n", "\r\n").encode("utf-16")):
             delete(member, "/")

@@ -117,7 +117,7 @@ struct DumpTests {
         let keysOnly = Self.etcdctl.replacing(#","value":"/wA=""#, with: "")
         #expect(try read(keysOnly + Self.gateway).reader.lacksValues && !read(Self.gateway).reader.lacksValues)
         let cases: [(String, String)] = [
-            (keysOnly, "--keys-only"), (Self.etcdctl.replacing(#""count":2"#, with: #""count":5"#), "counts 5 keys, but lists 2"),
+            (Self.etcdctl.replacing(#""count":2"#, with: #""count":5"#), "counts 5 keys, but lists 2"),
             (Self.consul.replacing(": 0", with: ": 18446744073709551615"), #"2 of Consul's keys have flags that are not 0, such as "/e""#),
             (Self.consul.replacing(": 0", with: #": 0, "namespace": "team""#), "namespaces"),
             ("Warning: no hash\r\n" + Self.etcdctl, "skipped: Warning: no hash"),

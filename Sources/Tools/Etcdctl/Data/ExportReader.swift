@@ -86,7 +86,6 @@ package struct ExportReader {
                 "the export has uncertain keys (\(uncertainKeys)), which may have been deleted or overwritten long before the damage. "
                     + (takesUncertainKeys ? "They are imported" : "They are left out, and --with-uncertain imports them"))
         }
-        if lacksValues { all.append("no key of the dump has a value, as after \"get --keys-only\". The keys get empty values") }
         if flaggedKeys.count > 0 {
             all.append(
                 "\(flaggedKeys.count) of Consul's keys have flags that are not 0, such as \(quoted(flaggedKeys.first)). "

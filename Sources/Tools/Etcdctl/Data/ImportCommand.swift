@@ -110,7 +110,7 @@ enum ImportCommand {
         return try await onThread { [progress = output.progress] in
             let reader = ExportReader(base64: base64, takesUncertainKeys: call.bool("with-uncertain"))
             return Result {
-                try ImportedKeys(path: call.arguments[0], reader: reader, overwrites: call.bool("overwrite"), selection, progress)
+                try ImportedKeys(path: call.arguments[0], reader: reader, selection, progress)
             }
         }.get()
     }

@@ -41,10 +41,8 @@ struct ImportedKeys {
         sortByCreation()
     }
 
-    /// - Parameters:
-    ///   - path: "-" for standard input.
-    ///   - overwrites: whether the keys are to replace those of the cluster.
-    init(path: String, reader: ExportReader, overwrites: Bool, _ selection: KeySelection, _ progress: Progress) throws {
+    /// - Parameter path: "-" for standard input.
+    init(path: String, reader: ExportReader, _ selection: KeySelection, _ progress: Progress) throws {
         let wanted = selection.namespaces.flatMap(selection.kubernetes.keys)
         if (try? POSIXFileSystem().status(path))?.isDirectory == true { throw badArguments("\(path) is a directory, which --from reads") }
         var reader = reader
@@ -62,9 +60,10 @@ struct ImportedKeys {
             }
             try reader.finish()
             try Self.refuseRepeatedKeys(&lines)
-            if overwrites, reader.lacksValues {
+            if reader.lacksValues {
                 throw CommandExit(
-                    ExitCode.invalidInput, "no key of the dump has a value, as after \"get --keys-only\", so --overwrite would erase values"
+                    ExitCode.invalidInput,
+                    "no key has a value, as after \"get --keys-only\". If the values really are empty, import an \"etcdctl export\" of them"
                 )
             }
         } catch let error as FileError {
