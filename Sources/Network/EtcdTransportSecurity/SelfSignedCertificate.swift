@@ -2,6 +2,7 @@
 
 import Crypto
 import EtcdBase
+import EtcdFileIO
 package import FoundationEssentials
 import SwiftASN1
 import X509
@@ -14,17 +15,12 @@ package enum SelfSignedCertificate {
         in directory: String, hosts: [String], validYears: UInt64, now: Date = Date()
     ) throws -> (certificate: String, key: String, areNew: Bool) {
         let (certificatePath, keyPath) = (directory + "/cert.pem", directory + "/key.pem")
-        let manager = FileManager.default
-        if manager.fileExists(atPath: certificatePath), manager.fileExists(atPath: keyPath) {
-            return (certificatePath, keyPath, false)
-        }
-        try manager.createDirectory(atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        let disk = POSIXFileSystem()
+        if try disk.exists(certificatePath), try disk.exists(keyPath) { return (certificatePath, keyPath, false) }
+        try disk.createDirectory(directory, mode: 0o700)
         let (certificate, key) = try make(hosts: hosts, validYears: validYears, now: now)
-        for (path, text) in [(certificatePath, certificate), (keyPath, key)] {
-            guard manager.createFile(atPath: path, contents: Data(text.utf8), attributes: [.posixPermissions: 0o600]) else {
-                throw TLSError("cannot write \(path)")
-            }
-        }
+        // An empty file after a power failure would stop every later start.
+        for (path, text) in [(certificatePath, certificate), (keyPath, key)] { try disk.replaceContents(of: path, with: Bytes(text)) }
         return (certificatePath, keyPath, true)
     }
 

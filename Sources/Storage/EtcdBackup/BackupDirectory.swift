@@ -75,18 +75,11 @@ package struct BackupDirectory: Sendable {
     /// Creates the directory if it is missing.
     package func create() throws(BackupError) {
         try mapped { (disk) throws(FileError) in try disk.createDirectory(path, mode: 0o700) }
-        try sync(parentDirectory(of: path), despite: Self.unsupported + [Self.accessDenied])
+        try syncName(of: path)
     }
 
-    /// Linux's EINVAL and EOPNOTSUPP, with which some network file systems refuse to sync a directory.
-    private static let unsupported: [Int32] = [22, 95]
-    /// Linux's EACCES. A parent may let the member pass, but not read.
-    private static let accessDenied: Int32 = 13
-
-    private func sync(_ directory: String, despite numbers: [Int32] = unsupported) throws(BackupError) {
-        try mapped { (disk) throws(FileError) in
-            do throws(FileError) { try disk.syncDirectory(directory) } catch { if !numbers.contains(error.number) { throw error } }
-        }
+    private func syncName(of path: String) throws(BackupError) {
+        try mapped { (disk) throws(FileError) in try disk.syncName(of: path) }
     }
 
     /// Locks the files of a member, so that a member of another cluster with the same identifier neither finishes nor removes them. All
@@ -116,7 +109,7 @@ package struct BackupDirectory: Sendable {
 
     func createFile(_ path: String) throws(BackupError) -> any File {
         let file: any File = try mapped { (disk) throws(FileError) in try disk.open(path, .createOrTruncate) }
-        try sync(self.path)
+        try syncName(of: path)
         return file
     }
 
@@ -124,7 +117,7 @@ package struct BackupDirectory: Sendable {
     func publish(_ partial: String, as name: BackupFileName) throws(BackupError) -> BackupFile {
         let target: String = path(name)
         try mapped { (disk) throws(FileError) in try disk.rename(partial, to: target) }
-        try sync(path)
+        try syncName(of: target)
         return BackupFile(folder: path, name: name, sizeBytes: try sizeBytes(at: target) ?? 0)
     }
 
@@ -203,7 +196,7 @@ package struct BackupDirectory: Sendable {
             try remove(file)
             removed(file)
         }
-        if !files.isEmpty { try sync(path) }
+        if let file = files.last { try syncName(of: file.path) }
     }
 
     // MARK: Reading

@@ -85,7 +85,7 @@ package struct FileIdentity: Sendable, Hashable {
 
 package protocol FileSystem: Sendable {
     func open(_ path: String, _ options: OpenOptions) throws(FileError) -> any File
-    /// Creates the directory and its missing parents.
+    /// Creates the directory and its missing parents. The caller makes only the name of the directory itself durable.
     func createDirectory(_ path: String, mode: UInt16) throws(FileError)
     /// The names in a directory, sorted, without "." and "..".
     func list(_ path: String) throws(FileError) -> [String]
@@ -189,6 +189,14 @@ extension FileSystem {
     package func isSameFile(_ left: String, _ right: String) -> Bool {
         guard let first = try? status(left), let second = try? status(right) else { return false }
         return first.identity == second.identity
+    }
+
+    /// Makes the creation, renaming or removal of `path` durable, as far as its directory allows. This is for places that a user has
+    /// chosen, where a write must not fail only because the directory cannot be synced.
+    package func syncName(of path: String) throws(FileError) {
+        // Linux's EINVAL and EOPNOTSUPP come from some network file systems, and EACCES from a directory that the user may not list.
+        let refusals: [Int32] = [22, 95, 13]
+        do throws(FileError) { try syncDirectory(parentDirectory(of: path)) } catch { if !refusals.contains(error.number) { throw error } }
     }
 
     /// Writes a small file durably. A crash leaves the old content or the new one.

@@ -38,6 +38,7 @@ package struct POSIXFileSystem: FileSystem {
         switch errno {
         case ENOENT where parentDirectory(of: path) != path:
             try createDirectory(parentDirectory(of: path), mode: mode)
+            try syncName(of: parentDirectory(of: path))
             if mkdir(path, mode_t(mode)) == 0 || errno == EEXIST { return }
             throw systemError("mkdir", path)
         case EEXIST:

@@ -147,6 +147,7 @@ package struct CertificateFolder {
         let existing = contents.map(\.path).filter(exists)
         if !overwrites, !existing.isEmpty { throw ExistingFiles(paths: existing) }
         try disk.createDirectory(folder, mode: 0o700)
+        try disk.syncName(of: folder)
         let suffix = ".\(hexadecimal(UInt64.random(in: 0...UInt64.max))).tmp"
         var created: [String] = []
         do {

@@ -30,6 +30,7 @@ struct DevDirectory {
     static func kept(_ given: String) throws -> DevDirectory {
         let path = absolute(given)
         try disk.createDirectory(path, mode: 0o700)
+        try disk.syncName(of: path)
         let names = try disk.list(path).filter { $0 != "lost+found" }
         guard names.isEmpty || names.contains(layoutName) else {
             throw CommandExit(1, "--data-dir: \(path) has other files, and no cluster of etcd dev: name a new or an empty directory")

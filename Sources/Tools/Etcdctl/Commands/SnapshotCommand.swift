@@ -3,6 +3,7 @@
 import EtcdBase
 import EtcdClient
 import EtcdCommandLineKit
+import EtcdFileIO
 import EtcdGoCompatibility
 import EtcdMessages
 import FoundationEssentials
@@ -205,6 +206,11 @@ enum SnapshotCommand {
                 ExitCode.interrupted,
                 "could not rename \(part) to \(path) (\(systemText(errno)))"
             )
+        }
+        do throws(FileError) {
+            try POSIXFileSystem().syncName(of: path)
+        } catch {
+            throw CommandExit(ExitCode.interrupted, "could not fsync the directory of \(path) (\(error))")
         }
         log("saved", [("path", jsonText(path))])
         return progress.version

@@ -224,8 +224,10 @@ enum SurgeryCommands {
         }
         let source = call.arguments[0]
         try BBoltCommands.requireSource(source)
-        // Copying a file to itself would truncate the file before it is read.
         if call.disk.isSameFile(source, output) { throw failure("--output must not be the file itself") }
+        if (try? call.disk.exists(output)) == true {
+            throw failure("[\(name)] copy file failed: output file \(output.quoted) already exists")
+        }
         do throws(FileError) {
             try copyFile(source, to: output)
         } catch {
@@ -239,15 +241,17 @@ enum SurgeryCommands {
     static func copyFile(_ source: String, to target: String) throws(FileError) {
         let input = try POSIXFileSystem().open(source, .read)
         defer { input.close() }
-        let output = try POSIXFileSystem().open(target, OpenOptions(write: true, create: true, truncate: true, mode: 0o600))
+        let output = try POSIXFileSystem().open(target, .createNew)
         defer { output.close() }
         var offset: UInt64 = 0
         while true {
             let piece = try input.read(count: pieceBytes, at: offset)
-            if piece.isEmpty { return try output.synchronizeData() }
+            if piece.isEmpty { break }
             try output.write(Bytes(piece), at: offset)
             offset += UInt64(piece.count)
         }
+        try output.synchronizeData()
+        try POSIXFileSystem().syncName(of: target)
     }
 
     private static func repairing(

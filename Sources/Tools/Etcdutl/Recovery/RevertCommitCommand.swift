@@ -48,7 +48,6 @@ enum RevertCommitCommand {
         do {
             try SurgeryCommands.copyFile(directory.database, to: kept)
             FileOwner(of: directory.database)?.take(kept)
-            try call.disk.syncDirectory(directory.member)
         } catch {
             try? call.disk.remove(kept)
             throw failure("cannot keep the old file: \(error). Nothing was changed")
