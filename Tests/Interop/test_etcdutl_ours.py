@@ -390,6 +390,8 @@ def test_wal_dump_selects_entries(work):
     puts = ours("wal", "dump", work / "go", "--entry-type", "IRRPut", check=True).stdout
     assert puts.count("put:{ key:") == 60 and "Entry types (IRRPut) count is : 60" in puts and "conf" not in puts
     assert "lease_grant:{ TTL:1000 " in ours("wal", "dump", work / "go", "--entry-type", "IRRLeaseGrant").stdout
+    mistyped = ours("wal", "dump", work / "go", "--entry-type", "IRRput")
+    assert mistyped.returncode == 128 and "IRRPut" in mistyped.stderr
     raw = ours("wal", "dump", work / "go", "--raw", check=True).stdout.splitlines()
     assert raw[0] == "CRC: 0" and raw[1].startswith("Metadata: NodeID:") and raw[2] == "Snapshot: index:0 term:0"
     assert raw[-1] == "EOF: All entries were processed." and "Entry: Term:1 Index:1 Type:EntryConfChange Data:" in raw[3]
@@ -472,6 +474,9 @@ def test_revert_meta_page_goes_back_one_commit(work, maker):
     theirs("snapshot", "status", output, check=True)
     itself = ours("bbolt", "surgery", "revert-meta-page", path, "--output", path)
     assert itself.returncode == 1 and digest == hashlib.sha256(path.read_bytes()).hexdigest()
+    reverted = output.read_bytes()
+    again = ours("bbolt", "surgery", "freelist", "abandon", path, "--output", output)
+    assert again.returncode == 1 and "already exists" in again.stderr and output.read_bytes() == reverted
     # The database is now one commit older, and the log still has what it lacks.
     shutil.copy(output, path)
     with harness.Member(work / maker, program=harness.go_program("etcd")) as member:
@@ -550,6 +555,7 @@ def test_surgery_clears_elements_of_a_page(work):
         end = count if last == -1 else last
         assert cleared(first, last) == everything[:first] + everything[end:], (first, last)
     theirs("snapshot", "status", output, check=True)
+    output.unlink()
     said = ours(*surgery, "clear-page", path, "--output", output, "--pageId", leaf, check=True).stdout
     assert said.endswith(f"The page ({leaf}) was cleared\n")
     assert ours("bbolt", "keys", output, "key", "--format", "hex").stdout.split() == everything[count:]
@@ -565,6 +571,7 @@ def test_surgery_clears_elements_of_a_page(work):
         (["clear-page-elements", path, "--output", output, "--pageId", leaf, "--from-index", 2, "--to-index", 2],
          "clear-page-element command failed: invalid: the start index (2) is equal to the end index (2)"),
     ]:
+        output.unlink(missing_ok=True)
         result = ours(*surgery, *words)
         assert result.returncode == 1 and errors(result.stderr)[0] == f"Error: {error}", words
 
@@ -589,7 +596,7 @@ def test_surgery_updates_a_meta_page(work):
     assert theirs("snapshot", "status", work / "good", check=True).stdout == want
     assert metas(work / "good") == metas(path)
     assert ours(*update, work / "good", "--output", work / "again", "--meta-page", later, check=True).stdout == "Nothing changed!\n"
-    said = ours(*update, work / "good", "--output", work / "again", "--meta-page", 1, "--fields", "pageSize:8192", check=True).stdout
+    said = ours(*update, work / "good", "--output", work / "larger", "--meta-page", 1, "--fields", "pageSize:8192", check=True).stdout
     assert said == (
         "WARNING: The page size (4096) in the first meta page doesn't match the second meta page (8192)\n"
         "The meta page 1 has been updated!\n")

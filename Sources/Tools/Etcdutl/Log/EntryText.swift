@@ -137,10 +137,7 @@ enum EntryFilter: String, CaseIterable {
         var filters: [EntryFilter] = []
         for name in names.split(separator: ",") {
             guard let filter = EntryFilter(rawValue: String(name)) else {
-                Terminal.error(
-                    "[\(name)] is not a valid entry-type, ignored. Valid ones: \(Self.names.joined(separator: ", "))\n"
-                )
-                continue
+                throw badArguments("[\(name)] is not a valid entry-type. Valid ones: \(Self.names.joined(separator: ", "))")
             }
             filters.append(filter)
         }
