@@ -41,13 +41,17 @@ def ask(member, method, path, fields, body):
     return answer.status, dict(answer.getheaders()), text
 
 
-@pytest.mark.parametrize("cors", [None, "http://browser:80,http://second:80"])
+@pytest.mark.parametrize("cors", ["*", "http://browser:80,http://second:80"])
 def test_header_fields_match_go(tmp_path, cors):
-    extra = ["--cors", cors] if cors else []
+    extra = ["--cors", cors]
     with harness.Member(tmp_path / "ours", extra=extra) as ours, harness.Member(
             tmp_path / "go", program=harness.go_program("etcd"), extra=extra) as go:
         for request in REQUESTS:
             answers = [ask(member, *request) for member in (ours, go)]
+            if cors != "*" and request[2].get("Origin") == "http://other":
+                # Go only hides the response from the page.
+                assert [status for status, _, _ in answers] == [403, 200]
+                continue
             for _, fields, _ in answers:
                 assert abs(email.utils.parsedate_to_datetime(fields.pop("Date")).timestamp() - time.time()) < 30
                 # Lengths differ because the bodies do, and Go sends pages of unknown length in chunks.

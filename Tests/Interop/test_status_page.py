@@ -76,6 +76,7 @@ def test_names_are_shown_only_to_callers_who_may_see_everything(tmp_path):
     extra = FLAG + CHEAP + ["--listen-metrics-urls", f"http://127.0.0.1:{metrics}"]
     with harness.Member(tmp_path / "m", extra=extra) as member:
         assert member.endpoint in page(member)[2]
+        assert member.endpoint not in page(member, headers={"Host": "rebound.example:2379"})[2]
         assert member.endpoint not in page(member, port=metrics)[2]
         for name in ("root", "reader"):
             expect(member, "/v3/auth/user/add", {"name": name, "password": "x"})

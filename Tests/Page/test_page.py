@@ -5,7 +5,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from cluster import Cluster
 from playwright.sync_api import expect
-from support.browser import browser, save
+from support.browser import save
 
 WIDTHS = {"wide": 1200, "phone": 360}
 SCHEMES = ("light", "dark")

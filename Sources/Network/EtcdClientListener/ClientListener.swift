@@ -11,8 +11,7 @@ package import NIOCore
 package struct ClientListenerSettings: Sendable {
     package var http2: HTTP2ServerSettings
     package var servesGateway: Bool
-    /// Origins that CORS allows; "*" for all.
-    package var corsOrigins: Set<String>
+    package var origins: OriginPolicy = OriginPolicy()
     /// Host names that requests without TLS may be addressed to; "*" for all.
     package var hostNames: Set<String>
     /// Whether the common name of a client's certificate authenticates the client as the user with that name.
@@ -25,13 +24,12 @@ package struct ClientListenerSettings: Sendable {
     /// Whether the profiles under `/debug/pprof/` are served.
     package var servesProfiles = false
 
-    package init(http2: HTTP2ServerSettings, servesGateway: Bool, corsOrigins: Set<String>, hostNames: Set<String>) {
+    package init(http2: HTTP2ServerSettings, servesGateway: Bool, hostNames: Set<String>) {
         self.http2 = http2
         // The JSON of a message may be several times as large as the message itself.
         let (bodyBytes, isHuge) = http2.messageBytesMax.multipliedReportingOverflow(by: 8)
         self.http2.bodyBytesMax = isHuge ? .max : bodyBytes
         self.servesGateway = servesGateway
-        self.corsOrigins = corsOrigins
         self.hostNames = hostNames
     }
 }
@@ -91,6 +89,8 @@ package final class ClientListener {
     package var healthEvent: (HealthEvent) -> Void = { _ in }
     /// Called when a request without TLS is refused because of its host name. Receives this name.
     package var hostRefused: (String) -> Void = { _ in }
+    /// Called when the request of a web page is refused. Receives the page's origin.
+    package var originRefused: (String) -> Void = { _ in }
     var connections: [ConnectionID: HTTP2ServerHandler] = [:]
     /// Connections over HTTP/1 and WebSockets.
     var http1Connections: [ObjectIdentifier: any HTTP1Connection] = [:]

@@ -186,7 +186,13 @@ struct HTTPRouter {
 
     /// Whether the status page may have names of keys and clients. Without authentication, these are for those who can read the keys.
     /// A port for HTTP alone serves no keys without the gateway, and may lack the certificates that the client port requires.
-    private var mayShowNames: Bool {
+    private func mayShowNames(_ request: HTTPRequest) -> Bool {
+        // After DNS rebinding, a web page reads this one without an `Origin`.
+        let page = "http://" + request.host
+        guard
+            origin.isSecure || clientListener.isAuthEnabled()
+                || clientListener.settings.origins.allows(page, host: request.host, isSecure: false)
+        else { return false }
         guard traffic == .http else { return traffic != .metrics }
         return clientListener.settings.servesGateway || origin.certificateName != nil || clientListener.isAuthEnabled()
     }
@@ -201,13 +207,14 @@ struct HTTPRouter {
     func handle(_ request: HTTPRequest, _ responder: any HTTPResponder) {
         if let refusal = refusal(of: request) {
             if refusal.status == 421 { clientListener.hostRefused(Self.hostName(request.host)) }
+            if refusal.status == 403 { clientListener.originRefused(request["origin"] ?? "") }
             responder.commonFields = dateField
             return responder.text(refusal.status, refusal.text + "\n")
         }
         if request.path == StatusPages.path, let pages = clientListener.statusPages {
             // Pages of other sites must not read this one, so there are no fields for them.
             responder.commonFields = dateField
-            return pages.respond(request, origin, responder, showsNames: mayShowNames)
+            return pages.respond(request, origin, responder, showsNames: mayShowNames(request))
         }
         responder.commonFields = commonFields(request)
         if traffic != .metrics, request.method == "OPTIONS" { return responder.respond(200, [], Bytes()) }
@@ -276,6 +283,9 @@ struct HTTPRouter {
     /// The reason to refuse a request before it is handled; nil if there is none.
     private func refusal(of request: HTTPRequest) -> (status: Int, text: String)? {
         if traffic == .metrics { return nil }
+        if let page = request["origin"], !clientListener.settings.origins.allows(page, host: request.host, isSecure: origin.isSecure) {
+            return (403, OriginPolicy.refusal(of: page))
+        }
         if origin.isSecure {
             // The gateway ignores the user name in a client's certificate. Clients that rely on this name are refused, because they
             // would unexpectedly have no user.
@@ -321,15 +331,8 @@ struct HTTPRouter {
 
     private func commonFields(_ request: HTTPRequest) -> [(String, String)] {
         if traffic == .metrics { return dateField }
-        let allowed = clientListener.settings.corsOrigins
-        let origin: String
-        if allowed.isEmpty || allowed.contains("*") {
-            origin = "*"
-        } else if let named = request["origin"], allowed.contains(named) {
-            origin = named
-        } else {
-            return dateField
-        }
+        let policy = clientListener.settings.origins
+        guard let origin = policy.allowsAll ? "*" : request["origin"], policy.lists(origin) else { return dateField }
         return [
             ("Access-Control-Allow-Headers", "accept, content-type, authorization"),
             ("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE"), ("Access-Control-Allow-Origin", origin),

@@ -1,6 +1,7 @@
 // The definition of a flag: its name, the setting that gets its value, its heading in the help text, and its key in a
 // configuration file. The command line, the environment, configuration files, the help text and the checks of removed flags all
 // use one table of these (`FlagTable`), so that each flag is defined once.
+import EtcdBase
 import EtcdGoCompatibility
 import EtcdServerLog
 
@@ -147,9 +148,12 @@ struct FlagDefinition: Sendable {
         case .urls(let field):
             // An empty text leaves the list unchanged, which is an exception that etcd makes for URL flags.
             if text.isEmpty { return }
-            configuration[keyPath: field] = try Self.uniqueURLs(text) { $0.normalized }
+            configuration[keyPath: field] = try Self.uniqueURLs(text)
         case .origins(let field):
-            configuration[keyPath: field] = text == "*" ? ["*"] : try Self.uniqueURLs(text).map(\.description)
+            if let wrong = text.listItems.first(where: { $0 != "*" && WebOrigin($0) == nil }) {
+                throw FlagValueError(sentence: "\(goQuoted(wrong)) is neither * nor an origin such as https://app.example:8443")
+            }
+            configuration[keyPath: field] = Set(text.listItems).sorted()
         case .strings(let field): configuration[keyPath: field] = Self.parts(text)
         case .uniqueStrings(let field): configuration[keyPath: field] = Set(Self.parts(text)).sorted()
         case .choice(let field, let choices):
@@ -172,14 +176,11 @@ struct FlagDefinition: Sendable {
         text.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
     }
 
-    /// - Parameter identity: returns the form of a URL that is compared. Of several URLs with the same form, only the first is
-    ///   kept.
-    private static func uniqueURLs(
-        _ text: String, by identity: (EndpointURL) -> EndpointURL = { $0 }
-    ) throws(FlagValueError) -> [EndpointURL] {
+    /// Of several spellings of a URL, only the first is kept.
+    private static func uniqueURLs(_ text: String) throws(FlagValueError) -> [EndpointURL] {
         do throws(EndpointURLError) {
             var seen: Set<String> = []
-            return try EndpointURL.list(text).filter { seen.insert(identity($0).description).inserted }
+            return try EndpointURL.list(text).filter { seen.insert($0.normalized.description).inserted }
         } catch {
             throw FlagValueError(sentence: error.description)
         }

@@ -147,7 +147,12 @@ extension FlagTable {
             .security,
             "TLS cipher suites, separated by commas (empty: the defaults of the TLS library)."
         ),
-        .init("cors", .origins(\.security.cors), .security, "Allowed origins of browser requests, for CORS (* means all)."),
+        .init(
+            "cors",
+            .origins(\.security.cors),
+            .security,
+            "Origins of the web pages that may send requests, separated by commas (* means all)."
+        ),
         .init(
             "host-whitelist",
             .uniqueStrings(\.security.hostWhitelist),

@@ -296,8 +296,8 @@ package struct SecurityConfiguration: Sendable, Equatable {
     package var cipherSuites: [String] = []
     package var tlsMinVersionText = TLSVersion.tls12.rawValue
     package var tlsMaxVersionText = ""
-    /// Allowed origins, sorted; `*` allows all.
-    package var cors = ["*"]
+    /// The origins of the web pages that may send requests, sorted; `*` allows all.
+    package var cors: [String] = []
     /// Allowed host names of plain HTTP requests, sorted; `*` allows all.
     package var hostWhitelist = ["*"]
 

@@ -17,7 +17,7 @@ final class TestConnection {
 
     init(messageBytesMax: Int = 1 << 20, traffic: PortTraffic = .everything, isSecure: Bool = false) throws {
         let settings = ClientListenerSettings(
-            http2: HTTP2ServerSettings(messageBytesMax: messageBytesMax), servesGateway: true, corsOrigins: ["*"], hostNames: ["*"])
+            http2: HTTP2ServerSettings(messageBytesMax: messageBytesMax), servesGateway: true, hostNames: ["*"])
         var post: ([ClientEvent]) -> Void = { _ in }
         var now: UInt64 = 0
         listener = ClientListener(

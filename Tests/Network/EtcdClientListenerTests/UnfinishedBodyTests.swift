@@ -44,7 +44,7 @@ struct UnfinishedBodyTests {
     private func connection(_ all: ConnectionMemory, _ post: @escaping () -> Void) throws -> (EmbeddedChannel, ClientListener) {
         let channel = EmbeddedChannel()
         let settings = ClientListenerSettings(
-            http2: HTTP2ServerSettings(messageBytesMax: Self.large), servesGateway: true, corsOrigins: ["*"], hostNames: ["*"])
+            http2: HTTP2ServerSettings(messageBytesMax: Self.large), servesGateway: true, hostNames: ["*"])
         let listener = ClientListener(
             channel.eventLoop, settings: settings, memory: all, clock: { Instant(nanoseconds: 0) }, post: { _ in post() })
         try channel.pipeline.syncOperations.addHandler(ClientPipeline(listener).makeSniffer())

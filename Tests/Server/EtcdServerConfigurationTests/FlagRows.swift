@@ -286,7 +286,7 @@ let flagRows: [FlagRow] = [
         name: "tls-min-version", variable: "ETCD_TLS_MIN_VERSION", type: "string", defaultText: "TLS1.2", fileKey: "tls-min-version"
     ),
     .init(name: "tls-max-version", variable: "ETCD_TLS_MAX_VERSION", type: "string", defaultText: "", fileKey: "tls-max-version"),
-    .init(name: "cors", variable: "ETCD_CORS", type: "string", defaultText: "*", fileKey: "cors"),
+    .init(name: "cors", variable: "ETCD_CORS", type: "string", defaultText: "", fileKey: "cors"),
     .init(name: "host-whitelist", variable: "ETCD_HOST_WHITELIST", type: "string", defaultText: "*", fileKey: "host-whitelist"),
     .init(name: "auth-token", variable: "ETCD_AUTH_TOKEN", type: "string", defaultText: "simple", fileKey: "auth-token"),
     .init(name: "bcrypt-cost", variable: "ETCD_BCRYPT_COST", type: "uint", defaultText: "10", fileKey: "bcrypt-cost"),

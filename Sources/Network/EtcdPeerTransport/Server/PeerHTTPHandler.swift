@@ -141,6 +141,10 @@ final class PeerHTTPHandler: ChannelDuplexHandler {
         isTooLong = false
         requestHasEnded = false
         hasResponded = false
+        if let refusal = PeerResponse.refusal(ofBrowser: head.headers) {
+            use = .discard
+            return respond(refusal, head)
+        }
         let path = Self.split(head.uri).path
         switch path {
         case "/raft" where head.method == .POST, Pipeline.boundPath where head.method == .POST:

@@ -20,8 +20,11 @@ extension ClientListenerSettings {
                 concurrentStreamsMax: requests.maxConcurrentStreams,
                 pingIntervalMin: TimeAmount(requests.keepAliveMinTime), keepaliveInterval: TimeAmount(requests.keepAliveInterval),
                 keepaliveTimeout: TimeAmount(requests.keepAliveTimeout)),
-            servesGateway: requests.enableGRPCGateway, corsOrigins: Set(configuration.security.cors),
+            servesGateway: requests.enableGRPCGateway,
             hostNames: Set(configuration.security.hostWhitelist.map { IPAddress.normalized($0) }))
+        origins = OriginPolicy(
+            allowed: configuration.security.cors,
+            ownNames: configuration.listen.advertiseClientURLs.map(\.hostname) + configuration.security.hostWhitelist)
         trustsCertificates = configuration.security.client.clientCertAuth
         requestLimits = RequestLimits(transactionOperationsMax: requests.effectiveTxnOps)
         commandLine = configuration.commandLine

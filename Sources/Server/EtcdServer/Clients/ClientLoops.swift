@@ -202,6 +202,9 @@ extension ClientListener {
         hostRefused = { host in
             logger.warn("rejecting HTTP request to prevent DNS rebinding attacks", [.string("host", host)])
         }
+        originRefused = { origin in
+            logger.warn("refused a request from a web page that --cors does not list", [.string("origin", origin.excerpt())])
+        }
         healthEvent = { event in logger.write(event) }
         reports.thresholdNanoseconds = UInt64(max(0, configuration.requests.warningUnaryRequestDuration.nanoseconds))
         reports.includesAll = logger.isEnabled(.debug)

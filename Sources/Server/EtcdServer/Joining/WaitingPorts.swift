@@ -94,6 +94,7 @@ final class WaitingPorts: Sendable {
     // MARK: Responses
 
     private func respond(toPeer head: HTTPRequestHead) -> PeerResponse {
+        if let refusal = PeerResponse.refusal(ofBrowser: head.headers) { return refusal }
         if head.uri == Standing.path, let standing = answers.standing { return .json(200, standing.encoded) }
         // Probes name no sender, but their member also asks for streams.
         if head.uri.hasPrefix("/raft"), let sender = head.headers.first(name: "X-Server-From").flatMap({ UInt64($0, radix: 16) }) {

@@ -1,0 +1,34 @@
+// The origin of a web page, as browsers send it in the field `Origin`, and as people write it in `--cors`.
+
+package struct WebOrigin: Sendable, Hashable {
+    private static let defaultPorts: [String: UInt16] = ["http": 80, "https": 443, "ws": 80, "wss": 443]
+
+    package let scheme: String
+    /// In lower case and without brackets. An IP address has its canonical form.
+    package let host: String
+    /// Nil for the default port of the scheme, which browsers leave out.
+    package let port: UInt16?
+
+    /// Reads `scheme://host[:port][/]`. Returns nil for any other text, such as the `null` of a sandboxed page or a local file.
+    package init?(_ text: String) {
+        let lowered: String = text.lowercased()
+        scheme = String(lowered.prefix { $0 != ":" })
+        let rest: Substring = lowered.dropFirst(scheme.count)
+        guard !scheme.isEmpty, rest.hasPrefix("://") else { return nil }
+        var name: Substring = rest.dropFirst(3).dropLast(rest.hasSuffix("/") ? 1 : 0)
+        var number: UInt16?
+        if !name.hasSuffix("]"), let colon = name.lastIndex(of: ":") {
+            guard let written = UInt16(name[colon...].dropFirst()) else { return nil }
+            number = written
+            name = name[..<colon]
+        }
+        if name.hasPrefix("["), name.hasSuffix("]") {
+            guard let address = IPAddress(String(name.dropFirst().dropLast())) else { return nil }
+            host = address.description
+        } else {
+            guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-._".contains($0)) }) else { return nil }
+            host = String(name)
+        }
+        port = number == Self.defaultPorts[scheme] ? nil : number
+    }
+}
