@@ -37,10 +37,10 @@ package struct BackupConfiguration: Sendable, Equatable {
     /// The program to run for each finished file; nil if there is none.
     package var command: BackupCommand? { try? BackupCommand(parsing: commandText) }
 
-    /// Why `directory` may not be what its user means; nil if it looks like a path. It is not refused, because it may have backups.
-    /// The text leaves the value out, which can have a password.
-    package var doubtAboutDirectory: String? {
-        if BucketURL.isURL(directory) { return nil }
+    /// Refuses a path that its user means otherwise. The backups would stay on this machine, and mostly on the disk of the data.
+    /// The error leaves the value out, which can have a password.
+    private func checkDirectory() throws(ConfigurationError) {
+        if BucketURL.isURL(directory) { return }
         let first: Substring = directory.prefix { $0 != "/" }
         let cause: String
         if first.hasPrefix("~") || first.hasPrefix("$") {
@@ -50,9 +50,9 @@ package struct BackupConfiguration: Sendable, Equatable {
         } else if first.contains(":") {
             cause = "looks like the name of a remote, which only --backup-command can reach"
         } else {
-            return nil
+            return
         }
-        return "--backup-to \(cause), so backups go to a directory of that name below the member's working directory"
+        throw ConfigurationError("--backup-to \(cause). If you mean a directory of that name, put ./ before it")
     }
 
     /// Checks the settings. Refuses the other flags for backups if `--backup-to` is missing, because their user expects backups.
@@ -65,6 +65,7 @@ package struct BackupConfiguration: Sendable, Equatable {
         }
         if !commandText.isEmpty { _ = try BackupCommand(parsing: commandText) }
         do throws(BucketURL.Problem) { _ = try BucketURL(directory) } catch { throw ConfigurationError("--backup-to \(error.text)") }
+        try checkDirectory()
         if bucket != nil, !commandText.isEmpty {
             throw ConfigurationError("--backup-command needs a directory in --backup-to: the member uploads to a bucket by itself")
         }
@@ -130,6 +131,10 @@ package struct BackupCommand: Sendable, Equatable {
         if let word { words.append(word) }
         if quote != nil { throw ConfigurationError("--backup-command lacks a closing quote") }
         guard words.first?.isEmpty == false else { throw ConfigurationError("--backup-command names no program") }
+        // Each failure would log the name of this program, and such a variable mostly has a secret.
+        if words[0].prefix(while: { $0 != "/" }).contains("=") {
+            throw ConfigurationError("--backup-command runs without a shell: to set a variable, put env before it")
+        }
         self.words = words
         for word in words {
             guard let unknown = Self.replacing(in: word, path: "", name: "").unknown else { continue }

@@ -40,7 +40,6 @@ struct ConfigurationChecks {
         )
         try configuration.backup.check()
         try configuration.checkAutomaticRestore()
-        if let doubt = configuration.backup.doubtAboutDirectory { warnings.append(Warning(message: doubt)) }
         try configuration.accessLog.check()
     }
 

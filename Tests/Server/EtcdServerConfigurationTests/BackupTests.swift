@@ -33,9 +33,10 @@ import Testing
         ("remote:etcd", true), ("backup@host:/etcd", true), ("~/backup", true), ("$HOME/backup", true), ("./remote:etcd", false),
         ("/backup/12:00", false), ("backup", false), ("s3:/bucket", true), ("s3://bucket", false),
     ])
-    func aDirectoryThatLooksLikeSomethingElseIsKeptAndDoubted(directory: String, isDoubted: Bool) throws {
-        let backup = try run(["--backup-to=\(directory)"]).configuration.backup
-        #expect(backup.directory == directory && (backup.doubtAboutDirectory != nil) == isDoubted)
+    func aDirectoryThatLooksLikeSomethingElseIsRefused(directory: String, isRefused: Bool) throws {
+        if isRefused { #expect(try fail(["--backup-to=\(directory)"]).message.hasSuffix("put ./ before it")) }
+        let meant = isRefused ? "./" + directory : directory
+        #expect(try run(["--backup-to=\(meant)"]).configuration.backup.directory == meant)
     }
 
     @Test func blanksInOurListsAreIgnored() throws {

@@ -99,8 +99,8 @@ final class FindingMonitor {
 
     private func judgeSettings() {
         let (settings, names): (ServerConfiguration, [String]) = (member.configuration, member.state.membership.members.map(\.name))
-        settingFindings = [settings.backup.doubtAboutDirectory, names.isEmpty ? nil : settings.doubtAboutPriorities(members: names)]
-            .compactMap { $0.map { Finding(.settingMisread, cause: $0) } }
+        let doubt: String? = names.isEmpty ? nil : settings.doubtAboutPriorities(members: names)
+        settingFindings = doubt.map { [Finding(.settingMisread, cause: $0)] } ?? []
     }
 
     private func readCertificates() {
