@@ -32,10 +32,8 @@ extension EtcdServer {
             let made = try SelfSignedCertificate.files(
                 in: configuration.dataDirectory + "/fixtures/" + port, hosts: hosts,
                 validYears: configuration.security.selfSignedCertValidityYears)
-            (tls, areSelfMade) = (tls.usingSelfMade(made.certificate, made.key, isPeer: port == "peer"), true)
-            if configured.clientCertAuth, !tls.clientCertAuth {
-                logger.warn("the \(port) port accepts connections without a certificate, because no authority issues self-made ones")
-            }
+            (tls.certFile, tls.keyFile) = (made.certificate, made.key)
+            areSelfMade = true
             if made.areNew {
                 logger.info("created cert file", [.string("path", made.certificate)])
                 logger.info("created key file", [.string("path", made.key)])
@@ -136,22 +134,6 @@ extension EtcdServer {
                 flags: "--cert-file, --key-file")
         else { return nil }
         return listening(tls)
-    }
-}
-
-extension TLSConfiguration {
-    /// The settings with a certificate that the member has made for itself.
-    ///
-    /// As in etcd, other members then need no certificate that can be verified: theirs are made in the same way, and no authority
-    /// has issued them. Clients need one only if there is an authority for it. The same holds for members that have a certificate of
-    /// their own for connections to others (`--peer-client-cert-file`).
-    func usingSelfMade(_ certificate: String, _ key: String, isPeer: Bool) -> TLSConfiguration {
-        var tls = self
-        (tls.certFile, tls.keyFile) = (certificate, key)
-        if trustedCAFile.isEmpty || isPeer && clientCertFile.isEmpty {
-            (tls.clientCertAuth, tls.trustedCAFile, tls.crlFile) = (false, "", "")
-        }
-        return tls
     }
 }
 
