@@ -1,7 +1,7 @@
 // Reads a configuration file: YAML, or JSON as its subset, with one key per setting. etcd converts YAML to JSON and decodes
 // that into a Go struct. The effects are the same here: keys match in any case, lists of URLs are comma-separated
 // strings, a bare number for a duration is nanoseconds, and errors about wrong types are worded as in Go. Unknown and doubled keys get
-// a warning.
+// a warning. But no key that protects a port is lost: it takes effect in the wrong place, too, and must not be replaced.
 import EtcdGoCompatibility
 import EtcdServerLog
 
@@ -12,7 +12,7 @@ enum ConfigurationFile {
         case rejected(String)
     }
 
-    /// A key that has no effect.
+    /// A key that has no effect, or stands in the wrong place.
     struct Warning {
         let message: String
         let key: String
@@ -48,6 +48,7 @@ enum ConfigurationFile {
         }
         var reader = Reader(configuration: configuration)
         try reader.read(members, section: "")
+        try reader.readMisplacedKeys()
         configuration = reader.configuration
         let discovery = configuration.cluster.discovery
         if !discovery.srvDomain.isEmpty || !discovery.endpoints.isEmpty || !configuration.removed.discoveryURL.isEmpty,
@@ -87,12 +88,51 @@ enum ConfigurationFile {
     }
 
     private static let flagsByFileKey = Dictionary(
-        uniqueKeysWithValues: FlagTable.all.compactMap { flag in flag.fileKey.map { ($0, flag) } }
+        uniqueKeysWithValues: (FlagTable.all + [FlagTable.clientCommonNames]).compactMap { flag in flag.fileKey.map { ($0, flag) } }
     )
+
+    /// The flags for TLS and for who may connect.
+    private static let protectingFlags: [String: FlagDefinition] = FlagTable.byName.filter { $0.value.group == .security }
+
+    /// People write the name of a flag where its key belongs, such as `peer-client-cert-auth` below `peer-transport-security`.
+    private static func protectingFlag(named key: String, section: String) -> FlagDefinition? {
+        let prefixes: [String] =
+            ["": [""], "client-transport-security": ["client-", ""], "peer-transport-security": ["peer-", ""]][section] ?? []
+        return prefixes.lazy.compactMap { protectingFlags[$0 + key.lowercased()] }.first
+    }
 
     private struct Reader {
         var configuration: ServerConfiguration
         var warnings: [Warning] = []
+        var misplaced: [(flag: FlagDefinition, path: String, member: YAMLMember)] = []
+
+        /// A key in its right place wins, unless it has the default value.
+        mutating func readMisplacedKeys() throws(Problem) {
+            for (flag, path, member) in misplaced {
+                let takesEffect: Bool = flag.text(in: configuration) == flag.text(in: ServerConfiguration())
+                let message: String =
+                    takesEffect
+                    ? "took a misplaced key in configuration file for --\(flag.name); Go's etcd ignores it"
+                    : "ignored a misplaced key in configuration file, because another key sets --\(flag.name)"
+                warnings.append(Warning(message: message, key: path, line: member.line))
+                guard takesEffect else { continue }
+                switch member.value {
+                case .null: break
+                case .string: try setThroughFlag(flag, path: path, member.value)
+                default: try set(flag, path: path, member.value)
+                }
+            }
+        }
+
+        /// Whether a key that replaces an equal one may have turned a protection off.
+        private func mayDropProtection(_ path: String, _ value: YAMLValue) -> Bool {
+            if path.hasSuffix("-transport-security") { return true }
+            guard ConfigurationFile.flagsByFileKey[path]?.group == .security else { return false }
+            switch value {
+            case .null, .bool(false), .string(""): return true
+            default: return false
+            }
+        }
 
         /// Reads the members of one section, in the order of their names as in JSON made from a Go map. Keys that etcd 3.7
         /// removed come last, because each takes effect only if its replacement is not set.
@@ -108,8 +148,15 @@ enum ConfigurationFile {
                     ConfigurationFile.flagsByFileKey[path] != nil || ConfigurationFile.sectionTypes[path] != nil
                     ? path : path.lowercased()
                 if ConfigurationFile.flagsByFileKey[knownPath] == nil, ConfigurationFile.sectionTypes[knownPath] == nil {
-                    warnings.append(Warning(message: "ignored unknown key in configuration file", key: path, line: member.line))
+                    if let flag = ConfigurationFile.protectingFlag(named: key, section: section) {
+                        misplaced.append((flag, path, member))
+                    } else {
+                        warnings.append(Warning(message: "ignored unknown key in configuration file", key: path, line: member.line))
+                    }
                 } else if let line = lines.updateValue(member.line, forKey: knownPath) ?? member.replacedLine {
+                    if mayDropProtection(knownPath, value) {
+                        throw .rejected("\(path) stands twice in the configuration file, in lines \(line) and \(member.line): keep one")
+                    }
                     warnings.append(Warning(message: "key in configuration file is replaced by an equal one", key: path, line: line))
                 }
                 if case .null = value { continue }

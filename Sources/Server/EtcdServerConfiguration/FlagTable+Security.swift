@@ -180,6 +180,11 @@ extension FlagTable {
         ),
     ]
 
+    /// etcd has this setting only in configuration files.
+    static let clientCommonNames: FlagDefinition = .init(
+        "client-cert-allowed-cn", .strings(\.security.client.allowedCommonNames), .hidden,
+        file: .path("client-transport-security.allowed-cn"), "")
+
     static let authentication: [FlagDefinition] = [
         .init("auth-token", .string(\.auth.token), .auth, "Type of authentication tokens: 'simple', or 'jwt' with its options."),
         .init("bcrypt-cost", .uint(\.auth.bcryptCost), .auth, "Cost of hashing passwords, from 4 to 31."),
