@@ -75,6 +75,9 @@ package final class EtcdServer {
         // As in etcd, an empty directory has no log. The operator may have made it for `--wal-dir`.
         let isInitialized = (try? WALDirectory.holdsLog(POSIXFileSystem(), configuration.effectiveWALDirectory)) ?? false
         try checkDataDirectory()
+        if !isInitialized, let refusal = configuration.refusalOfNewClusterWithoutPassword {
+            throw ServerStartError(description: refusal, message: "failed to verify flags")
+        }
         let directoryType = try prepareDataDirectory()
         logger.keepFree(DiskReserve.memberLog(configuration))
         logger.info(
@@ -88,7 +91,7 @@ package final class EtcdServer {
             throw ServerStartError(description: "an embedded member cannot use --initial-cluster-state=auto or join")
         }
         let descriptors = DescriptorBudget.raisingProcessLimit(eventLoops: configuration.requests.clientLoops + 1)
-        try bindPeers()
+        try bindPeers(listen.peerURLs)
         logger.info("configuring client listeners", [.strings("listen-client-urls", listen.clientURLs.map(\.description))])
         let clientTLS = try clientTLSSettings()
         try bindClients(clientTLS)
@@ -126,6 +129,8 @@ package final class EtcdServer {
             try waiting.map { try startAutomatically(&settings, joinSettings, $0, peerTLS, bootstrap: bootstrap) } ?? bootstrap(settings)
         }
         if !waitingPorts.hasClientPorts { waitingPorts.answers.explain("waiting for a leader") }
+        let peerURLs = try loop.submit { bootstrapped.value.configuration.listen.peerURLs }.wait()
+        if peerURLs != listen.peerURLs { try bindPeers(peerURLs) }
         let (joined, certificates) = (settings.existingCluster, watchedCertificates)
         member = try loop.submit {
             let member = bootstrapped.value
@@ -138,6 +143,10 @@ package final class EtcdServer {
             member.schedule.every(FindingMonitor.interval) { member.findingMonitor?.run() }
             member.whenReady = { [weak member] in
                 keeper.afterGate { [weak member] in
+                    // Only now has the member applied its whole log, which may enable authentication.
+                    if let member, !member.state.isAuthEnabled, let refusal = configuration.refusalOfDataWithoutPassword {
+                        return member.fail(refusal)
+                    }
                     member?.log.warnOfUnusedPassword()
                     ready.signal()
                 }

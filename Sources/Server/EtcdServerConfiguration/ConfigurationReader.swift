@@ -96,6 +96,9 @@ struct ConfigurationReader {
         logRunning()
         findLimits(readFile)
         deriveAddresses(defaultHost: defaultHost(), defaultInitialCluster: defaultInitialCluster)
+        configuration.secureDefaultAdvertisements()
+        configuration.withholdDefaultPeerURLs()
+        configuration.auth.passwordVariable = ServerConfiguration.passwordVariable(in: environment)
         warnOfLocalListener()
         if configuration.dataDirectory.isEmpty {
             configuration.dataDirectory = configuration.name + ".etcd"
@@ -341,6 +344,7 @@ struct ConfigurationReader {
     }
 
     private mutating func check() throws(Stop) {
+        configuration.secureDefaultListeners()
         var checks = ConfigurationChecks()
         var problem: ConfigurationError?
         configuration.monitoring.prefixMetrics = Set(configuration.monitoring.prefixMetrics.map(\.trimmingWhiteSpace)).sorted()
@@ -384,14 +388,12 @@ struct ConfigurationReader {
 
     /// An image means its member to be reached from outside. Some settings switch the image's address off without naming another one.
     private mutating func warnOfLocalListener() {
-        guard !configuration.explicitlySet.contains(where: { $0.lowercased() == "listen-client-urls" }),
-            configuration.listen.clientURLs == [.localClient], let defaults = try? ImageDefaults(environment[ImageDefaults.variable] ?? ""),
-            let unused = defaults.groups.joined().first(where: { $0.flag.name == "listen-client-urls" }),
-            unused.value != EndpointURL.localClient.description
+        guard !configuration.isSet("listen-client-urls"), configuration.listen.clientURLs.map(\.host) == [EndpointURL.localClient.host],
+            let unused = ImageDefaults.clientListener(in: environment), unused != EndpointURL.localClient.description
         else { return }
         log(
             .warn, "listening only on localhost; for clients from outside, set listen-client-urls and advertise-client-urls",
-            [.string("variable-name", ImageDefaults.variable), .string("unused-listen-client-urls", unused.value)])
+            [.string("variable-name", ImageDefaults.variable), .string("unused-listen-client-urls", unused)])
     }
 
     // MARK: Log lines

@@ -38,6 +38,11 @@ struct ImageDefaults {
         self.groups = groups
     }
 
+    /// Where the defaults would let clients connect, whether or not they apply. Nil outside an image.
+    static func clientListener(in environment: [String: String]) -> String? {
+        (try? ImageDefaults(environment[variable] ?? ""))?.groups.joined().first { $0.flag.name == "listen-client-urls" }?.value
+    }
+
     /// The settings of the groups that apply.
     /// - Parameter explicit: the names of the flags that the user set.
     func settings(beside explicit: Set<String>) -> [Setting] {

@@ -35,7 +35,7 @@ extension ServerConfiguration {
         if case .bytes(let bytes) = setting { limit = min(bytes, limit ?? .max) }
         let budget: Int = Int(clamping: requests.readMemoryBudget)
         // The keys of a file match in any case. The defaults of an image change a value without being explicit.
-        let isSet: Bool = budget != Limits.readMemoryBytes || explicitlySet.contains { $0.lowercased() == "read-memory-budget" }
+        let isSet: Bool = budget != Limits.readMemoryBytes || self.isSet("read-memory-budget")
         return MemoryBudget(
             limitBytes: limit, highBytes: setting == .none ? nil : ControlGroups.highMemoryBytes(readFile),
             messageBytes: requests.messageBytesMax, readBytes: isSet ? budget : nil)

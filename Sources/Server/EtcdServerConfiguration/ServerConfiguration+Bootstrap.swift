@@ -40,8 +40,8 @@ extension ServerConfiguration {
     var isListedAtLocalPeer: Bool {
         guard cluster.initialClusterState != .existing, listen.peerURLs.first?.port == EndpointURL.localPeer.port else { return false }
         guard let urls = try? localMember(of: initialMembers()).peerURLs, urls.count == 1 else { return false }
-        let spellings = ["localhost", "127.0.0.1", "[::1]"].map { "http://\($0):\(EndpointURL.localPeer.port)" }
-        return spellings.contains(urls[0].normalized.description.lowercased())
+        let spellings = ["localhost", "127.0.0.1", "[::1]"].map { "\($0):\(EndpointURL.localPeer.port)" }
+        return spellings.contains(urls[0].normalized.host.lowercased())
     }
 
     /// The checks before a new cluster is bootstrapped.

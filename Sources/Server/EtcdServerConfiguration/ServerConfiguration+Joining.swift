@@ -47,7 +47,7 @@ extension ServerConfiguration {
         -> [InitialMember]
     {
         let members = try listedMembers()
-        guard explicitlySet.contains(where: { $0.lowercased() == "initial-cluster" }), !members.isEmpty else {
+        guard isSet("initial-cluster"), !members.isEmpty else {
             throw ConfigurationError(
                 "--initial-cluster-state=\(cluster.initialClusterStateText) needs --initial-cluster or --discovery-srv, to know whom to ask"
             )

@@ -42,6 +42,8 @@ package struct ServerConfiguration: Sendable, Equatable {
 /// The URLs on which the member listens, and those that it advertises.
 package struct ListenConfiguration: Sendable, Equatable {
     package var peerURLs = [EndpointURL.localPeer]
+    /// An image's default for `peerURLs`, while the port stays on localhost because nothing speaks of other members.
+    package var withheldPeerURLs: [EndpointURL] = []
     package var clientURLs = [EndpointURL.localClient]
     /// The URLs for HTTP requests. If there are any, `clientURLs` serve only gRPC.
     package var clientHTTPURLs: [EndpointURL] = []
@@ -310,6 +312,8 @@ package struct AuthConfiguration: Sendable, Equatable {
     package var token = "simple"
     package var bcryptCost: UInt64 = 10
     package var tokenTTLSeconds: UInt64 = 300
+    /// The name of a variable because of which the member serves clients only with authentication.
+    var passwordVariable: String?
 }
 
 package struct MonitoringConfiguration: Sendable, Equatable {

@@ -16,7 +16,7 @@ import Testing
         #expect(configuration.dataDirectory == "/var/lib/etcd")
         #expect(configuration.listen.clientURLs.map(\.description) == ["http://0.0.0.0:2379"])
         #expect(configuration.listen.advertiseClientURLs.map(\.description) == ["http://localhost:2379"])
-        #expect(configuration.listen.peerURLs.map(\.description) == ["http://0.0.0.0:2380"])
+        #expect(configuration.listen.peerURLs.map(\.description) == ["http://localhost:2380"])
         #expect(!lines.contains { $0.message == "unrecognized environment variable" })
     }
 
@@ -52,7 +52,7 @@ import Testing
     }
 
     @Test func peerDefaultsCanBeLeftOut() throws {
-        let (configuration, _) = try run([], environment: ServerConfiguration.withoutPeerDefaults(image))
+        let (configuration, _) = try run(["--initial-cluster-state=new"], environment: ServerConfiguration.withoutPeerDefaults(image))
         #expect(configuration.listen.peerURLs.map(\.description) == ["http://localhost:2380"])
         #expect(configuration.listen.clientURLs.map(\.description) == ["http://0.0.0.0:2379"])
         #expect(configuration.dataDirectory == "/var/lib/etcd")

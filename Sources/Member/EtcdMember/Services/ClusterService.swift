@@ -63,6 +63,7 @@ final class ClusterService {
         let (urls, isLearner) = (fields.peerUrls.map(\.trimmingWhiteSpace), fields.isLearner)
         if !Self.arePeerURLs(urls) { throw .memberBadURLs }
         try member.authorize(.administration, metadata)
+        try checkPeerPortIsOpen()
         // As in etcd, the cluster token is not used for the IDs of members that are added later.
         let id = ClusterMember.identifier(peerURLs: urls, token: "", addedAt: Int64(member.unixTime))
         let added = ClusterMember(id: id, peerURLs: urls.sorted(), isLearner: isLearner)
@@ -70,6 +71,16 @@ final class ClusterService {
         if member.membership.hasEquivalentPeerURL(to: urls) { throw .peerURLExist }
         // Another member may just have removed or promoted a learner.
         if exceedsLimit(added) { reads.wait(then: .memberAdd(added, writer), now: member.now) } else { add(added, writer) }
+    }
+
+    /// A second voter that cannot reach this member would cost the quorum.
+    private func checkPeerPortIsOpen() throws(EtcdError) {
+        let urls: [String] = member.settings.services.withheldPeerURLs
+        if urls.isEmpty { return }
+        throw EtcdError(
+            code: .failedPrecondition,
+            message: "etcdserver: the peer port listens only on localhost, where a new member cannot reach it: "
+                + "restart this member with --listen-peer-urls=\(urls.joined(separator: ","))")
     }
 
     /// A refused learner must not enter the log, because a member that replays it with a higher limit would accept it.

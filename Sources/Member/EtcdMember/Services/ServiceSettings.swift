@@ -24,6 +24,8 @@ package struct ServiceSettings: Sendable {
     package var startMilliseconds: UInt64
     /// `--strict-reconfig-check`: refuses membership changes that would leave the cluster without an active quorum.
     package var checksReconfiguration: Bool
+    /// Not empty while a default keeps the peer port on localhost: the URLs that would open it.
+    package var withheldPeerURLs: [String] = []
     /// `--read-memory-budget`: the memory that unread responses, running large reads and streamed ranges of all clients may
     /// use, in bytes.
     package var readMemoryBudget = Limits.readMemoryBytes

@@ -27,6 +27,7 @@ extension MemberSettings {
             startMilliseconds: UInt64(Date().timeIntervalSince1970 * 1000),
             checksReconfiguration: configuration.cluster.strictReconfigCheck)
         settings.quota.alarmClearPercent = configuration.storage.quotaAlarmClearPercent
+        settings.withheldPeerURLs = configuration.listen.withheldPeerURLs.map(\.description)
         settings.readMemoryBudget = requests.pools.reads
         settings.requestMemoryBytes = requests.pools.requests
         settings.passwordChecks = requests.passwordChecks

@@ -47,8 +47,10 @@ extension EtcdServer {
         }
     }
 
-    func bindPeers() throws {
-        for url in configuration.listen.peerURLs { peerPorts.append((try bind(url), url.isTLS)) }
+    /// Replaces the peer ports that are bound.
+    func bindPeers(_ urls: [EndpointURL]) throws {
+        for port in exchange(&peerPorts, with: []) { port.listener.close() }
+        for url in urls { peerPorts.append((try bind(url), url.isTLS)) }
     }
 
     /// Passes the connections of other members to the transport.

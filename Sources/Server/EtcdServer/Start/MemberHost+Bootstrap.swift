@@ -5,9 +5,11 @@ import EtcdBase
 import EtcdCondition
 import EtcdDataDirectory
 import EtcdFileIO
+import EtcdMembership
 import EtcdReplica
 import EtcdServerConfiguration
 import EtcdServerLog
+import EtcdStateMachine
 import NIOCore
 
 extension MemberHost {
@@ -29,6 +31,10 @@ extension MemberHost {
         }
         let member = try bootstrap.run()
         logger.writeBootstrapped()
+        var configuration = configuration
+        if member.replica.stateMachine.membership.members.contains(where: { [id = member.localID] in $0.id != id }) {
+            configuration.releaseWithheldPeerURLs()
+        }
         let statistics = member.statistics
         let identity = (cluster: member.clusterID, member: member.localID)
         let (keyIndexFile, unsearched) = (member.keyIndexFile, member.unsearchedDatabase)
