@@ -1,29 +1,45 @@
-// Removes secrets from the member's command line, which the debug pages show to callers without a password.
+// The one mask for secrets in settings, for logs, errors, and the debug pages, which need no login.
 
-/// Flags whose values are secret or may contain a secret.
-private let secretFlags: Set<String> = ["discovery-password", "discovery-token", "discovery-user"]
+/// The flags of the member and of etcdctl whose values are secret or may contain a secret.
+private let secretFlags: Set<String> = [
+    "auth-jwt-token", "backup-command", "discovery", "discovery-password", "discovery-token", "discovery-user", "password", "user",
+]
+
+/// Flags for addresses, into which people write credentials. These may have a slash or lack a scheme, so no parser finds their end.
+private let addressFlags: Set<String> = ["backup-proxy", "backup-to", "discovery-proxy", "distributed-tracing-address"]
 
 /// The mask that Go's library writes for a password in a URL.
 private let mask = "xxxxx"
 
-/// The arguments with `xxxxx` in place of each secret: the values of `secretFlags`, and the passwords in URLs.
+/// The value of a flag or of its variable, with `xxxxx` in place of a secret.
+package func withoutSecrets(_ value: String, of flag: String) -> String {
+    let hasCredentials: Bool = addressFlags.contains(flag) && value.contains(where: "@?=".contains)
+    return !value.isEmpty && (secretFlags.contains(flag) || hasCredentials) ? mask : withoutPasswords(value)
+}
+
+/// A command line with `xxxxx` in place of each secret.
 package func withoutSecrets(_ arguments: [String]) -> [String] {
-    var isSecret = false
-    return arguments.map { argument in
-        if isSecret {
-            isSecret = false
-            return mask
-        }
-        guard argument.hasPrefix("-") else { return withoutPasswords(argument) }
+    var shown: [String] = []
+    var rest: ArraySlice<String> = arguments[...]
+    while let argument = rest.popFirst() {
         let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        guard secretFlags.contains(String(parts[0].drop { $0 == "-" })) else { return withoutPasswords(argument) }
-        isSecret = parts.count == 1
-        return isSecret ? argument : "\(parts[0])=\(mask)"
+        let flag: String = argument.hasPrefix("-") ? String(parts[0].drop { $0 == "-" }) : ""
+        if !secretFlags.contains(flag), !addressFlags.contains(flag) {
+            shown.append(withoutPasswords(argument))
+        } else if parts.count == 2 {
+            shown.append("\(parts[0])=\(withoutSecrets(String(parts[1]), of: flag))")
+        } else {
+            shown.append(argument)
+            if let value = rest.popFirst() { shown.append(withoutSecrets(value, of: flag)) }
+        }
+        // A secret with blanks goes on in the next words if its quotes are missing.
+        if secretFlags.contains(flag), rest.first?.hasPrefix("-") == false { return shown + rest.map { _ in mask } }
     }
+    return shown
 }
 
 /// Masks the password of `scheme://user:password@host` in every URL of the text.
-private func withoutPasswords(_ text: String) -> String {
+package func withoutPasswords(_ text: String) -> String {
     guard text.utf8.contains(UInt8(ascii: "@")) else { return text }
     var output: [UInt8] = []
     var rest = Array(text.utf8)[...]
@@ -31,7 +47,7 @@ private func withoutPasswords(_ text: String) -> String {
     while let colon = rest.indices.first(where: { rest[$0...].starts(with: separator) }) {
         let start = colon + separator.count
         output += rest[..<start]
-        let end = rest[start...].firstIndex { "/,?#".utf8.contains($0) } ?? rest.endIndex
+        let end = rest[start...].firstIndex { "/,?# \"\n".utf8.contains($0) } ?? rest.endIndex
         let authority = rest[start..<end]
         if let at = authority.lastIndex(of: UInt8(ascii: "@")), let password = authority[..<at].firstIndex(of: UInt8(ascii: ":")) {
             output += authority[...password]

@@ -1,7 +1,6 @@
 // Reads all settings in etcd's order: flags; then either a configuration file alone or the environment; then the checks; then
 // the addresses derived from the name and the host. Collects the lines that etcd logs meanwhile.
 import EtcdAdmission
-import EtcdBackup
 import EtcdBase
 import EtcdGoCompatibility
 import EtcdServerLog
@@ -72,7 +71,7 @@ struct ConfigurationReader {
     ) throws(Stop) -> ConfigurationOutcome {
         let flags = try readFlags()
         configuration.commandLine = arguments
-        if let operand = flags.operands.first {
+        if let operand = withoutSecrets(arguments).suffix(flags.operands.count).first {
             throw .rejected(ConfigurationError("\(goQuoted(operand)) is not a valid flag"))
         }
         if flags.wantsVersion { throw .version }
@@ -123,18 +122,18 @@ struct ConfigurationReader {
         case .version: return .printVersion
         case .help: return .printHelp
         case .usage(let sentence):
-            failure.message = sentence
+            failure.message = withoutPasswords(sentence)
             failure.exitCode = Self.usageExitCode
-            failure.standardErrorText = sentence + "\n" + HelpText.usage + "\n"
+            failure.standardErrorText = failure.message + "\n" + HelpText.usage + "\n"
             return .failure(failure)
         case .plain(let sentence):
-            failure.message = sentence
-            failure.standardErrorText = sentence + "\n"
+            failure.message = withoutPasswords(sentence)
+            failure.standardErrorText = failure.message + "\n"
         case .fatal(let sentence):
             failure.message = sentence
         case .rejected(let error):
             logRunning()
-            failure.message = error.description
+            failure.message = withoutPasswords(error.description)
             log(.warn, "failed to verify flags", [.error(error.description)])
             if error == .unsetAdvertiseClientURLs {
                 log(.warn, "advertise client URLs are not set", [.error(error.description)])
@@ -208,10 +207,10 @@ struct ConfigurationReader {
                 log(
                     .info,
                     "recognized and used environment variable",
-                    [.string("variable-name", key), .string("variable-value", withoutSecrets(value))]
+                    [.string("variable-name", key), .string("variable-value", withoutSecrets(value, of: flag.name))]
                 )
             } catch {
-                problem = ConfigurationError("invalid value \(goQuoted(value)) for \(key): \(error.sentence)")
+                problem = flag.invalidValue(value, of: key, error)
             }
         }
         for key in variables.keys.sorted() where !used.contains(key) {
@@ -222,13 +221,8 @@ struct ConfigurationReader {
                 log(.fatal, sentence, [.string("environment-variable", key)])
                 throw .fatal(sentence)
             }
-            if key.hasPrefix("ETCD_") {
-                log(
-                    .warn,
-                    "unrecognized environment variable",
-                    [.string("environment-variable", "\(key)=\(key.hasSuffix("PASSWORD") ? "(hidden)" : variables[key] ?? "")")]
-                )
-            }
+            // Its value may be a secret.
+            if key.hasPrefix("ETCD_") { log(.warn, "unrecognized environment variable", [.string("environment-variable", key)]) }
         }
         for name in flags.names.sorted() where problem == nil {
             problem = FlagTable.byName[name]?.refusal(beside: explicit, in: configuration)
@@ -398,18 +392,7 @@ struct ConfigurationReader {
 
     // MARK: Log lines
 
-    private mutating func logRunning() { log(.info, "Running: ", [.strings("args", arguments.map(withoutSecrets))]) }
-
-    /// A URL that is refused may have the keys of a bucket, or the password of a proxy.
-    private func withoutSecrets(_ text: String) -> String {
-        let backup = configuration.backup
-        let urls = [
-            (backup.directory, BucketURL.isURL(backup.directory) && backup.bucket == nil),
-            (backup.access.proxy, backup.access.proxy.contains("@")),
-        ]
-        guard let (url, _) = urls.first(where: { $1 && text.hasSuffix($0) }) else { return text }
-        return text.dropLast(url.count) + "xxxxx"
-    }
+    private mutating func logRunning() { log(.info, "Running: ", [.strings("args", withoutSecrets(arguments))]) }
 
     private mutating func logIgnored(_ name: String) {
         log(.warn, "flag is no longer supported - ignoring", [.string("flag-name", name)])

@@ -2,6 +2,8 @@
 // kind, OpenShift and many charts still set the removed flags, also as variables or in a configuration file. If the member ignored
 // them, checks that the operator has turned on would be off.
 
+import EtcdBase
+
 extension FlagTable {
     static let removed: [FlagDefinition] = renamed + becameGates + withoutReplacement + proxyTimes
 
@@ -73,7 +75,8 @@ extension FlagTable {
     static func unsupported(_ name: String, in configuration: ServerConfiguration) -> ConfigurationError {
         let flag = byName[name]
         let reason = if case .nothing(let text) = flag?.replacement { text } else { "it was removed" }
-        return ConfigurationError("--\(name)=\(flag?.text(in: configuration) ?? "") is not supported: \(reason)")
+        let value = withoutSecrets(flag?.text(in: configuration) ?? "", of: name)
+        return ConfigurationError("--\(name)=\(value) is not supported: \(reason)")
     }
 }
 

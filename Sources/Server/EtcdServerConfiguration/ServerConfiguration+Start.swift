@@ -98,7 +98,7 @@ extension ServerConfiguration {
     private var discoveryFields: [LogField] {
         let discovery = cluster.discovery
         return [
-            .string("discovery-token", discovery.token),
+            .string("discovery-token", withoutSecrets(discovery.token, of: "discovery-token")),
             .string("discovery-endpoints", discovery.endpoints.joined(separator: ",")),
             .duration("discovery-dial-timeout", discovery.dialTimeout),
             .duration("discovery-request-timeout", discovery.requestTimeout),
@@ -107,7 +107,8 @@ extension ServerConfiguration {
             .bool("discovery-insecure-transport", discovery.insecureTransport),
             .bool("discovery-insecure-skip-tls-verify", discovery.insecureSkipTLSVerify),
             .string("discovery-cert", discovery.certFile), .string("discovery-key", discovery.keyFile),
-            .string("discovery-cacert", discovery.caCertFile), .string("discovery-user", discovery.user),
+            .string("discovery-cacert", discovery.caCertFile),
+            .string("discovery-user", withoutSecrets(discovery.user, of: "discovery-user")),
         ]
     }
 }

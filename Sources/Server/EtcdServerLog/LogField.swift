@@ -1,5 +1,6 @@
 // A key and a typed value of a structured log line.
 
+import EtcdBase
 package import EtcdGoCompatibility
 
 package struct LogField: Sendable, Equatable {
@@ -42,6 +43,15 @@ package struct LogField: Sendable, Equatable {
     }
     package static func strings(_ key: String, _ value: [String]) -> LogField { LogField(key, .strings(value)) }
     package static func raw(_ key: String, json: String) -> LogField { LogField(key, .raw(json)) }
+
+    /// Any URL of the settings may have a password, and errors quote such URLs.
+    var withoutURLPasswords: LogField {
+        switch value {
+        case .string(let text): .string(key, withoutPasswords(text))
+        case .strings(let texts): .strings(key, texts.map(withoutPasswords))
+        default: self
+        }
+    }
 
     /// An error under the key `error`, as in all log lines of etcd.
     package static func error(_ text: String) -> LogField { LogField("error", .string(text)) }

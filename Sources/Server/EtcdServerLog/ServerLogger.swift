@@ -153,7 +153,7 @@ extension ServerLogger {
             message,
             loggerName: name,
             caller: caller,
-            fields: context.isEmpty ? fields : context + fields
+            fields: (context + fields).map(\.withoutURLPasswords)
         )
     }
 }

@@ -84,14 +84,13 @@ enum Settings {
     }
 
     /// Warns about unknown `ETCDCTL_` variables. Throws if a flag is set both on the command line and in the environment, as
-    /// Go's etcdctl does.
+    /// Go's etcdctl does. The value of an unknown variable may be a secret.
     static func checkEnvironment(_ call: Invocation) throws(CommandExit) {
         let flags = replaceable(call)
         var known = Set(flags.map(variable))
         if call.command.name == "watch" { known.formUnion([WatchCommand.keyVariable, WatchCommand.endVariable]) }
         let contradicted = Set(flags.filter(call.changed.contains).map(variable))
-        for (name, value) in ProcessEnvironment.variables.sorted(by: { $0.key < $1.key })
-        where name.hasPrefix("ETCDCTL_") {
+        for name in ProcessEnvironment.variables.keys.sorted() where name.hasPrefix("ETCDCTL_") {
             if contradicted.contains(name) {
                 Terminal.error(
                     logLine(
@@ -113,10 +112,15 @@ enum Settings {
                         logger: nil,
                         caller: "flags/flag.go:93",
                         "unrecognized environment variable",
-                        [("environment-variable", jsonText("\(name)=\(value)"))]
+                        [("environment-variable", jsonText(name))]
                     )
                 )
             }
+        }
+        // These are on by default. If a value such as `no` were ignored, passwords and keys would travel in plain text.
+        for name in ["insecure-transport", "insecure-discovery"].map(variable) {
+            guard let value = ProcessEnvironment.variables[name], !value.isEmpty, GoNumber.bool(value) == nil else { continue }
+            throw badArguments("\(name) must be true or false (set to \(value.quoted))")
         }
     }
 
@@ -243,7 +247,7 @@ enum Settings {
         try checkEnvironment(call)
         if isOn("debug", call) {
             for flag in globalFlags.sorted(by: { $0.name < $1.name }) {
-                let value = text(flag.name, call)
+                let value = withoutSecrets(text(flag.name, call), of: flag.name)
                 Terminal.error("\(variable(flag.name))=\(flag.kind == .stringList ? "[\(value)]" : value)\n")
             }
         }

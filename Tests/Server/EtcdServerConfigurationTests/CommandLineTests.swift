@@ -126,7 +126,7 @@ import Testing
         #expect(
             lines.allSatisfy {
                 $0.message != "unrecognized environment variable"
-                    || $0.fields.contains(.string("environment-variable", "ETCD_METRICS="))
+                    || $0.fields.contains(.string("environment-variable", "ETCD_METRICS"))
             }
         )
     }
@@ -139,7 +139,7 @@ import Testing
             failure.logLines.map(\.message)
                 == ["unrecognized environment variable", "Running: ", "failed to verify flags"]
         )
-        #expect(failure.logLines[0].fields == [.string("environment-variable", "ETCD_ZORK=1")])
+        #expect(failure.logLines[0].fields == [.string("environment-variable", "ETCD_ZORK")])
         #expect(failure.logLines.allSatisfy { $0.logger == .standard })
     }
 

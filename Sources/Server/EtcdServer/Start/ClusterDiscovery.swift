@@ -48,13 +48,14 @@ struct ClusterDiscovery {
     /// - Parameter member: `name=url[,name=url…]`.
     /// - Returns: all members, as `--initial-cluster` has them.
     func join(_ id: MemberID, _ member: String) throws(ServerStartError) -> String {
-        let key = "\(Self.prefix)/\(settings.token)/members/\(hexadecimal(id))"
+        func memberKey(_ token: String) -> String { "\(Self.prefix)/\(token)/members/\(hexadecimal(id))" }
+        let key = memberKey(settings.token)
         _ = try check(key)
         try retrying("register member itself") { () throws(Unavailable) in
             _ = try call("/v3/kv/put", .object(["key": encoded(key), "value": encoded(member)]))
         }
         logger.info(
-            "register member itself successfully", fields + [.string("memberKey", key), .string("memberInfo", member)])
+            "register member itself successfully", fields + [.string("memberKey", memberKey(shownToken)), .string("memberInfo", member)])
         while true {
             let (registered, size) = try check(key)
             if registered.count >= size {
@@ -69,9 +70,11 @@ struct ClusterDiscovery {
         }
     }
 
+    private var shownToken: String { withoutSecrets(settings.token, of: "discovery-token") }
+
     private var fields: [LogField] {
         [
-            .string("discovery-token", settings.token),
+            .string("discovery-token", shownToken),
             .string("discovery-endpoints", settings.endpoints.joined(separator: ",")),
         ]
     }
