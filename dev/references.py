@@ -91,8 +91,8 @@ def flags(program: Path) -> list[str]:
     parts = [
         "# Flags of etcd",
         "`etcd --help` prints these. Each also has a variable: `ETCD_DATA_DIR` for `--data-dir`. For the flags that etcd 3.7 has removed,\n"
-        "see [Migration](../MIGRATION.md#settings). `--config-file` [replaces all others](../OPERATIONS.md#settings), and `--version`\n"
-        "prints the versions."]
+        "see [Migration](../MIGRATION.md#settings). `--config-file` [replaces those of Go etcd](../OPERATIONS.md#settings),\n"
+        "and `--version` prints the versions."]
     for group, text in re.findall(r"(?m)^(\S.*):\n((?:  --.*\n(?:    .*\n)+)+)", output(program, "--help")):
         found = re.findall(r"(?m)^  (--\S+) '(.*)'\n((?:    .*\n)+)", text)
         rows = ((f"`{name}`", f"`{default}`" if default else "", plain(meaning)) for name, default, meaning in found)

@@ -5,8 +5,10 @@ import EtcdServerLog
 
 /// The flags of a command line.
 struct CommandLineFlags {
+    /// The last value of each flag that was given.
+    var values: [String: String] = [:]
     /// The names of the flags that were given, for `explicitlySet` and for finding conflicts with environment variables.
-    var names: Set<String> = []
+    var names: Set<String> { Set(values.keys) }
     /// Words after the flags.
     var operands: [String] = []
     var configFile = ""
@@ -63,7 +65,7 @@ struct CommandLineFlags {
                 ? "invalid boolean value \(goQuoted(value)) for" : "invalid value \(goQuoted(value)) for flag"
             throw .usage("\(kind) -\(flag.name): \(error.sentence)")
         }
-        names.insert(flag.name)
+        values[flag.name] = value
         switch flag.target {
         case .configFile: configFile = value
         case .version: wantsVersion = (try? GoNumbers.boolean(value)) ?? false

@@ -82,7 +82,7 @@ struct ConfigurationReader {
             try readEnvironment(flags)
             try check()
         } else {
-            try readConfigFile(configFile, readFile: readFile)
+            try readConfigFile(configFile, flags, readFile: readFile)
         }
         try readClientLimits(readFile)
         if configuration.requests.warningUnaryRequestDuration == .zero {
@@ -193,7 +193,7 @@ struct ConfigurationReader {
         var problem: ConfigurationError?
         for flag in FlagTable.readingOrder {
             let key = flag.environmentVariable
-            if flags.names.contains(flag.name) {
+            if flags.values[flag.name] != nil {
                 shadowed.insert(key)
                 continue
             }
@@ -295,9 +295,10 @@ struct ConfigurationReader {
 
     private mutating func readConfigFile(
         _ path: String,
+        _ flags: CommandLineFlags,
         readFile: (String) throws -> [UInt8]
     ) throws(Stop) {
-        // Flags have no effect if there is a configuration file: start again from the defaults.
+        // etcd's flags have no effect if there is a configuration file: start again from the defaults.
         configuration = ServerConfiguration()
         configuration.commandLine = arguments
         let content: [UInt8]
@@ -317,6 +318,12 @@ struct ConfigurationReader {
                 throw .rejected(ConfigurationError(sentence))
             }
         }
+        let own: [String]
+        do throws(ConfigurationError) {
+            own = try configuration.addOwnSettings(flags, environment, besideFile: path)
+        } catch {
+            throw .rejected(error)
+        }
         var failure: Stop?
         do throws(Stop) {
             try check()
@@ -330,6 +337,7 @@ struct ConfigurationReader {
                     + "will be ignored if provided",
                 [.string("path", path)]
             )
+            if !own.isEmpty { log(.info, "used swift-etcd's own settings beside the configuration file", [.strings("settings", own)]) }
         }
         for warning in warnings {
             log(.warn, warning.message, [.string("path", path), .int("line", warning.line), .string("key", warning.key)])

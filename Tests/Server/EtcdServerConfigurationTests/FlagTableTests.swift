@@ -8,19 +8,7 @@ import Testing
         let ours = Set(FlagTable.current.map(\.name))
         let theirs = Set(flagRows.map(\.name))
         #expect(theirs.subtracting(ours).isEmpty)
-        #expect(
-            ours.subtracting(theirs)
-                == [
-                    "access-log", "access-log-rotation-config-json", "access-log-verbs", "auto-repair", "auto-shrink-free-percent",
-                    "backup-command", "backup-every", "backup-instance-role", "backup-keep", "backup-key-file", "backup-spool-dir",
-                    "backup-proxy", "backup-proxy-auth-file", "backup-sse", "backup-sse-kms-key-id",
-                    "backup-to", "client-limits", "leader-priorities",
-                    "cluster-version-ceiling", "config-file", "enable-status-page", "lease-checkpoint-interval",
-                    "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "version", "test.coverprofile",
-                    "test.outputdir", "leader-priority", "read-replica",
-                    "allow-unverified-join", "recover-without", "initial-root-password-file", "auto-restore", "memory-limit",
-                ]
-        )
+        #expect(ours.subtracting(theirs) == FlagTable.ownNames.union(["config-file", "version", "test.coverprofile", "test.outputdir"]))
     }
 
     @Test(arguments: flagRows) func namesAndDefaults(row: FlagRow) throws {

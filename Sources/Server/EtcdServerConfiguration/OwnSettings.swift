@@ -1,0 +1,57 @@
+// The settings that Go's etcd does not have. It ignores its own flags and variables beside a configuration file, and people rely on that.
+// Ours take effect there, because a member that ignored `--backup-to` would make no backups.
+
+import EtcdBase
+import EtcdGoCompatibility
+
+extension FlagTable {
+    static let ownNames: Set<String> = Set((accessLog + backup).map(\.name)).union([
+        "allow-unverified-join", "auto-repair", "auto-shrink-free-percent", "client-limits", "cluster-version-ceiling",
+        "enable-status-page", "initial-root-password-file", "leader-priorities", "leader-priority", "lease-checkpoint-interval",
+        "memory-limit", "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "read-replica", "recover-without",
+    ])
+}
+
+extension FlagDefinition {
+    fileprivate func isOwn(_ value: String) -> Bool {
+        guard name == "initial-cluster-state" else { return FlagTable.ownNames.contains(name) }
+        return [.auto, .join].contains(InitialClusterState(rawValue: value))
+    }
+}
+
+extension ServerConfiguration {
+    /// Adds our flags and variables to the settings of the file at `path`.
+    /// - Returns: the flags and variables that took effect, by name.
+    mutating func addOwnSettings(
+        _ flags: CommandLineFlags, _ environment: [String: String], besideFile path: String
+    ) throws(ConfigurationError) -> [String] {
+        var used: [String] = []
+        for flag in FlagTable.current {
+            var earlier: String? = isSet(flag.name) ? "\(flag.name) in \(path)" : nil
+            let variable: String? = environment[flag.environmentVariable].flatMap { $0.isEmpty ? nil : $0 }
+            for case (let source, let value?) in [("--\(flag.name)", flags.values[flag.name]), (flag.environmentVariable, variable)]
+            where flag.isOwn(value) {
+                let before: String = flag.text(in: self)
+                do throws(FlagValueError) {
+                    try flag.set(value, in: &self)
+                } catch {
+                    throw flag.invalidValue(value, of: source, error)
+                }
+                if let earlier, flag.text(in: self) != before {
+                    throw ConfigurationError("\(source) contradicts \(earlier): remove one of them")
+                }
+                earlier = source
+                explicitlySet.insert(flag.name)
+                used.append(source)
+            }
+        }
+        return used
+    }
+}
+
+extension FlagDefinition {
+    /// - Parameter source: the variable that has the value.
+    func invalidValue(_ value: String, of source: String, _ error: FlagValueError) -> ConfigurationError {
+        ConfigurationError("invalid value \(goQuoted(withoutSecrets(value, of: name))) for \(source): \(error.sentence)")
+    }
+}
