@@ -255,7 +255,7 @@ let modules: [Target] = [
             "EtcdCertificates", "EtcdServerLog", "EtcdServerConfiguration", "EtcdCommandLineKit", protobuf, nioCore, nioPosix, nioSSL,
             "EtcdHTTPClient", nioHTTP1, "EtcdFileIO", "EtcdBackup", "EtcdBBolt", "EtcdMVCC", "EtcdMembership",
             "EtcdCondition", "EtcdWireFormat", "EtcdS3", "EtcdKubernetes", "EtcdRestore", "EtcdAdmission", "EtcdStateMachine",
-            "EtcdWAL",
+            "EtcdWAL", "EtcdAuth",
         ]),
     module(
         "Etcdutl", in: "Tools",

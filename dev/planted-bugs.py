@@ -170,10 +170,10 @@ BUGS = [
         name="changeUsersAsRoot",
         description="A change of users or roles is proposed in the name of root and not of its caller.",
         file="Services/AuthService.swift",
-        text="proposer.propose(kind, request, metadata,",
+        text="if kind == .authRoleAdd {",
         replacement="""var metadata = metadata
             if PLANTED { metadata.user = Bytes(AuthStore.rootName) }
-            proposer.propose(kind, request, metadata,""",
+            if kind == .authRoleAdd {""",
         checker="access control",
         first_seed=2,
     ),

@@ -209,7 +209,12 @@ def test_generated_requests_match_go(tmp_path):
             if path == "/v3/lease/revoke" and who == "none":
                 # 3.7 refuses a caller without a user at once; 3.5 lets it revoke a lease that has no keys.
                 continue
-            left, right = (send(member, path, request, tokens[member][who]) for member in (ours, theirs))
+            left = send(ours, path, request, tokens[ours][who])
+            if any(text in left[1].get("message", "") for text in ("keeps an earlier permission", "was added without a password")):
+                # Go reports success for these; see `tools/test_lowered_permission.py`.
+                assert who != "none", (path, request)
+                continue
+            right = send(theirs, path, request, tokens[theirs][who])
             if path == "/v3/lease/leases":
                 # 3.5.1 lists all leases for every caller.
                 continue

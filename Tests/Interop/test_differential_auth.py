@@ -2,7 +2,9 @@
 
 `differential_auth.json` has the verdicts of Go etcd 3.7.1. With ETCD_GO_PROGRAMS of 3.6 or newer, that release also judges live, and
 the requests go into a mixed cluster. ETCD_DIFFERENTIAL_AUTH_SEEDS is the number of seeds for those runs. To record again, run this
-file as a program, with ETCD_GO_PROGRAMS."""
+file as a program, with ETCD_GO_PROGRAMS.
+
+Our members refuse some grants that Go accepts. A Go member then proposes the grant, because ours must still apply it as Go does."""
 
 import json
 import os
@@ -106,16 +108,41 @@ def verdict(answer):
     return f"{zlib.crc32(json.dumps(answer, sort_keys=True).encode()) & 0xFFFFFF:x}"
 
 
-def responses(folder, seed, program=None):
+def responses(folder, seed, program):
     with harness.Member(folder, program=program, extra=FLAGS) as member:
         callers = Callers([member])
         return [callers.send(member, *request) for request in requests(seed)]
 
 
+def keeps_more(role, granted):
+    """Whether the role has a permission for the same range that allows more."""
+    def span(permission):
+        return permission["key"], permission.get("range_end", "")
+
+    kinds = {other.get("permType", "READ") for other in role["perm"] if span(other) == span(granted)}
+    return granted["permType"] != "READWRITE" and kinds != {granted["permType"]}
+
+
+def our_responses(folder, seed):
+    answers, refusals = [], 0
+    with Cluster(folder, ("ours", "go"), FLAGS) as cluster:
+        (ours, go), callers = cluster.members, Callers(cluster.members)
+        for caller, path, body in requests(seed):
+            answer = callers.send(ours, caller, path, body)
+            is_refused = "keeps an earlier permission" in answer.get("message", "")
+            if is_refused:
+                answer, refusals = callers.send(go, caller, path, body), refusals + 1
+            if path == "auth/role/grant" and not answer and "permType" in body["perm"]:
+                assert keeps_more(callers.send(ours, "root", "auth/role/get", {"role": body["name"]}), body["perm"]) == is_refused, body
+            answers.append(answer)
+    assert refusals or seed not in RECORDED_SEEDS
+    return answers
+
+
 @pytest.mark.parametrize("seed", RECORDED_SEEDS)
 def test_generated_requests_match_the_recording(tmp_path, seed):
     recorded = json.loads(RECORDING.read_text())["verdicts"][str(seed)].split()
-    ours = responses(tmp_path / "ours", seed)
+    ours = our_responses(tmp_path, seed)
     for number, (request, answer, expected) in enumerate(zip(requests(seed), ours, recorded, strict=True)):
         assert verdict(answer) == expected, f"request {number}: {request}\nours {answer}"
     assert max(len(answer.get("perm", [])) for answer in ours) >= 100
@@ -124,7 +151,7 @@ def test_generated_requests_match_the_recording(tmp_path, seed):
 @needs_newer_go
 @pytest.mark.parametrize("seed", LIVE_SEEDS)
 def test_generated_requests_match_go(tmp_path, seed):
-    ours, theirs = responses(tmp_path / "ours", seed), responses(tmp_path / "go", seed, harness.go_program("etcd"))
+    ours, theirs = our_responses(tmp_path, seed), responses(tmp_path / "go", seed, harness.go_program("etcd"))
     for number, (request, left, right) in enumerate(zip(requests(seed), ours, theirs, strict=True)):
         assert left == right, f"request {number}: {request}"
 

@@ -91,6 +91,14 @@ package struct User: Sendable, Equatable {
 
     package func hasRole(_ role: Bytes) -> Bool { roles.contains(role) }
 
+    /// The error for a new password of a user who was added without one. The user root cannot be deleted while authentication is on.
+    package static func passwordRefusal(for name: Bytes) -> String {
+        "etcdserver: the user was added without a password, and cannot get one. Log in with the user's client certificate, or "
+            + (name == AuthStore.root
+                ? "add another user with a password, and grant it the role root"
+                : "delete the user, add it with a password, and grant its roles again")
+    }
+
     package init(decoding bytes: Bytes) throws(WireError) {
         self.init(name: Bytes())
         var reader = WireReader(bytes, isLenient: true)
@@ -137,6 +145,18 @@ package struct Role: Sendable, Equatable {
     package init(name: Bytes, permissions: [Permission] = []) {
         self.name = name
         self.permissions = permissions
+    }
+
+    /// A permission with the same range is replaced. As in etcd, only the first permission whose key is not less than the new one's is
+    /// compared.
+    mutating func grant(_ permission: Permission) {
+        if let position = permissions.firstIndex(where: { $0.range.key >= permission.range.key }),
+            permissions[position].range == permission.range
+        {
+            permissions[position].kind = permission.kind
+        } else {
+            permissions.insertInEtcdsOrder(permission)
+        }
     }
 
     package init(decoding bytes: Bytes) throws(WireError) {

@@ -202,14 +202,7 @@ package struct AuthStore: Sendable, Equatable {
         guard let permission else { throw .permissionNotGiven }
         guard Self.isValid(permission.range) else { throw .invalidManagement }
         guard var role = role(name) else { throw .roleNotFound }
-        // A permission with the same range is replaced. As in etcd, only the first permission whose key is not less than the new
-        // one's is compared.
-        let position = role.permissions.firstIndex { $0.range.key >= permission.range.key } ?? role.permissions.endIndex
-        if position < role.permissions.endIndex, role.permissions[position].range == permission.range {
-            role.permissions[position].kind = permission.kind
-        } else {
-            role.permissions.insertInEtcdsOrder(permission)
-        }
+        role.grant(permission)
         return put(role)
     }
 

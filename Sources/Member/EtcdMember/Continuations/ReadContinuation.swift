@@ -12,6 +12,7 @@ indirect enum ReadContinuation {
     case refusedWrite(RefusedWrite)
     case unknownTokens
     case authQuery(AuthQuery)
+    case doubtfulChange(DoubtfulChange)
     case login(Login)
     case memberList(any ResponseWriter)
     case memberAdd(ClusterMember, any ResponseWriter)
@@ -35,6 +36,7 @@ extension MemberServices {
         case .refusedWrite(let write): authorizer.checkAgain(write)
         case .unknownTokens: authorizer.readIndexEnded(isApplied: true)
         case .authQuery(let query): auth.respond(to: query)
+        case .doubtfulChange(let change): auth.checkAgain(change)
         case .login(let login): auth.checkPassword(of: login)
         case .memberList(let writer): cluster.respondWithMembers(writer)
         case .memberAdd(let added, let writer): cluster.add(added, writer)
@@ -57,6 +59,7 @@ extension MemberServices {
         case .refusedWrite(let write): authorizer.fail(write, error)
         case .unknownTokens: authorizer.readIndexEnded(isApplied: false)
         case .authQuery(let query): query.writer.finish(error)
+        case .doubtfulChange(let change): change.writer.finish(error)
         case .login(let login): login.writer.finish(error)
         case .promotion(let promotion): shared.forwarder.retry(.promotion(promotion))
         case .timeToLive(let call), .leaseKeys(let call, _): call.writer.finish(error)

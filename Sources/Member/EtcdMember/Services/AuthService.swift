@@ -5,6 +5,7 @@ import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdMessages
+import EtcdReplica
 import EtcdStateMachine
 import EtcdWireFormat
 
@@ -25,6 +26,14 @@ struct AuthQuery {
     let metadata: CallMetadata
     let writer: any ResponseWriter
     let arrived: Instant
+}
+
+/// A change of users or roles that seems to miss its goal.
+struct DoubtfulChange {
+    let kind: RaftRequestKind
+    let request: Bytes
+    let metadata: CallMetadata
+    let writer: AccessGoalWriter
 }
 
 /// An `Authenticate` call.
@@ -117,14 +126,35 @@ final class AuthService {
         if kind == .authRoleAdd {
             try checkLength(of: try decode(request, Etcdserverpb_AuthRoleAddRequest.init(decoding:)).name)
         }
-        if kind == .authRoleGrantPermission { try checkGrant(request, metadata) }
-        proposer.propose(kind, request, metadata, for: .client(writer))
+        guard kind == .authRoleGrantPermission else { return proposer.propose(kind, request, metadata, for: .client(writer)) }
+        propose(kind, request, goal: try goal(ofGrant: request, metadata), metadata, writer)
+    }
+
+    /// Proposes a change, unless it would miss its goal. Only current users and roles are a reason to refuse it.
+    private func propose(
+        _ kind: RaftRequestKind, _ request: Bytes, goal: AccessGoal, _ metadata: CallMetadata, _ writer: any ResponseWriter
+    ) {
+        let writer: AccessGoalWriter = AccessGoalWriter(goal, writer, member)
+        // A caller without permission takes the usual way, so that not even the time of its error tells anything about the role.
+        guard authorizer.refusal(of: .encoded(kind, request), metadata) == nil, goal.obstacle(in: member.replica.stateMachine.auth) != nil
+        else { return proposer.propose(kind, request, metadata, for: .client(writer)) }
+        reads.wait(then: .doubtfulChange(DoubtfulChange(kind: kind, request: request, metadata: metadata, writer: writer)), now: member.now)
+    }
+
+    func checkAgain(_ change: DoubtfulChange) {
+        if let refusal = authorizer.refusal(of: .encoded(change.kind, change.request), change.metadata)
+            ?? change.writer.goal.obstacle(in: member.replica.stateMachine.auth)
+        {
+            return recorder.abandon(change.writer, refusal)
+        }
+        proposer.propose(change.kind, change.request, change.metadata, for: .client(change.writer))
     }
 
     /// Refuses an invalid permission before it enters the log. Members of Go etcd before 3.5.8 would store it, unlike all others.
-    private func checkGrant(_ request: Bytes, _ metadata: CallMetadata) throws(EtcdError) {
+    private func goal(ofGrant request: Bytes, _ metadata: CallMetadata) throws(EtcdError) -> AccessGoal {
         let grant = try decode(request, Etcdserverpb_AuthRoleGrantPermissionRequest.init(decoding:))
-        if AuthStore.isValid(KeyRange(key: Bytes(grant.perm.key), end: Bytes(grant.perm.rangeEnd))) { return }
+        let permission: Permission = try mapMessageError { try Permission(decoding: try grant.perm.encodedBytes()) }
+        if AuthStore.isValid(permission.range) { return .permission(permission, role: Bytes(grant.name)) }
         // As in etcd, a caller who may not grant permissions gets that error first.
         if let refusal = authorizer.refusal(of: .encoded(.authRoleGrantPermission, request), metadata) { throw refusal }
         throw EtcdError(grant.hasPerm ? AuthError.invalidManagement : AuthError.permissionNotGiven)
@@ -207,7 +237,11 @@ final class AuthService {
         do throws(EtcdError) {
             let hash = Base64.encode(try outcome.get())
             let encoded = try mapMessageError { try call.request.encoded(hash: hash) }
-            proposer.propose(call.request.kind, encoded, call.metadata, for: .client(call.writer))
+            switch call.request {
+            case .add: proposer.propose(.authUserAdd, encoded, call.metadata, for: .client(call.writer))
+            case .change(let change):
+                propose(.authUserChangePassword, encoded, goal: .password(user: Bytes(change.name)), call.metadata, call.writer)
+            }
         } catch {
             call.writer.finish(error)
         }

@@ -36,31 +36,6 @@ enum AuthCommands {
         context.emit(try context.printer.bytes(message, simple: text, fields: { context.printer.header(header) }))
     }
 
-    /// If several permissions begin at one key, a member may add the new one beside the old one. It has to, because Go etcd does.
-    private static func warnIfNotLowered(_ granted: Authpb_Permission, _ context: Context) async {
-        let call = context.invocation
-        let role = call.arguments[0]
-        // The role root may do everything, whatever it is granted.
-        guard granted.permType != .readwrite, role != "root" else { return }
-        let permissions: [Authpb_Permission]
-        do throws(ClientError) {
-            permissions = try await context.client.call(.roleGet, .with { $0.role = role }).perm
-        } catch {
-            return Terminal.error(oneLine("Warning: cannot check whether the role keeps an earlier permission (\(error.message))"))
-        }
-        guard permissions.contains(where: { ($0.key, $0.rangeEnd) == (granted.key, granted.rangeEnd) && $0.permType != granted.permType })
-        else { return }
-        func command(_ name: String, _ arguments: [String]) -> String {
-            let flags = ["prefix", "from-key"].filter(call.bool).map { "--" + $0 }
-            let separator = arguments.contains { $0.hasPrefix("-") } ? ["--"] : []
-            return (["  etcdctl role", name] + flags + separator + arguments.map(\.shellWord)).joined(separator: " ") + "\n"
-        }
-        let kept = granted.permType == .read ? "write" : "read"
-        Terminal.error(
-            "Warning: the role keeps its earlier permission for the same keys, so it can still \(kept) them. To replace it, run:\n"
-                + command("revoke-permission", [role] + call.arguments.dropFirst(2)) + command("grant-permission", call.arguments))
-    }
-
     // MARK: auth
 
     static let auth: Command = {
@@ -129,9 +104,9 @@ enum AuthCommands {
     /// Reads a new password: from the terminal, where it must be typed twice, or from standard input.
     private static func newPassword(_ name: String, interactive: Bool) throws -> String {
         guard interactive else {
-            // The password is the first word of the line. If the line has no word, the password is empty, and the member decides
-            // whether to accept it.
-            return Terminal.readLine()?.split(whereSeparator: \.isWhitespace).first.map(String.init) ?? ""
+            // Go's etcdctl keeps only the first word, which makes a passphrase weak. White space around the password is dropped, as there.
+            let line: Substring = (Terminal.readLine() ?? "").drop(while: \.isWhitespace)
+            return String(line.dropLast(line.reversed().prefix(while: \.isWhitespace).count))
         }
         let first = Terminal.readSecret("Password of \(name): ")
         guard !first.isEmpty else { throw badArguments("empty password") }
@@ -251,14 +226,10 @@ enum AuthCommands {
             ) { call in
                 try arguments(call, 1...1, "user passwd command requires user name as its argument")
                 let password = try newPassword(call.arguments[0], interactive: call.bool("interactive"))
-                let (context, response) = try await send(
-                    call,
-                    .userChangePassword,
-                    .with {
-                        $0.name = call.arguments[0]
-                        $0.password = password
-                    }
-                )
+                // A member would accept it, and nobody could log in afterwards.
+                if password.isEmpty { throw badArguments("empty password") }
+                let context = try await connect(call)
+                let response = try await AccessChecks.setPassword(password, of: call.arguments[0], context)
                 try printWithHeader(context, response, response.header, "Password updated\n")
             },
             Command(
@@ -320,6 +291,18 @@ enum AuthCommands {
         )
     }
 
+    /// The role name and the keys, which may be given in hexadecimal.
+    private static func decoded(_ words: [String], _ call: Invocation) throws(CommandExit) -> [String] {
+        guard call.bool(AccessChecks.hexFlag) else { return words }
+        return try words.map { (word: String) throws(CommandExit) -> String in
+            let digits: [Int] = word.compactMap(\.hexDigitValue)
+            guard digits.count == word.utf8.count, digits.count.isMultiple(of: 2) else {
+                throw badArguments("--\(AccessChecks.hexFlag) needs two hexadecimal digits for each byte: \(word.quoted)")
+            }
+            return String(rawBytes: stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) })
+        }
+    }
+
     /// The key range that the arguments and the flags specify.
     static func range(_ words: ArraySlice<String>, _ call: Invocation) throws(CommandExit) -> (Data, Data) {
         var key = Data(word: words.first ?? ""), end = Data()
@@ -351,6 +334,7 @@ enum AuthCommands {
             [
                 Flag("prefix", nil, .bool, "", "\(verb) all keys that begin with <key>"),
                 Flag("from-key", nil, .bool, "", "\(verb) all keys greater than or equal to <key>"),
+                Flag(AccessChecks.hexFlag, nil, .bool, "", "the role name and the keys are in hexadecimal, so they can have any bytes"),
             ]
         }
         command.commands = [
@@ -392,18 +376,11 @@ enum AuthCommands {
                 case "readwrite": permission.permType = .readwrite
                 default: throw badArguments("invalid permission type: \(call.arguments[1])")
                 }
-                (permission.key, permission.rangeEnd) = try range(call.arguments[2...], call)
-                let granted = permission
-                let (context, response) = try await send(
-                    call,
-                    .roleGrantPermission,
-                    .with {
-                        $0.name = call.arguments[0]
-                        $0.perm = granted
-                    }
-                )
-                try printWithHeader(context, response, response.header, "Role \(call.arguments[0]) updated\n")
-                await warnIfNotLowered(granted, context)
+                let words: [String] = try decoded([call.arguments[0]] + call.arguments[2...], call)
+                (permission.key, permission.rangeEnd) = try range(words[1...], call)
+                let context = try await connect(call)
+                let response = try await AccessChecks.grant(permission, to: words[0], context)
+                try printWithHeader(context, response, response.header, "Role \(words[0]) updated\n")
             },
             Command("list", "", "Lists the roles", example: "  etcdctl role list") { call in
                 try arguments(call, 0...0, "role list command requires no arguments")
@@ -431,17 +408,18 @@ enum AuthCommands {
                     2...Int.max,
                     "role revoke-permission command requires role name and key [endkey] as its argument"
                 )
-                let (key, end) = try range(call.arguments[1...], call)
+                let words: [String] = try decoded(call.arguments, call)
+                let (key, end) = try range(words[1...], call)
                 let (context, response) = try await send(
                     call,
                     .roleRevokePermission,
                     .with {
-                        $0.role = call.arguments[0]
+                        $0.role = words[0]
                         $0.key = key
                         $0.rangeEnd = end
                     }
                 )
-                let shown = call.arguments[1], last = String(rawBytes: end)
+                let shown = words[1], last = String(rawBytes: end)
                 let what =
                     last.isEmpty
                     ? "key \(shown)" : last == "\0" ? "range [\(shown), <open ended>" : "range [\(shown), \(last))"
@@ -449,7 +427,7 @@ enum AuthCommands {
                     context,
                     response,
                     response.header,
-                    "Permission of \(what) is revoked from role \(call.arguments[0])\n"
+                    "Permission of \(what) is revoked from role \(words[0])\n"
                 )
             },
         ]
