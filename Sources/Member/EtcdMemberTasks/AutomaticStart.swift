@@ -304,6 +304,7 @@ package final class AutomaticStart {
             local: listed.first { $0.name == flags.local.name } ?? flags.local, listed: listed,
             mayFound: flags.mayFound && !flags.usesRecords && !flags.isReadReplica, token: flags.token, traits: flags.traits,
             electionTimeout: flags.electionTimeout)
+        search.noBootstrapReason = flags.noBootstrapReason
         search.obstacle = try files.newestCopy().map(Standing.obstacle(ofCopy:))
         awaitsBackup = search.obstacle == nil
         if awaitsBackup { noteBackup(in: &search, host) }
@@ -339,6 +340,8 @@ package final class AutomaticStart {
         if isBackupUnreadable { restore?.noteOutage(now: host.now) }
         restore?.note(survey, now: host.now)
         if restore?.isEmpty == true { (search.obstacle, survey) = (nil, nil) }
+        // An empty cluster is the restore of an empty backup.
+        search.noBootstrapReason = restore?.isEmpty == true ? nil : flags.noBootstrapReason
         // The command would fail where the member has.
         search.backup = (restore?.obstacle == nil ? survey?.revision : nil).map { revision in
             let token: String = restoreToken ?? "restored-" + hexadecimal(randomNumber(host))

@@ -85,6 +85,8 @@ package struct JoinSettings: Sendable {
     package var isAutomatic: Bool = true
     /// Whether it is `auto`.
     package var mayFound: Bool = true
+    /// `--no-bootstrap-reason`.
+    package var noBootstrapReason: String?
     /// `--auto-restore`.
     package var restoresItself: Bool = false
     package var writesBackups: Bool = false

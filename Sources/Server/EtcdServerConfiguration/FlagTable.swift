@@ -225,6 +225,13 @@ enum FlagTable {
                 + "joins or heals by itself, and 'join' does so but never bootstraps; Go's etcd has neither."
         ),
         .init(
+            "no-bootstrap-reason",
+            .string(\.cluster.noBootstrapReason),
+            .clustering,
+            "If set, 'auto' bootstraps no empty cluster, and the waiting member shows this text. --auto-restore still restores. "
+                + "Not a flag of Go's etcd."
+        ),
+        .init(
             "allow-unverified-join",
             .bool(\.cluster.allowsUnverifiedJoin),
             .clustering,

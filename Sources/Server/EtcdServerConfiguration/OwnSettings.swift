@@ -8,7 +8,8 @@ extension FlagTable {
     static let ownNames: Set<String> = Set((accessLog + backup).map(\.name)).union([
         "allow-unverified-join", "auto-repair", "auto-shrink-free-percent", "client-limits", "cluster-version-ceiling",
         "enable-status-page", "initial-root-password-file", "leader-priorities", "leader-priority", "lease-checkpoint-interval",
-        "memory-limit", "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "read-replica", "recover-without",
+        "memory-limit", "no-bootstrap-reason", "prefix-metrics", "quota-alarm-clear-percent", "read-memory-budget", "read-replica",
+        "recover-without",
     ])
 }
 

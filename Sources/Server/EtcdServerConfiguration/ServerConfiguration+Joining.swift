@@ -21,6 +21,7 @@ extension ClusterConfiguration {
         }
         guard looksAfterMembers else {
             if allowsUnverifiedJoin { throw ConfigurationError("--allow-unverified-join needs --initial-cluster-state=auto or join") }
+            if !noBootstrapReason.isEmpty { throw ConfigurationError("--no-bootstrap-reason needs --initial-cluster-state=auto or join") }
             if !rootPasswordFile.isEmpty {
                 throw ConfigurationError("--initial-root-password-file needs --initial-cluster-state=auto or join")
             }

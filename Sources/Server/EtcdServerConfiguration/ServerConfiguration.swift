@@ -69,6 +69,7 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var forceNewCluster = false
     /// Text of `--recover-without`, empty if not set.
     package var lostVoterText = ""
+    package var noBootstrapReason: String = ""
     package var allowsUnverifiedJoin = false
     package var rootPasswordFile: String = ""
     /// Whether this member stays a learner, and serves all client calls.

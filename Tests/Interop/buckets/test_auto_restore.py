@@ -121,6 +121,28 @@ def test_a_damaged_snapshot_and_a_closed_peer_port_are_findings_and_leave_no_dat
         assert value(first) is None and RIGHT in harness.etcdctl(first, "--user=root:password", "get", "k").stdout
 
 
+def test_a_reason_against_bootstrapping_allows_only_what_the_backup_shows(tmp_path, proxy):
+    proxy.interfere = proxy.forward_aged
+    with automatic(tmp_path, *FLAGS) as cluster:
+        first, flags = cluster.members[0], cluster.members[0].extra
+
+        def lose_all(url):
+            lose(*cluster.members)
+            for member in cluster.members:
+                member.extra = [*(flag.replace(URL, url) for flag in flags), "--no-bootstrap-reason=it had a cluster"]
+            start(*cluster.members)
+
+        wait_backed_up(*cluster.members)
+        lose_all(URL)
+        cluster.wait_ready_all()
+        first.put("k", RIGHT)
+        wait_backed_up(*cluster.members)
+        lose_all(URL + "-mistyped")
+        wait_for(lambda: all("no empty cluster is bootstrapped: it had a cluster" in reason(member) for member in cluster.members))
+        lose_all(URL)
+        wait_served(*cluster.members)
+
+
 def test_a_cluster_without_keys_comes_back_if_it_has_users(tmp_path, proxy):
     proxy.interfere = proxy.forward_aged
     with automatic(tmp_path, *FLAGS, "--allow-unverified-join") as cluster:

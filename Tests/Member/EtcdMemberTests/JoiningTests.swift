@@ -89,6 +89,22 @@ private func member(_ id: MemberID, isLearner: Bool = false) -> ClusterMember {
         #expect(search.newerBackup == ([3, 4].contains(change) ? listed(3) : nil))
     }
 
+    @Test(arguments: [1, 2] as [UInt64]) func aReasonAgainstBootstrappingKeepsEachMemberWaiting(local: UInt64) {
+        var search = search(as: local)
+        search.settings.noBootstrapReason = "it had data"
+        let waiting = ClusterSearch.Step.wait("no listed member has data, and no empty cluster is bootstrapped: it had data")
+        #expect([5, 6].map { search.decide(empty, now: at($0)) } == [waiting, waiting])
+    }
+
+    @Test func aReasonAgainstBootstrappingAllowsARestore() {
+        var (search, answers) = restoring()
+        search.settings.noBootstrapReason = "it had data"
+        let steps = [5, 6].map { search.decide(answers, now: at($0)) }
+        #expect(steps.last == .restore(Gate(.restored, voters: 2, needsBackup: true)))
+        answers[listed(2)] = running(2)
+        guard case .ask = search.decide(answers, now: at(7)) else { return #expect(Bool(false), "it does not join") }
+    }
+
     @Test func nobodyNamesACommandWhileTheFirstIsGoingToRestore() {
         var (first, answers) = restoring(isSilent: false)
         _ = first.decide(answers, now: at(1))

@@ -26,6 +26,8 @@ package struct ClusterSearch: Sendable {
         package var backupEnd: BackupEnd?
         /// Nil unless the member has `--auto-restore`, and nothing in its backup is in the way.
         package var restore: Restore?
+        /// Why the member must not found an empty cluster; nil if it may. It still restores and joins.
+        package var noBootstrapReason: String?
         /// Whether the member has `--initial-root-password-file`.
         package var wantsRoot: Bool = false
         /// Whether the member has a damaged log, which it has not set aside yet.
@@ -221,6 +223,9 @@ package struct ClusterSearch: Sendable {
         if wouldFound, settings.obstacle == nil { newerBackup = others.first { answers[$0]?.backupEnd != nil } }
         if let reason { return .wait(missing.map { "\($0); \(reason)" } ?? reason + restoreAdvice(answers)) }
         if let missing { return .wait(missing) }
+        if !willRestore, let reason = settings.noBootstrapReason {
+            return .wait("no listed member has data, and no empty cluster is bootstrapped: \(reason)")
+        }
         guard wouldFound else {
             let founder = others.first { answers[$0]?.wouldFound == true }
             return .wait(

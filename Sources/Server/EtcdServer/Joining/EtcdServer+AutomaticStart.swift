@@ -104,6 +104,7 @@ extension JoinSettings {
         (isAutomatic, mayFound) = (cluster.looksAfterMembers, cluster.initialClusterState == .auto)
         (isReadReplica, usesRecords) = (cluster.isReadReplica, !cluster.discovery.srvDomain.isEmpty)
         (forcesNewCluster, restoresItself) = (cluster.forceNewCluster, configuration.backup.restoresItself)
+        noBootstrapReason = cluster.noBootstrapReason.isEmpty ? nil : cluster.noBootstrapReason
         writesBackups = configuration.backup.isEnabled
         (listsOthers, trustsPeers) = (configuration.listsOthers, configuration.trustsPeers)
         if cluster.rootPasswordFile.isEmpty { return }
