@@ -1,12 +1,13 @@
 """Installs, scales, upgrades and heals releases of the chart on a real Kubernetes."""
 
 import json
+import re
 
 import pytest
 
 from chart_cluster import is_ready, needs_node, run, until
 from chart_release import PLAIN, Release, Writer
-from chart_tools import CHART, each_released_chart, tool
+from chart_tools import CHART, ROOT, each_released_chart, tool
 
 
 @pytest.mark.xdist_group("life")
@@ -108,6 +109,7 @@ def test_a_release_of_an_earlier_chart_upgrades_under_writes(release, released):
     writer.check()
     assert release.all("statefulsets")["etcd"]["spec"]["minReadySeconds"] == 35
     assert "copy-backups" in release.pods()["etcd-0"]["spec"]["initContainers"][0]["name"]
+    until(lambda: "ETCD_NO_BOOTSTRAP_REASON" in release.all("configmaps")["etcd-members"]["data"], "the record")
 
 
 def test_helm_3_rolls_back_to_kept_secrets_and_reuses_removed_defaults(release):
@@ -120,14 +122,51 @@ def test_helm_3_rolls_back_to_kept_secrets_and_reuses_removed_defaults(release):
     assert kept == {name: release.secret(name) for name in kept}
 
 
-def test_a_cluster_that_has_lost_all_volumes_is_never_open(release):
+def assert_waits_after_a_loss(release):
+    until(lambda: release.all("deployments")["etcd-recorder"]["spec"]["replicas"] == 0, "the record")
+    release.lose_volumes(*release.pods())
+    for name in release.pods():
+        until(lambda name=name: "has had a cluster" in release.readiness(name), f"{name} to wait")
+        assert "has had a cluster" in release.kubectl("logs", name)
+
+
+@pytest.mark.parametrize("helm_version", ["helm-3", "helm-4"])
+def test_a_release_that_has_lost_all_volumes_starts_empty_only_on_purpose_and_is_never_open(release, helm_version):
+    release.helm_version = helm_version
     # As `kubectl create secret --from-file` stores a line.
     release.create("Secret", "mine", stringData={"password": "secret\n"})
     release.credentials = ["--user=root:secret\n"]
-    release.apply(members=1, tls=PLAIN, auth={"enabled": True, "existingSecret": "mine"})
-    release.lose_volumes("etcd-0")
-    until(lambda: " 200 " in release.readiness("etcd-0"), "the empty cluster")
+    release.apply(members=1, tls=PLAIN, minReadySeconds=0, auth={"enabled": True, "existingSecret": "mine"})
+    assert_waits_after_a_loss(release)
+    page = (ROOT / "Documentation/Operations/Helm.md").read_text()
+    delete, upgrade = re.search(r"### Start an empty cluster\n.*?```\n(.*?)\n```", page, re.S)[1].splitlines()
+    release.kubectl(*delete.split()[1:])
+    release.helm(*upgrade.replace("container/helm", str(CHART)).split()[1:])
+    release.settle()
     assert "user name is empty" in release.ctl("put", "a", "1", credentials=[])
+    assert_waits_after_a_loss(release)
+
+
+@pytest.mark.parametrize("helm_version", ["helm-3", "helm-4"])
+def test_no_upgrade_and_no_rollback_forgets_the_cluster(release, helm_version):
+    release.helm_version = helm_version
+    release.apply(members=1, tls=PLAIN, minReadySeconds=0)
+    assert_waits_after_a_loss(release)
+    # These values change the ConfigMap and the recorder.
+    release.helm("upgrade", "etcd", CHART, "--reuse-values", "--set=hooks.podLabels.a=b,recoverWithout=1a")
+    release.helm("rollback", "etcd", "1")
+    assert_waits_after_a_loss(release)
+
+
+def test_applied_manifests_bootstrap_one_cluster(release):
+    """As Argo CD renders them, without `lookup`."""
+    values = json.dumps(release.values | {"tls": PLAIN, "minReadySeconds": 0}).encode()
+    manifests = release.helm("template", "etcd", CHART, "--values=-", "--kube-version=1.34.0", data=values).encode()
+    release.kubectl("apply", "-f-", data=manifests)
+    release.settle()
+    assert_waits_after_a_loss(release)
+    release.kubectl("apply", "-f-", data=manifests)
+    assert_waits_after_a_loss(release)
 
 
 def test_the_survivor_of_two_voters_goes_on_without_the_other(release):

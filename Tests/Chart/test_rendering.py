@@ -137,7 +137,7 @@ def test_texts_and_large_numbers_reach_the_programs_unchanged(tmp_path):
 
 
 def pods(objects):
-    return {name: pod(objects, kind, name) for kind, name in objects if kind in ("StatefulSet", "Job")} | workers(objects)
+    return {name: pod(objects, kind, name) for kind, name in objects if kind in ("StatefulSet", "Job", "Deployment")} | workers(objects)
 
 
 def packaged(chart, name):
@@ -198,13 +198,24 @@ def test_every_pod_has_labels_the_node_affinity_and_a_limit():
     objects = render(
         "auth.enabled=true,backup.enabled=true,backup.url=s3://b/e,restore.id=1,readReplicas=1,tls.source=secrets,serviceAccount.name=mine,"
         f"commonLabels.team=a,hooks.podLabels.hook=b,affinity.podAntiAffinity.x=y,{zone}")
-    assert all(each["metadata"]["labels"]["team"] == "a" for each in objects.values()) and len(pods(objects)) == 8
+    assert all(each["metadata"]["labels"]["team"] == "a" for each in objects.values()) and len(pods(objects)) == 9
     for name, each in pods(objects).items():
         is_hook, labels, spec = name not in ("etcd", "etcd-replica"), each["metadata"]["labels"], each["spec"]
         assert labels["team"] == "a" and ("hook" in labels) == is_hook
         assert "nodeAffinity" in spec["affinity"] and ("podAntiAffinity" in spec["affinity"]) != is_hook
         assert "initContainers" not in spec and spec["containers"][0]["resources"]["limits"]["memory"]
-        assert spec["serviceAccountName"] == ("etcd-hook" if ("Job", name) in objects else "mine")
+        account = "etcd-hook" if ("Job", name) in objects else name if ("Deployment", name) in objects else "mine"
+        assert spec["serviceAccountName"] == account
+
+
+def test_the_record_of_a_cluster_reaches_the_members_and_no_upgrade_undoes_it():
+    objects = render(ALL)
+    recorder = objects["Deployment", "etcd-recorder"]
+    assert "replicas" not in recorder["spec"] and "annotations" not in recorder["metadata"]
+    assert recorder["spec"]["selector"]["matchLabels"].items() <= recorder["spec"]["template"]["metadata"]["labels"].items()
+    assert "ETCD_NO_BOOTSTRAP_REASON" not in objects["ConfigMap", "etcd-members"]["data"]
+    assert {"configMapRef": {"name": "etcd-members"}} in pods(objects)["etcd"]["spec"]["containers"][0]["envFrom"]
+    assert all(rule["resourceNames"] for rule in objects["Role", "etcd-recorder"]["rules"])
 
 
 def test_a_null_removes_a_default_also_when_it_is_reused(tmp_path):
@@ -234,7 +245,7 @@ def test_helm_deletes_only_jobs_when_it_stops_waiting():
 
 def test_only_an_unforced_upgrade_compares_the_pods():
     def compared(values):
-        variables = {name: each["spec"]["containers"][0]["env"] for name, each in pods(render(values)).items()}
+        variables = {name: each["spec"]["containers"][0].get("env", []) for name, each in pods(render(values)).items()}
         return {name: each["value"] for name in variables for each in variables[name] if each["name"] == "HOOK_TEMPLATE"}
 
     members = pods(render(ALL))["etcd"]

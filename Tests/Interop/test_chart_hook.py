@@ -69,9 +69,12 @@ class Namespace(StandIn):
         return {"metadata": {"continue": f"{end}+&=" if end < len(items) else ""}, "items": items[start:end]}
 
     def prepare(self, *flags):
+        return self.run("prepare", "etcd", "--domain=peers.invalid", "--members=3", *flags)
+
+    def run(self, *words):
         place = "/var/run/secrets/kubernetes.io"
         script = f'mount -t tmpfs none /var/run && mkdir -p {place} && ln -s "$0" {place}/serviceaccount && exec "$@"'
-        command = [os.environ["CTL_UNDER_TEST"], "kubernetes", "prepare", "etcd", "--domain=peers.invalid", "--members=3", *flags]
+        command = [os.environ["CTL_UNDER_TEST"], "kubernetes", *words]
         variables = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(self.listener.server_port)}
         self.process = subprocess.Popen(
             ["unshare", "-m", "sh", "-c", script, self.account, *command], env={"PATH": os.environ["PATH"], **variables},
@@ -113,6 +116,28 @@ def test_a_failed_restore_on_new_volumes_does_not_count_as_done(api):
     for _ in range(2):
         done = api.prepare("--restore=1", "--claim-template={}")
         assert done.returncode == 1 and "the work on data-etcd-0 has failed" in done.stderr, done.stdout + done.stderr
+
+
+def test_the_recorder_waits_for_a_ready_pod_and_ends_itself_after_the_record(api):
+    ready = {"status": {"readyReplicas": 1}}
+    sets = [None, {"status": {}}, ready | {"metadata": {"deletionTimestamp": "now"}}, ready, ready]
+    refusals, scaled, api.record = [Response(403)], [], {"ETCD_INITIAL_CLUSTER": "kept"}
+
+    def answer(request):
+        if "/statefulsets/" in request.target:
+            found = sets.pop(0)
+            return Response(404) if found is None else Response(200, json.dumps(found).encode())
+        if "/deployments/etcd-recorder/scale" in request.target:
+            scaled.append((json.loads(request.body)["spec"]["replicas"], sorted(api.record)))
+            return Response(200, b"{}")
+        return refusals.pop() if request.method == "PATCH" and refusals else None
+
+    api.disturb = answer
+    # The second run finds the record, and needs no ready pod.
+    for _ in range(2):
+        done = api.run("record-cluster", "etcd")
+        assert done.returncode == 0 and not sets, done.stdout + done.stderr
+    assert scaled == [(0, ["ETCD_INITIAL_CLUSTER", "ETCD_NO_BOOTSTRAP_REASON"])] * 2
 
 
 def test_the_check_of_a_volume_deletes_only_interrupted_restores(tmp_path):

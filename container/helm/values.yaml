@@ -168,7 +168,7 @@ commonLabels: {}
 hooks:
   # How long a hook waits for one step. Helm's own --timeout is five minutes for the whole hook.
   stepTimeout: 4m
-  # For the pods of hooks and restores, such as {sidecar.istio.io/inject: "false"}.
+  # For the pods of hooks, of restores and of NAME-recorder, such as {sidecar.istio.io/inject: "false"}.
   podLabels: {}
   podAnnotations: {}
   # With this request and without `limits`, the limit of memory is 256Mi.

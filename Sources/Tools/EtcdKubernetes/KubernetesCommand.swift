@@ -17,7 +17,8 @@ package enum KubernetesCommand {
     package static func command(_ settings: @escaping ClientSettings) -> Command {
         Command(
             "kubernetes", "<subcommand>", "Commands that the Helm chart runs in its hooks and pods",
-            commands: [checkVolume, copyBackup, enableAuth(settings), prepare(settings), switchData], group: "cluster maintenance")
+            commands: [checkVolume, copyBackup, enableAuth(settings), prepare(settings), recordCluster, switchData],
+            group: "cluster maintenance")
     }
 
     private static let releaseFlags = [
@@ -83,6 +84,16 @@ package enum KubernetesCommand {
             let release = try ChartRelease(call, settings)
             try await HookLife(release).run(release.enableAuthentication)
         }
+    }
+
+    private static let recordCluster: Command = Command(
+        "record-cluster",
+        "<statefulSet>",
+        "Waits for a ready pod, and then forbids the release to bootstrap another cluster",
+        example: "  etcdctl kubernetes record-cluster etcd"
+    ) { call in
+        guard call.arguments.count == 1 else { throw badArguments("the name of the members' StatefulSet is missing") }
+        try await ClusterRecorder(api: KubernetesAPI(), name: call.arguments[0]).run()
     }
 
     private static let recordFlag: Flag = Flag("record", nil, .string, "", "the file that records this restore on the volume")

@@ -14,11 +14,15 @@ annotations: {{ toJson . }}
 {{- end }}
 
 {{/* The pod of a restore decides the zone of a new volume. But the members' anti-affinity could leave no node for a hook. */}}
-{{- define "swift-etcd.hookPod" -}}
+{{- define "swift-etcd.helperPod" -}}
 {{ include "swift-etcd.pod" . }}
 {{- with .Values.affinity.nodeAffinity }}
 affinity: {nodeAffinity: {{ toJson . }}}
 {{- end }}
+{{- end }}
+
+{{- define "swift-etcd.hookPod" -}}
+{{ include "swift-etcd.helperPod" . }}
 restartPolicy: Never
 {{- end }}
 

@@ -22,7 +22,7 @@
 {{- range $flag := splitList " " "backup-to backup-command backup-every backup-keep backup-key-file" }}
 {{- $_ := set $owned $flag "backup" }}
 {{- end }}
-{{- range $flag := splitList " " "config-file data-dir wal-dir listen-client-urls advertise-client-urls listen-peer-urls initial-advertise-peer-urls listen-metrics-urls" }}
+{{- range $flag := splitList " " "config-file no-bootstrap-reason data-dir wal-dir listen-client-urls advertise-client-urls listen-peer-urls initial-advertise-peer-urls listen-metrics-urls" }}
 {{- $_ := set $owned $flag "" }}
 {{- end }}
 {{- range $flag, $value := $owned }}
