@@ -25,6 +25,9 @@ extension Series {
                 findings in
                 for seed in UInt64(1)...12 { findings.run(JoiningPlan.script(.disputedCopy).settings(seed: seed)) }
             },
+            Series("a repair takes no peer URL that keeps its source from comparing", ceilings: [.unprovenMember: 4]) { findings in
+                for seed in UInt64(1)...4 { findings.run(JoiningPlan.script(.misledSource).settings(seed: seed)) }
+            },
             Series("a damaged leader sends no snapshot, and blames nobody") { findings in
                 for seed in UInt64(1)...10 { findings.run(JoiningPlan.script(.damagedLeader).settings(seed: seed)) }
             },

@@ -187,7 +187,7 @@ package struct SimulationSettings: Sendable {
     var harmsFiles: Bool {
         let scripts: [JoiningPlan.Script] = [
             .outvotedSoundMember, .damagedBranch, .deletedLog, .damagedLeader, .damagedFollower, .databaseAhead, .damagedLearner,
-            .disputedCopy,
+            .disputedCopy, .misledSource,
         ]
         return joining == .harm || scripts.contains { joining == .script($0) }
     }

@@ -165,6 +165,31 @@ def test_a_wrong_peer_url_is_found_and_ends_when_it_is_set_again(tmp_path):
         wait_for(lambda: findings(victim) == [], 60)
 
 
+def test_a_repair_takes_no_peer_url_that_hides_the_other_voter(tmp_path):
+    with Cluster(tmp_path, extra=[*FLAGS, "--snapshot-count=5"]) as cluster:
+        misled, hidden, victim = cluster.members
+        for _ in range(7):
+            victim.put("k", RIGHT)
+        wait_served(*cluster.members)
+        url, number = hidden.peer_url.encode(), cluster.id(hidden)
+        hidden.stop()
+        forget_checksums(misled, url, url.replace(b"127.0.0.1", b"127.0.0.3"))
+        misled.start()
+        wait_for(lambda: "members-differ" in findings(misled) and "saved the confirmed checksums" in misled.log(), 60)
+        # After a start, the member no longer knows who has disputed the URL.
+        for member in misled, victim:
+            member.stop()
+        database(victim.directory).unlink()
+        for member in misled, victim:
+            member.start(wait=False)
+        wait_for(lambda: "has other members or peer URLs" in victim.log() or "repaired the database" in victim.log(), 60)
+        assert "repaired the database" not in victim.log()
+        wait_served(misled)
+        finish(paste(f"etcdctl member update {number:x} --peer-urls={hidden.peer_url}", misled))
+        wait_served(victim)
+        assert "127.0.0.3" not in str(call(victim, "cluster/member/list"))
+
+
 def test_rows_are_confirmed_at_cluster_version_3_5_without_reading_a_value(tmp_path):
     with Cluster(tmp_path, extra=FLAGS + NO_REPAIR, ceiling=True) as cluster:
         doubtful, *others = cluster.members

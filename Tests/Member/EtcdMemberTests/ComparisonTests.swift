@@ -130,6 +130,19 @@ struct ComparisonTests {
         #expect(obstacle(after: round(leases, leases)) == nil && obstacle(after: round(earlierRelease, earlierRelease)) == nil)
     }
 
+    @Test("an asker with another peer URL gets a copy only if a majority was on this member's side")
+    func askersURLs() {
+        func obstacle(_ round: DigestRound, _ asker: [MemberID: Set<String>]) -> CopyAnswer? {
+            var disputes = Disputes()
+            disputes.record(round)
+            return disputes.obstacle(ownURLs: [1: ["a"], 2: ["b"]], askersURLs: asker)
+        }
+        let empty = DigestAnswer.refused(.noDatabase)
+        #expect(obstacle(round(nil, empty), [1: ["a"], 2: ["c"]]) == .otherMembers)
+        #expect(obstacle(round(nil, empty), [1: ["a"], 3: ["c"]]) == nil, "one of the two is behind")
+        #expect(obstacle(round(same, empty), [2: ["c"]]) == nil && obstacle(round(empty, empty), [2: ["c"]]) == nil)
+    }
+
     @Test("the first copy after a start waits for a comparison, and for a voter that lags only a few")
     func firstCopy() {
         let lagging = round(.refused(.later), .refused(.noDatabase))

@@ -65,6 +65,9 @@ struct JoiningTests {
     @Test("a repair spreads no disputed password or peer URL", arguments: [1, 2] as [UInt64])
     func disputed(seed: UInt64) { #expect(run(.script(.disputedCopy), seed: seed).violation == nil) }
 
+    @Test("a repair takes no peer URL that keeps its source from asking the other voter", arguments: [1, 2, 3, 4] as [UInt64])
+    func misled(seed: UInt64) { #expect(run(.script(.misledSource), seed: seed).violation == nil) }
+
     @Test(
         "a cluster ends whole after a mistake",
         arguments: [

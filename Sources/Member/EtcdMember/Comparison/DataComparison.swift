@@ -87,6 +87,11 @@ final class DataComparison {
     /// Why this member must give no copy, although its condition allows it.
     var copyObstacle: CopyAnswer? { member.settings.comparisonInterval == nil ? nil : disputes.obstacle }
 
+    func copyObstacle(for request: CopyRequest) -> CopyAnswer? {
+        guard member.settings.comparisonInterval != nil else { return nil }
+        return disputes.obstacle(ownURLs: member.membership.peerURLsByID, askersURLs: request.peerURLs)
+    }
+
     func hurry() { schedule?.hurry(now: now) }
     func entrySkipped(_ index: LogIndex) { skipped = (index, now) }
     func compacted() { if member.membership.members.count > 1 { schedule?.compacted(now: now) } }

@@ -11,6 +11,7 @@ struct Disputes: Sendable {
         private var rivals: Set<MemberID> = []
 
         var isDisputed: Bool { hasWon.map { !$0 } ?? !rivals.isEmpty }
+        var isBacked: Bool { hasWon == true }
 
         mutating func record(_ verdict: Verdict, _ round: DigestRound) {
             rivals = rivals.filter { round.voters.contains($0) && !round.hasAnswered($0) }.union(verdict.opponents)
@@ -34,6 +35,13 @@ struct Disputes: Sendable {
         if passwords.isDisputed { return .otherPasswords }
         if members.isDisputed || peerURLs.isDisputed { return .otherMembers }
         return users.isDisputed || roundsLeft > 0 ? .unconfirmed : nil
+    }
+
+    /// A wrong peer URL cuts the link to the voter that would dispute it. The asker is then the only witness, and without a database it
+    /// takes no part in comparisons. Members that only one side lists are left out, because the other side may just be behind.
+    func obstacle(ownURLs: [MemberID: Set<String>], askersURLs: [MemberID: Set<String>]) -> CopyAnswer? {
+        let differ: Bool = ownURLs.contains { id, urls in askersURLs[id].map { $0 != urls } ?? false }
+        return obstacle ?? (differ && !peerURLs.isBacked ? .otherMembers : nil)
     }
 
     mutating func record(_ round: DigestRound) {

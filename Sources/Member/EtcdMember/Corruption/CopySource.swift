@@ -23,7 +23,7 @@ final class CopySource {
         let localID = member.settings.services.memberID
         guard request.from != localID, member.membership.member(request.from) != nil else { return .stranger }
         guard member.condition.allows(.giveCopy) else { return member.condition.allows(.vouch) ? .unconfirmed : .damaged }
-        if let obstacle = comparison.copyObstacle {
+        if let obstacle = comparison.copyObstacle(for: request) {
             // An operator may have settled the dispute since the last comparison. Number 0 is only a survey.
             if request.number != 0 { comparison.hurry() }
             return obstacle

@@ -202,7 +202,13 @@ final class DatabaseRepair {
         let source = candidates.removeFirst()
         number &+= 1
         (phase, deadline) = (.asking(source), now + Self.stepTime)
-        member.ask(source, .copy(CopyRequest(from: localID, number: number, indexMin: nil)), number: number)
+        ask(source, indexMin: nil)
+    }
+
+    private func ask(_ source: MemberID, indexMin: LogIndex?) {
+        // This member may have stopped applying before an operator has corrected a URL.
+        let peerURLs: [MemberID: Set<String>] = member.replica.committedMembership().peerURLsByID
+        member.ask(source, .copy(CopyRequest(from: localID, number: number, indexMin: indexMin, peerURLs: peerURLs)), number: number)
     }
 
     private func block(_ reason: String) {
@@ -267,7 +273,7 @@ final class DatabaseRepair {
 
     private func poll(_ source: MemberID) {
         nextPoll = now + Self.pollInterval
-        member.ask(source, .copy(CopyRequest(from: localID, number: number, indexMin: member.appliedIndex)), number: number)
+        ask(source, indexMin: member.appliedIndex)
     }
 
     /// Called when a copy is durable on this member's disk.

@@ -1,6 +1,7 @@
 // The questions that a member asks the others about their data. The host only carries them there and back.
 
 package import EtcdBase
+import EtcdMembership
 import EtcdReplica
 import EtcdStateMachine
 
@@ -35,12 +36,19 @@ package struct CopyRequest: Sendable, Equatable {
     package let number: UInt64
     /// The index that the copy must have reached. Nil only asks whether there can be a copy.
     package let indexMin: LogIndex?
+    /// The peer URLs of each member, as the asker knows them. Without a database, it has them from its log.
+    package let peerURLs: [MemberID: Set<String>]
 
-    package init(from: MemberID, number: UInt64, indexMin: LogIndex?) {
+    package init(from: MemberID, number: UInt64, indexMin: LogIndex?, peerURLs: [MemberID: Set<String>] = [:]) {
+        self.peerURLs = peerURLs
         self.from = from
         self.number = number
         self.indexMin = indexMin
     }
+}
+
+extension Membership {
+    var peerURLsByID: [MemberID: Set<String>] { members.reduce(into: [:]) { $0[$1.id] = Set($1.peerURLs) } }
 }
 
 /// The raw values are those on the wire.

@@ -1,6 +1,6 @@
 // Carries a member's questions about digests, hashes and copies to the other members.
 //
-//     POST /members/repair    {"from": ID, "number": N, "index": I}; the response is one word of `CopyAnswer`
+//     POST /members/repair    {"from": ID, "number": N, "index": I, "peerURLs": {"ID": [URL]}}; the response is one word of `CopyAnswer`
 //
 // The copy itself comes as a posted snapshot. Go etcd has no such path.
 
@@ -22,6 +22,8 @@ extension CopyRequest {
     fileprivate var encoded: Bytes {
         var fields = [JSONValue.Member(key: "from", value: .unsigned(from)), JSONValue.Member(key: "number", value: .unsigned(number))]
         if let indexMin { fields.append(JSONValue.Member(key: "index", value: .unsigned(indexMin))) }
+        let urls: [JSONValue.Member] = peerURLs.map { JSONValue.Member(key: "\($0)", value: .array($1.map(JSONValue.string))) }
+        fields.append(JSONValue.Member(key: "peerURLs", value: .object(urls)))
         return Bytes(JSONValue.object(fields).encoded)
     }
 
@@ -29,7 +31,12 @@ extension CopyRequest {
         guard let json = try? JSONValue(parsing: body), let from = json["from"]?.unsigned, let number = json["number"]?.unsigned,
             json["index"] == nil || json["index"]?.unsigned != nil
         else { return nil }
-        self.init(from: from, number: number, indexMin: json["index"]?.unsigned)
+        var peerURLs: [MemberID: Set<String>] = [:]
+        for entry in json["peerURLs"]?.members ?? [] {
+            guard let id = MemberID(entry.key), let urls = entry.value.array else { return nil }
+            peerURLs[id] = Set(urls.compactMap(\.string))
+        }
+        self.init(from: from, number: number, indexMin: json["index"]?.unsigned, peerURLs: peerURLs)
     }
 }
 

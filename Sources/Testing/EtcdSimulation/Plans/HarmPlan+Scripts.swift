@@ -68,6 +68,32 @@ extension HarmPlan {
         }
     }
 
+    func misleadSource() throws(Violation) {
+        try wait("the log is compacted") { members.allSatisfy { $0.state?.replica.consensus.window.first ?? 0 > 1 } }
+        // No member may need a snapshot.
+        world.areClientsPaused = true
+        try run(until: now + .milliseconds(3000))
+        // A repair asks the leader last.
+        let followers: [SimulatedMember] = members.filter { !$0.isLeader }
+        guard let leader = members.first(where: \.isLeader), followers.count == 2 else { return try require("a member leads", false) }
+        let (misled, repaired): (SimulatedMember, SimulatedMember) = (followers[0], followers[1])
+        world.shutDown(misled)
+        misled.disk.lose(SimulatedMember.directory.keyIndex, keepsName: false)
+        noteDamage(of: misled)
+        for offset in offsets(of: leader.peerURL, misled) {
+            _ = misled.disk.flipBit(of: SimulatedMember.directory.database, at: UInt64(offset + leader.peerURL.utf8.count - 1), bit: 0)
+        }
+        try wait("the member reports the difference") { misled.state?.mismatch?.code == .membersDiffer }
+        try run(until: now + .milliseconds(2000))
+        // After another start, it has forgotten who has disputed the URL.
+        if settings.seed % 4 >= 2 { world.shutDown(misled) }
+        world.shutDown(repaired)
+        erase(0..<2 * Self.pageBytes, repaired)
+        noteDamage(of: repaired)
+        try run(until: now + .milliseconds(20_000))
+        try require("the member is repaired", world.counts.repairs == 1 && misled.state?.mismatch?.code == .membersDiffer)
+    }
+
     func damageLeader() throws(Violation) {
         try wait("the log is compacted") { members.allSatisfy { $0.state?.replica.consensus.window.first ?? 0 > 1 } }
         guard let leader = members.first(where: \.isLeader), let follower = members.first(where: { !$0.isLeader }) else {

@@ -61,6 +61,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case outvotedSoundMember
         /// Two of three get different wrong hashes of a password, or one gets a wrong peer URL. Then a sound one needs a repair.
         case disputedCopy
+        /// One of three gets a wrong peer URL of the leader, and so cannot compare with it. Then the third one loses its database.
+        case misledSource
         /// A bit flips in a key of a branch page, and the member cannot repair itself. Its commits must not make that worse.
         case damagedBranch
         /// The log of a running member is deleted.
@@ -122,7 +124,7 @@ package enum JoiningPlan: Sendable, Equatable {
             settings.setup = ClusterSetup(isAutomatic: !oneIn(4), hasReplica: oneIn(3), repairsDatabase: !oneIn(5), checksHashes: oneIn(3))
             if oneIn(2) { settings.tokenKind = oneIn(2) ? .simple : .signed }
         case .script(.outvotedSoundMember): settings.setup.repairsDatabase = seed % 2 == 1
-        case .script(.disputedCopy):
+        case .script(.disputedCopy), .script(.misledSource):
             (settings.clients, settings.setup) = (3, ClusterSetup(isAutomatic: false, repairsDatabase: true))
             if seed % 2 == 1 { settings.tokenKind = .simple }
         case .script(.damagedBranch): settings.clients = 5

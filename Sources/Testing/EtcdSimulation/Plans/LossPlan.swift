@@ -47,7 +47,7 @@ final class LossPlan: WorldPart {
             try wait("all members are voters, and have served") { world.isWhole && world.lastAcknowledged > 0 }
             try play(script)
             // These end with damage that only an operator could mend.
-            if [.outvotedSoundMember, .disputedCopy, .damagedBranch].contains(script) { return }
+            if [.outvotedSoundMember, .disputedCopy, .misledSource, .damagedBranch].contains(script) { return }
         }
         world.faults.heal()
         guard try awaitHealing() else {
@@ -171,6 +171,7 @@ final class LossPlan: WorldPart {
         case .laggingSurvivor: try recoverLaggingVoter()
         case .outvotedSoundMember: try world.harms.outvoteSoundMember()
         case .disputedCopy: try world.harms.disputeCopy()
+        case .misledSource: try world.harms.misleadSource()
         case .damagedBranch: try world.harms.damageBranch()
         case .damagedLeader: try world.harms.damageLeader()
         case .damagedFollower: try world.harms.damageFollower()

@@ -156,7 +156,8 @@ extension World {
     func queryArrives(_ number: UInt64) {
         guard let transit = queries[number], let target = members.first(where: { $0.id == transit.query.target }),
             let state = target.state, target.pausedUntil <= now, !network.isCut(transit.source, target.slot),
-            !network.isCut(target.slot, transit.source)
+            !network.isCut(target.slot, transit.source),
+            settings.joining != .script(.misledSource) || knowsAddress(members[transit.source], of: target)
         else { return }
         switch transit.query.query {
         case .digest where !settings.knowsDigests(slot: target.slot): answer(number, .digest(.refused(.unsupported)))

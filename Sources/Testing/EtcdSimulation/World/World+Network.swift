@@ -207,7 +207,7 @@ extension World {
 
     /// Whether `one` calls `other` at the address where that runs. A member that joins has the addresses from its voter.
     func knowsAddress(_ one: SimulatedMember, of other: SimulatedMember) -> Bool {
-        guard settings.joining == .mistakes else { return true }
+        guard settings.joining == .mistakes || settings.joining == .script(.misledSource) else { return true }
         return one.state?.membership.member(other.id)?.peerURLs.contains(other.peerURL) ?? true
     }
 
