@@ -38,8 +38,16 @@ package func withoutSecrets(_ arguments: [String]) -> [String] {
     return shown
 }
 
-/// Masks the password of `scheme://user:password@host` in every URL of the text.
+/// Masks the password of `scheme://user:password@host` in every URL of the text, and a private key that stands in place of its path.
 package func withoutPasswords(_ text: String) -> String {
+    // Each field of each log line passes here, and the search for one byte is much faster.
+    guard text.utf8.contains(UInt8(ascii: "Y")), let start = text.utf8.firstRange(of: "PRIVATE KEY-----".utf8)?.upperBound else {
+        return withoutURLPasswords(text)
+    }
+    return withoutURLPasswords(String(text[..<start])) + mask
+}
+
+private func withoutURLPasswords(_ text: String) -> String {
     guard text.utf8.contains(UInt8(ascii: "@")) else { return text }
     var output: [UInt8] = []
     var rest = Array(text.utf8)[...]

@@ -45,7 +45,7 @@ package struct LogField: Sendable, Equatable {
     package static func raw(_ key: String, json: String) -> LogField { LogField(key, .raw(json)) }
 
     /// Any URL of the settings may have a password, and errors quote such URLs.
-    var withoutURLPasswords: LogField {
+    var masked: LogField {
         switch value {
         case .string(let text): .string(key, withoutPasswords(text))
         case .strings(let texts): .strings(key, texts.map(withoutPasswords))

@@ -153,7 +153,7 @@ extension ServerLogger {
             message,
             loggerName: name,
             caller: caller,
-            fields: (context + fields).map(\.withoutURLPasswords)
+            fields: (context + fields).map(\.masked)
         )
     }
 }

@@ -18,6 +18,7 @@ REFUSED = [
     ("discovery-token", MARKER), ("discovery", f"https://discovery.example/{MARKER}"), ("backup-to", f"s3://id:a/{MARKER}@bucket"),
     ("backup-to", f"s3://bucket?secret={MARKER}"), ("backup-to", f":s3,secret_access_key={MARKER}:bucket"),
     ("backup-proxy", f"name:{MARKER}@127.0.0.1:1"), ("backup-command", f"KEY={MARKER} copy %p"), ("backup-command", f"copy '{MARKER}"),
+    ("peer-trusted-ca-file", f"-----BEGIN PRIVATE KEY-----\n{MARKER}\n-----END PRIVATE KEY-----"),
     ("listen-metrics-urls", f"http://name:{MARKER}@127.0.0.1:1/path"), ("initial-cluster", f"other=http://name:{MARKER}@127.0.0.1"),
 ]
 

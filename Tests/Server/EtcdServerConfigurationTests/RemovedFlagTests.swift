@@ -230,11 +230,11 @@ private let flagsThatBecameGates: [RemovedFlagRow] = [
             ([], ["ETCD_PROXY": "readonly"], "--proxy=readonly is not supported: etcd 3.6 removed the v2 proxy"),
             (
                 ["--discovery", url], [:],
-                "--discovery=\(url) is not supported: etcd 3.7 removed discovery by the v2 API"
+                "--discovery=xxxxx is not supported: etcd 3.7 removed discovery by the v2 API"
             ),
             (
                 [], ["ETCD_DISCOVERY": url],
-                "--discovery=\(url) is not supported: etcd 3.7 removed discovery by the v2 API"
+                "--discovery=xxxxx is not supported: etcd 3.7 removed discovery by the v2 API"
             ),
         ] as [([String], [String: String], String)] {
             let configuration = try run(arguments, environment: variables).configuration
