@@ -36,6 +36,6 @@ package struct OriginPolicy: Sendable {
     static func refusal(of origin: String) -> String {
         let refusal: String = "etcd refuses requests from web pages that --cors does not list"
         if WebOrigin(origin) == nil { return refusal }
-        return "\(refusal). If you trust this page, start the member with --cors=\(origin.shellWord)"
+        return "\(refusal). If you trust this page, start the member with --cors=\(origin.shellWord) (or cors in its --config-file)"
     }
 }

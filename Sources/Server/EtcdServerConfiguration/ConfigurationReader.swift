@@ -318,9 +318,9 @@ struct ConfigurationReader {
                 throw .rejected(ConfigurationError(sentence))
             }
         }
-        let own: [String]
+        let beside: (used: [String], ignored: [String])
         do throws(ConfigurationError) {
-            own = try configuration.addOwnSettings(flags, environment, besideFile: path)
+            beside = try configuration.addOwnSettings(flags, environment, besideFile: path)
         } catch {
             throw .rejected(error)
         }
@@ -337,7 +337,12 @@ struct ConfigurationReader {
                     + "will be ignored if provided",
                 [.string("path", path)]
             )
-            if !own.isEmpty { log(.info, "used swift-etcd's own settings beside the configuration file", [.strings("settings", own)]) }
+            if !beside.used.isEmpty {
+                log(.info, "used swift-etcd's own settings beside the configuration file", [.strings("settings", beside.used)])
+            }
+            if !beside.ignored.isEmpty {
+                log(.warn, "ignored etcd's settings beside the configuration file", [.strings("settings", beside.ignored)])
+            }
         }
         for warning in warnings {
             log(.warn, warning.message, [.string("path", path), .int("line", warning.line), .string("key", warning.key)])

@@ -22,16 +22,20 @@ extension FlagDefinition {
 
 extension ServerConfiguration {
     /// Adds our flags and variables to the settings of the file at `path`.
-    /// - Returns: the flags and variables that took effect, by name.
+    /// - Returns: the names of the flags and variables that took effect, and of the others.
     mutating func addOwnSettings(
         _ flags: CommandLineFlags, _ environment: [String: String], besideFile path: String
-    ) throws(ConfigurationError) -> [String] {
+    ) throws(ConfigurationError) -> (used: [String], ignored: [String]) {
         var used: [String] = []
-        for flag in FlagTable.current {
+        var ignored: [String] = []
+        for flag in FlagTable.all where flag.name != "config-file" {
             var earlier: String? = isSet(flag.name) ? "\(flag.name) in \(path)" : nil
             let variable: String? = environment[flag.environmentVariable].flatMap { $0.isEmpty ? nil : $0 }
-            for case (let source, let value?) in [("--\(flag.name)", flags.values[flag.name]), (flag.environmentVariable, variable)]
-            where flag.isOwn(value) {
+            for case (let source, let value?) in [("--\(flag.name)", flags.values[flag.name]), (flag.environmentVariable, variable)] {
+                guard flag.isOwn(value) else {
+                    ignored.append(source)
+                    continue
+                }
                 let before: String = flag.text(in: self)
                 do throws(FlagValueError) {
                     try flag.set(value, in: &self)
@@ -46,7 +50,7 @@ extension ServerConfiguration {
                 used.append(source)
             }
         }
-        return used
+        return (used, ignored)
     }
 }
 

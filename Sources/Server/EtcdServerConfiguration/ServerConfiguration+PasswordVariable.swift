@@ -16,7 +16,7 @@ extension ServerConfiguration {
             // The state alone would open the peer port, which checks no password.
             settings += " ETCD_INITIAL_CLUSTER=\(name)=\(url) ETCD_LISTEN_PEER_URLS=\(url)"
         }
-        return refusal("Put the password into a FILE, and replace the variable with: \(settings)")
+        return refusal("Put the password into a FILE, and replace the variable with \(settings) (or their keys in a --config-file)")
     }
 
     /// Why a member whose data have no authentication must not serve clients; nil if it may.

@@ -1,15 +1,17 @@
 // Flags and variables beside a configuration file.
 
+import EtcdServerLog
 import Testing
 
 @testable import EtcdServerConfiguration
 
 @Suite struct OwnSettingsTests {
     @Test func oursTakeEffectAndEtcdsDoNot() throws {
-        let configuration = try run(
+        let (configuration, lines) = try run(
             ["--config-file=f", "--backup-to=b", "--name=flag", "--initial-cluster-state=auto"],
             environment: ["ETCD_BACKUP_KEY_FILE": "k", "ETCD_DATA_DIR": "variable"], file: "name: m\ndata-dir: d\n"
-        ).configuration
+        )
+        #expect(lines.contains { $0.level == .warn && $0.fields == [.strings("settings", ["--name", "ETCD_DATA_DIR"])] })
         #expect(configuration.backup.directory == "b" && configuration.backup.keyFile == "k")
         #expect(configuration.cluster.initialClusterState == .auto)
         #expect(configuration.name == "m" && configuration.dataDirectory == "d")
