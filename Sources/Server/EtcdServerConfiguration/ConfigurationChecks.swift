@@ -34,6 +34,7 @@ struct ConfigurationChecks {
         }
         try checkOperation(configuration)
         try checkTLS(configuration.security)
+        try configuration.checkDefaultListeners()
         try configuration.checkSelfSignedCertificates()
         _ = try StorageConfiguration.parseAutoCompaction(
             mode: configuration.storage.autoCompactionModeText,

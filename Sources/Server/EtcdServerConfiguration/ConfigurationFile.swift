@@ -48,7 +48,7 @@ enum ConfigurationFile {
         }
         var reader = Reader(configuration: configuration)
         try reader.read(members, section: "")
-        try reader.readMisplacedKeys()
+        try reader.readMisplacedKeys(peerSection: members.first { $0.key.lowercased() == "peer-transport-security" })
         configuration = reader.configuration
         let discovery = configuration.cluster.discovery
         if !discovery.srvDomain.isEmpty || !discovery.endpoints.isEmpty || !configuration.removed.discoveryURL.isEmpty,
@@ -107,31 +107,37 @@ enum ConfigurationFile {
         var misplaced: [(flag: FlagDefinition, path: String, member: YAMLMember)] = []
 
         /// A key in its right place wins, unless it has the default value.
-        mutating func readMisplacedKeys() throws(Problem) {
+        mutating func readMisplacedKeys(peerSection: YAMLMember?) throws(Problem) {
             for (flag, path, member) in misplaced {
-                let takesEffect: Bool = flag.text(in: configuration) == flag.text(in: ServerConfiguration())
-                let message: String =
-                    takesEffect
-                    ? "took a misplaced key in configuration file for --\(flag.name); Go's etcd ignores it"
-                    : "ignored a misplaced key in configuration file, because another key sets --\(flag.name)"
-                warnings.append(Warning(message: message, key: path, line: member.line))
-                guard takesEffect else { continue }
+                try refuseIfMeantForPeers(path, member, peerSection)
+                guard flag.text(in: configuration) == flag.text(in: ServerConfiguration()) else {
+                    let message: String = "ignored a misplaced key in configuration file, because another key sets --\(flag.name)"
+                    warnings.append(Warning(message: message, key: path, line: member.line))
+                    continue
+                }
                 switch member.value {
                 case .null: break
                 case .string: try setThroughFlag(flag, path: path, member.value)
                 default: try set(flag, path: path, member.value)
                 }
+                let message: String = "took a misplaced key in configuration file for \(flag.fileKey ?? flag.name); Go's etcd ignores it"
+                warnings.append(Warning(message: message, key: path, line: member.line))
             }
+        }
+
+        /// Both sections have the same keys, so one that has lost its indentation could protect the wrong port.
+        private func refuseIfMeantForPeers(_ path: String, _ member: YAMLMember, _ peerSection: YAMLMember?) throws(Problem) {
+            guard let peerSection, peerSection.line < member.line, !member.value.isOff,
+                ConfigurationFile.flagsByFileKey["peer-transport-security." + path.lowercased()] != nil
+            else { return }
+            throw .rejected(
+                "\(path) in line \(member.line) of the configuration file could be meant for either port: indent it below "
+                    + "client-transport-security or peer-transport-security")
         }
 
         /// Whether a key that replaces an equal one may have turned a protection off.
         private func mayDropProtection(_ path: String, _ value: YAMLValue) -> Bool {
-            if path.hasSuffix("-transport-security") { return true }
-            guard ConfigurationFile.flagsByFileKey[path]?.group == .security else { return false }
-            switch value {
-            case .null, .bool(false), .string(""): return true
-            default: return false
-            }
+            path.hasSuffix("-transport-security") || ConfigurationFile.flagsByFileKey[path]?.group == .security && value.isOff
         }
 
         /// Reads the members of one section, in the order of their names as in JSON made from a Go map. Keys that etcd 3.7
@@ -285,5 +291,14 @@ enum ConfigurationFile {
         .rejected(
             "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal \(value.kind) \(detail) into \(position)"
         )
+    }
+}
+
+extension YAMLValue {
+    fileprivate var isOff: Bool {
+        switch self {
+        case .null, .bool(false), .string(""): true
+        default: false
+        }
     }
 }

@@ -2,8 +2,8 @@
 // localhost until there is a cluster.
 
 extension TLSConfiguration {
-    /// Without a certificate, the start then fails and names the missing flags.
-    fileprivate var asksForTLS: Bool { autoTLS || clientCertAuth || ![certFile, keyFile, trustedCAFile].allSatisfy(\.isEmpty) }
+    fileprivate var hasCertificate: Bool { autoTLS || !certFile.isEmpty || !keyFile.isEmpty }
+    fileprivate var asksForTLS: Bool { hasCertificate || clientCertAuth || !trustedCAFile.isEmpty }
 }
 
 extension ServerConfiguration {
@@ -32,6 +32,17 @@ extension ServerConfiguration {
         if securesDefaultPeerURLs { listen.peerURLs = listen.peerURLs.map(\.secured) }
     }
 
+    func checkDefaultListeners() throws(ConfigurationError) {
+        for (prefix, port, lacksCertificate) in [
+            ("", "client", securesDefaultClientURLs && !security.client.hasCertificate),
+            ("peer-", "peer", securesDefaultPeerURLs && !security.peer.hasCertificate),
+        ] where lacksCertificate {
+            throw ConfigurationError(
+                "--\(prefix)client-cert-auth and --\(prefix)trusted-ca-file need a certificate for the \(port) port: add "
+                    + "--\(prefix)cert-file and --\(prefix)key-file, or remove them to accept everybody without TLS")
+        }
+    }
+
     /// To be called once the advertised URLs have their hosts.
     mutating func secureDefaultAdvertisements() {
         if securesDefaultClientURLs, !isSet("advertise-client-urls") {
@@ -46,9 +57,10 @@ extension ServerConfiguration {
     /// The peer port checks no password, so a default opens it only for a cluster.
     mutating func withholdDefaultPeerURLs() {
         let discovers: Bool = !cluster.discovery.srvDomain.isEmpty || !cluster.discovery.endpoints.isEmpty
-        guard !isSet("listen-peer-urls"), !Self.clusterFlags.contains(where: isSet), !discovers,
-            listen.peerURLs.contains(where: \.hasAllAddresses)
-        else { return }
+        // A member with certificates that lists only itself, at `http://localhost`, has not asked for plain text from outside.
+        let isPlainLocally: Bool = security.peer.asksForTLS && !securesDefaultPeerURLs && isListedAtLocalPeer && !listsOthers
+        let hasCluster: Bool = discovers || Self.clusterFlags.contains(where: isSet) && !isPlainLocally
+        guard !hasCluster, !isSet("listen-peer-urls"), listen.peerURLs.contains(where: \.hasAllAddresses) else { return }
         listen.withheldPeerURLs = listen.peerURLs
         listen.peerURLs = listen.peerURLs.map { $0.hasAllAddresses ? EndpointURL(scheme: $0.scheme, host: "localhost:\($0.port)") : $0 }
     }

@@ -93,7 +93,7 @@ def test_drawn_settings(tmp_path, seed):
 
 
 def test_checks_of_clients_without_a_certificate_stop_the_start(tmp_path):
-    assert "--cert-file, --key-file" in ImageMember(tmp_path, "--client-cert-auth").refusal()
+    assert "add --cert-file and --key-file" in ImageMember(tmp_path, "--client-cert-auth").refusal()
 
 
 def test_the_peer_port_opens_for_a_cluster(tmp_path):
@@ -102,6 +102,8 @@ def test_the_peer_port_opens_for_a_cluster(tmp_path):
     with member:
         refused = tool(*add)
         assert refused.returncode != 0 and not is_open(member.peer)
+        update = re.search(r"etcdctl (member update \w+ --peer-urls=)", refused.stderr)[1] + f"http://{OUTSIDE}:{member.peer}"
+        assert tool(*add[:2], *update.split()).returncode == 0
     member.extra = [re.search(r"--listen-peer-urls=[\w:/.]+", refused.stderr)[0]]
     with member:
         assert tool(*add).returncode == 0 and is_open(member.peer)

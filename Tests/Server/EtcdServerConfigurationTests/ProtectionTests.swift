@@ -29,7 +29,9 @@ import Testing
         let outcome = read(flags, environment: seed % 4 == 0 ? [:] : image, defaultHost: .address("172.17.0.2"))
         guard case .run(let configuration, _) = outcome else {
             guard case .failure(let failure) = outcome else { throw FileMissing(description: "\(outcome)") }
-            #expect([.unsetAdvertiseClientURLs, .conflictingBootstrapFlags].contains(ConfigurationError(failure.message)), "\(flags)")
+            let isGos = [.unsetAdvertiseClientURLs, .conflictingBootstrapFlags].contains(ConfigurationError(failure.message))
+            let lacksCertificate = [clientTLS, peerTLS].contains { $0.first?.hasSuffix("client-cert-auth") == true }
+            #expect(isGos || lacksCertificate && failure.message.contains("need a certificate"), "\(flags)")
             return
         }
         let listen = configuration.listen
@@ -69,12 +71,25 @@ import Testing
     }
 
     @Test func misplacedKeysTakeEffect() throws {
-        let top = try security("client-cert-auth: true\ntrusted-ca-file: a\nclient-transport-security: {client-cert-auth: false}\n")
+        let top = try security(
+            "client-cert-auth: true\ntrusted-ca-file: a\nclient-transport-security: {client-cert-auth: false, cert-file: c}\n")
         #expect(top.client.clientCertAuth && top.client.trustedCAFile == "a" && !top.peer.clientCertAuth)
-        let peer = try security("peer-transport-security: {peer-client-cert-auth: 'true', crl-file: r, peer-cert-allowed-cn: [m]}\n")
+        let peer = try security(
+            "peer-transport-security: {cert-file: c, peer-client-cert-auth: 'true', crl-file: r, peer-cert-allowed-cn: [m]}\n")
         #expect(peer.peer.clientCertAuth && peer.peer.crlFile == "r" && peer.peer.allowedCommonNames == ["m"])
         #expect(peer.client == TLSConfiguration())
         #expect(try security("client-transport-security: {allowed-cn: [app]}\n").client.allowedCommonNames == ["app"])
+    }
+
+    @Test func aKeyThatCouldBeForEitherPortIsRefused() throws {
+        let peers = "peer-transport-security:\n  cert-file: c\n"
+        #expect(try fail(["--config-file=f"], file: peers + "client-cert-auth: true\n").message.contains("either port"))
+        #expect(try security(peers + "client-cert-auth: false\npeer-client-cert-auth: true\n").peer.clientCertAuth)
+    }
+
+    @Test func plainTextOnLocalhostDoesNotOpenAPeerPortThatHasCertificates() throws {
+        let flags = ["--peer-cert-file=c", "--peer-key-file=k", "--initial-cluster=default=http://localhost:2380"]
+        #expect(try run(flags, environment: image).configuration.listen.peerURLs == [.localPeer])
     }
 
     @Test func misplacedKeysReplaceNothing() throws {

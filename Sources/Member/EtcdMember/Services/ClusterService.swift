@@ -77,10 +77,13 @@ final class ClusterService {
     private func checkPeerPortIsOpen() throws(EtcdError) {
         let urls: [String] = member.settings.services.withheldPeerURLs
         if urls.isEmpty { return }
+        let own: [String] = member.membership.local?.peerURLs ?? []
         throw EtcdError(
             code: .failedPrecondition,
             message: "etcdserver: the peer port listens only on localhost, where a new member cannot reach it: "
-                + "restart this member with --listen-peer-urls=\(urls.joined(separator: ","))")
+                + "restart this member with --listen-peer-urls=\(urls.joined(separator: ",")) first. If the new member cannot reach "
+                + "\(own.joined(separator: ",")), also run: etcdctl member update \(String(member.membership.localID, radix: 16)) "
+                + "--peer-urls=URL")
     }
 
     /// A refused learner must not enter the log, because a member that replays it with a higher limit would accept it.
