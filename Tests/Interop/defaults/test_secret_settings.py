@@ -92,3 +92,15 @@ def test_etcdctl(tmp_path, member, variables):
 def test_etcdctl_does_not_take_a_mistyped_switch_for_plain_text(tmp_path, member):
     code, printed = run(tmp_path, "etcdctl", [f"--endpoints={member.endpoint}", "put", "k", "v"], {"ETCDCTL_INSECURE_TRANSPORT": "no"})
     assert code != 0 and "ETCDCTL_INSECURE_TRANSPORT must be true or false" in printed and not member.all_keys()
+
+
+def test_a_password_behind_the_name_of_user_passwd(member):
+    def passwd(name):
+        command = [Path(harness.OURS).with_name("etcdctl"), f"--endpoints={member.endpoint}", "user", "passwd", name, "--interactive=false"]
+        return subprocess.run(command, input="new\n", env=harness.clean_environment(), capture_output=True, text=True, timeout=60)
+
+    for name in "app", "team:app":
+        assert member.post("/v3/auth/user/add", {"name": name, "password": "old"})[0] == 200
+    refused = passwd(f"app:{MARKER}")
+    assert refused.returncode != 0 and MARKER not in refused.stderr + member.log()
+    assert passwd("team:app").returncode == 0

@@ -44,6 +44,7 @@ enum AccessChecks {
     static func setPassword(_ password: String, of user: String, _ context: Context) async throws(CommandExit)
         -> Etcdserverpb_AuthUserChangePasswordResponse
     {
+        try await refuseNameWithPassword(user, context)
         var (change, login): (Etcdserverpb_AuthUserChangePasswordRequest, Etcdserverpb_AuthenticateRequest) = (.init(), .init())
         (change.name, change.password, login.name, login.password) = (user, password, user, password)
         // This comes first, because the change may end the caller's own login.
@@ -65,5 +66,17 @@ enum AccessChecks {
             }
         }
         return response
+    }
+
+    /// `user add` takes NAME:PASSWORD, so people try that here, too. The members would log it as the name of an unknown user.
+    private static func refuseNameWithPassword(_ user: String, _ context: Context) async throws(CommandExit) {
+        guard user.contains(":") else { return }
+        let users: [String]
+        do throws(ClientError) {
+            users = try await context.client.call(.userList, Etcdserverpb_AuthUserListRequest()).users
+        } catch {
+            throw failed(error)
+        }
+        if !users.contains(user) { throw badArguments("no user has that name. Give only the name: the command asks for the password") }
     }
 }
