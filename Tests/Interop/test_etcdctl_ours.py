@@ -326,7 +326,7 @@ def test_variables_replace_flags(ours):
     got = call(OURS, f"{ours.endpoint},{ours.endpoint}", "endpoint", "status", ETCDCTL_CLUSTER="true")
     assert len(got.stdout.splitlines()) == 1 and got.stderr == ""
     got = call(OURS, ours, "put", "e", "1", ETCDCTL_FOO="1", ETCDCTL_DIAL_TIMEOUT="soon")
-    assert got.returncode == 0 and json.loads(got.stderr)["environment-variable"] == "ETCDCTL_FOO=1"
+    assert got.returncode == 0 and json.loads(got.stderr)["environment-variable"] == "ETCDCTL_FOO"
     for program in (OURS, harness.go_program("etcdctl")):
         got = call(program, ours, "-w", "json", "get", "e", ETCDCTL_WRITE_OUT="simple", ETCDCTL_API="3")
         fatal = [json.loads(line) for line in got.stderr.splitlines() if '"fatal"' in line]
