@@ -1,5 +1,5 @@
 // All flags of the server, in the order of the help text, followed by the flags that etcd 3.7 removed (`removed`). The flags, their
-// defaults and their keys in the configuration file are those of etcd 3.7. `FlagTableTests` lists the flags that only this program
+// defaults and their keys in the configuration file are those of etcd 3.7. `ownNames` lists the flags that only this program
 // has. `lease-checkpoint-interval` is only for tests.
 
 enum FlagTable {
