@@ -18,3 +18,17 @@ package func parsePaddedHexadecimal(_ digits: Substring) -> UInt64? {
     }
     return UInt64(digits, radix: 16)
 }
+
+extension Sequence<UInt8> {
+    /// Two lower-case hexadecimal digits for each byte.
+    package var hexDigits: String { map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
+}
+
+extension [UInt8] {
+    /// Nil unless the text has two hexadecimal digits for each byte.
+    package init?(hexDigits text: String) {
+        let digits: [Int] = text.compactMap(\.hexDigitValue)
+        guard digits.count == text.utf8.count, digits.count.isMultiple(of: 2) else { return nil }
+        self = stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
+    }
+}

@@ -62,9 +62,7 @@ package struct PermissionReplacement: Sendable {
             keys.append(range.end)
         }
         let isPlain: Bool = ([role] + keys).allSatisfy(Self.isPlain)
-        func word(_ bytes: Bytes) -> String {
-            (isPlain ? bytes.description : bytes.array.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()).shellWord
-        }
+        func word(_ bytes: Bytes) -> String { (isPlain ? bytes.description : bytes.array.hexDigits).shellWord }
         if !isPlain { flags.append("--" + Self.hexFlag) }
         if isPlain, ([role] + keys).contains(where: { $0.prefix(1) == "-" }) { flags.append("--") }
         let revoke: [String] = ["etcdctl role revoke-permission"] + flags + [word(role)] + keys.map(word)

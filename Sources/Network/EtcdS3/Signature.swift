@@ -15,7 +15,7 @@ enum Signature {
             if byte < 0x80, character.isLetter || character.isNumber || "-._~".contains(character) || keepsSlashes && character == "/" {
                 result.append(character)
             } else {
-                result += "%" + hex([byte]).uppercased()
+                result += "%" + [byte].hexDigits.uppercased()
             }
         }
         return result
@@ -26,9 +26,7 @@ enum Signature {
         parameters.map { (encoded($0), encoded($1)) }.sorted { $0 < $1 }.map { "\($0)=\($1)" }.joined(separator: "&")
     }
 
-    static func hash(_ bytes: Bytes) -> String { bytes.withUnsafeBytes { hex(SHA256.hash(data: $0)) } }
-
-    private static func hex(_ bytes: some Sequence<UInt8>) -> String { bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
+    static func hash(_ bytes: Bytes) -> String { bytes.withUnsafeBytes { SHA256.hash(data: $0).hexDigits } }
 
     /// Adds the headers of the signature, which covers all others.
     /// - Parameter request: has a `Host` header, an encoded path, and a query from `query`.
@@ -51,6 +49,6 @@ enum Signature {
         request.headers.add(
             name: "Authorization",
             value: "AWS4-HMAC-SHA256 Credential=\(([credentials.keyID] + scope).joined(separator: "/")), SignedHeaders=\(names), "
-                + "Signature=\(hex(signature))")
+                + "Signature=\(signature.hexDigits)")
     }
 }

@@ -114,7 +114,7 @@ final class IdentityCheck: ChannelDuplexHandler {
         for certificate in certificates {
             let serial = certificate.serialNumber
             guard revoked.contains(serial) else { continue }
-            let digits = serial.map { byte in (byte < 16 ? "0" : "") + String(byte, radix: 16) }.joined()
+            let digits = serial.hexDigits
             throw TLSError("transport: certificate serial \(digits.drop { $0 == "0" }) revoked")
         }
     }

@@ -77,16 +77,10 @@ enum ProcessFacts {
             var module = cprofiler_module()
             guard cprofiler_module_at(found[index].start, &module) != 0 else { continue }
             found[index].buildID = withUnsafeBytes(of: module.build_id) { raw in
-                hexadecimal(raw.prefix(module.build_id_length))
+                raw.prefix(module.build_id_length).hexDigits
             }
         }
         return found
-    }
-
-    private static func hexadecimal(_ bytes: Slice<UnsafeRawBufferPointer>) -> String {
-        bytes.reduce(into: "") { text, byte in
-            text += String(byte >> 4, radix: 16) + String(byte & 15, radix: 16)
-        }
     }
 
     /// Parses the executable mappings of `/proc/self/maps`. Its lines are `start-limit rights offset device number path`.

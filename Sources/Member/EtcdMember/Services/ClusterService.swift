@@ -82,7 +82,7 @@ final class ClusterService {
             code: .failedPrecondition,
             message: "etcdserver: the peer port listens only on localhost, where a new member cannot reach it: "
                 + "restart this member with --listen-peer-urls=\(urls.joined(separator: ",")) first. If the new member cannot reach "
-                + "\(own.joined(separator: ",")), also run: etcdctl member update \(String(member.membership.localID, radix: 16)) "
+                + "\(own.joined(separator: ",")), also run: etcdctl member update \(hexadecimal(member.membership.localID)) "
                 + "--peer-urls=URL")
     }
 

@@ -75,7 +75,7 @@ struct CertificateAuthority {
         let publicKey = Certificate.PublicKey(key.publicKey)
         let identifier = SubjectKeyIdentifier(hash: publicKey)
         // The suffix tells an authority from its successor in messages.
-        let suffix = identifier.keyIdentifier.prefix(4).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        let suffix = identifier.keyIdentifier.prefix(4).hexDigits
         let subject = try DistinguishedName { CommonName("\(name) \(suffix)") }
         let certificate = try Certificate(
             version: .v3, serialNumber: serialNumber(), publicKey: publicKey, notValidBefore: date(now - backdatingSeconds),

@@ -74,8 +74,7 @@ extension ServerLogger {
     func writeInvalidToken(_ token: String) {
         var hash = SHA256Hash()
         Array(token.utf8).withUnsafeBytes { hash.update($0) }
-        let print = hash.finish().array.prefix(6).map { $0 < 16 ? "0" + String($0, radix: 16) : String($0, radix: 16) }
-        warn("invalid auth token", [.string("token-fingerprint", print.joined())])
+        warn("invalid auth token", [.string("token-fingerprint", hash.finish().array.prefix(6).hexDigits)])
     }
 }
 

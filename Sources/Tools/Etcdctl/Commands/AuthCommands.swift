@@ -105,8 +105,7 @@ enum AuthCommands {
     private static func newPassword(_ name: String, interactive: Bool) throws -> String {
         guard interactive else {
             // Go's etcdctl keeps only the first word, which makes a passphrase weak. White space around the password is dropped, as there.
-            let line: Substring = (Terminal.readLine() ?? "").drop(while: \.isWhitespace)
-            return String(line.dropLast(line.reversed().prefix(while: \.isWhitespace).count))
+            return (Terminal.readLine() ?? "").trimmingWhiteSpace
         }
         let first = Terminal.readSecret("Password of \(name): ")
         guard !first.isEmpty else { throw badArguments("empty password") }
@@ -295,11 +294,10 @@ enum AuthCommands {
     private static func decoded(_ words: [String], _ call: Invocation) throws(CommandExit) -> [String] {
         guard call.bool(AccessChecks.hexFlag) else { return words }
         return try words.map { (word: String) throws(CommandExit) -> String in
-            let digits: [Int] = word.compactMap(\.hexDigitValue)
-            guard digits.count == word.utf8.count, digits.count.isMultiple(of: 2) else {
+            guard let bytes = [UInt8](hexDigits: word) else {
                 throw badArguments("--\(AccessChecks.hexFlag) needs two hexadecimal digits for each byte: \(word.quoted)")
             }
-            return String(rawBytes: stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) })
+            return String(rawBytes: bytes)
         }
     }
 

@@ -113,7 +113,7 @@ enum BBoltCommands {
         if key.isEmpty { throw failure("key is required: key required") }
         try reading(call) { reader in
             guard let value = try bucket(reader, call.arguments[1..<call.arguments.count - 1]).get(Bytes(key)) else {
-                throw failure("Error key not found for key: \(key.quoted) hex: \"\(ByteFormat.hex(key))\"")
+                throw failure("Error key not found for key: \(key.quoted) hex: \"\(key.hexDigits)\"")
             }
             Terminal.out(bytes: format.text(value.array) + [10])
         }

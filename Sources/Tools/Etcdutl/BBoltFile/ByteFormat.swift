@@ -1,6 +1,7 @@
 // The output formats for keys and values of a database.
 
 import Crypto
+import EtcdBase
 import EtcdCommandLineKit
 import EtcdGoCompatibility
 
@@ -16,16 +17,12 @@ enum ByteFormat: String {
 
     func text(_ bytes: [UInt8]) -> [UInt8] {
         switch self {
-        case .auto: Self.isPrintable(bytes) ? bytes : Array(Self.hex(bytes).utf8)
+        case .auto: Self.isPrintable(bytes) ? bytes : Array(bytes.hexDigits.utf8)
         case .ascii: Array(bytes.quoted.utf8)
-        case .hex: Array(Self.hex(bytes).utf8)
+        case .hex: Array(bytes.hexDigits.utf8)
         case .bytes: bytes
-        case .redacted: Array("<redacted len:\(bytes.count) sha256:\(Self.hex(Array(SHA256.hash(data: bytes))))>".utf8)
+        case .redacted: Array("<redacted len:\(bytes.count) sha256:\(SHA256.hash(data: bytes).hexDigits)>".utf8)
         }
-    }
-
-    static func hex(_ bytes: [UInt8]) -> String {
-        bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
     static func isPrintable(_ bytes: [UInt8]) -> Bool {
@@ -38,15 +35,8 @@ enum ByteFormat: String {
         switch format {
         case "ascii-encoded": return Array(text.utf8)
         case "hex":
-            let digits = Array(text.utf8)
-            guard digits.count.isMultiple(of: 2) else { throw failure("encoding/hex: odd length hex string") }
-            var bytes: [UInt8] = []
-            for start in stride(from: 0, to: digits.count, by: 2) {
-                guard let high = Character(Unicode.Scalar(digits[start])).hexDigitValue,
-                    let low = Character(Unicode.Scalar(digits[start + 1])).hexDigitValue
-                else { throw failure("encoding/hex: invalid byte in \(text.quoted)") }
-                bytes.append(UInt8(high << 4 | low))
-            }
+            guard text.utf8.count.isMultiple(of: 2) else { throw failure("encoding/hex: odd length hex string") }
+            guard let bytes = [UInt8](hexDigits: text) else { throw failure("encoding/hex: invalid byte in \(text.quoted)") }
             return bytes
         default: throw failure("parseBytes: unsupported format: \(format)")
         }

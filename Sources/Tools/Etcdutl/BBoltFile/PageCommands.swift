@@ -93,7 +93,7 @@ enum PageCommands {
 
     private static func line(_ element: InspectedPage.Element, _ format: ByteFormat) -> [UInt8] {
         func name(_ key: Bytes) -> String {
-            ByteFormat.isPrintable(key.array) ? key.array.quoted : ByteFormat.hex(key.array)
+            ByteFormat.isPrintable(key.array) ? key.array.quoted : key.array.hexDigits
         }
         switch element {
         case .pair(let key, let value): return Array("\(name(key)): ".utf8) + format.text(value.array) + [10]
@@ -215,7 +215,7 @@ enum PageCommands {
                 isSkipping = true
             } else {
                 let pairs = stride(from: line.startIndex, to: line.endIndex, by: 2).map { at in
-                    ByteFormat.hex(Array(line[at..<min(at + 2, line.endIndex)]))
+                    line[at..<min(at + 2, line.endIndex)].hexDigits
                 }
                 text += "\(position) \(pairs.joined(separator: " "))\n"
                 isSkipping = false
