@@ -5,16 +5,25 @@ private let secretFlags: Set<String> = [
     "auth-jwt-token", "backup-command", "discovery", "discovery-password", "discovery-token", "discovery-user", "password", "user",
 ]
 
-/// Flags for addresses, into which people write credentials. These may have a slash or lack a scheme, so no parser finds their end.
-private let addressFlags: Set<String> = ["backup-proxy", "backup-to", "discovery-proxy", "distributed-tracing-address"]
+/// Flags for addresses, each with its scheme. People write credentials into them in forms whose end no parser finds.
+private let addressFlags: [String: String] = [
+    "backup-proxy": "http://", "backup-to": "s3://", "discovery-proxy": "http://", "distributed-tracing-address": "",
+]
 
 /// The mask that Go's library writes for a password in a URL.
 private let mask = "xxxxx"
 
 /// The value of a flag or of its variable, with `xxxxx` in place of a secret.
 package func withoutSecrets(_ value: String, of flag: String) -> String {
-    let hasCredentials: Bool = addressFlags.contains(flag) && value.contains(where: "@?=".contains)
-    return !value.isEmpty && (secretFlags.contains(flag) || hasCredentials) ? mask : withoutPasswords(value)
+    let isSecret: Bool = secretFlags.contains(flag) || addressFlags[flag].map { mayHaveCredentials(value, scheme: $0) } == true
+    return isSecret && !value.isEmpty ? mask : withoutPasswords(value)
+}
+
+/// Whether an address has more than its scheme, a name or a path, and a port.
+private func mayHaveCredentials(_ address: String, scheme: String) -> Bool {
+    var rest: Substring = address.dropFirst(address.hasPrefix(scheme) ? scheme.count : 0)
+    if let colon = rest.lastIndex(of: ":"), UInt16(rest[colon...].dropFirst()) != nil { rest = rest[..<colon] }
+    return rest.contains(where: ":@?=".contains)
 }
 
 /// A command line with `xxxxx` in place of each secret.
@@ -24,7 +33,7 @@ package func withoutSecrets(_ arguments: [String]) -> [String] {
     while let argument = rest.popFirst() {
         let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         let flag: String = argument.hasPrefix("-") ? String(parts[0].drop { $0 == "-" }) : ""
-        if !secretFlags.contains(flag), !addressFlags.contains(flag) {
+        if !secretFlags.contains(flag), addressFlags[flag] == nil {
             shown.append(withoutPasswords(argument))
         } else if parts.count == 2 {
             shown.append("\(parts[0])=\(withoutSecrets(String(parts[1]), of: flag))")

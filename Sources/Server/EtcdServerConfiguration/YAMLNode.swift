@@ -92,7 +92,10 @@ private final class YAMLReader {
         switch event.type {
         case YAML_ALIAS_EVENT:
             let name = string(event.data.alias.anchor) ?? ""
-            guard let node = anchors[name] else { throw YAMLProblem(sentence: "unknown anchor '\(name)' referenced") }
+            guard let node = anchors[name] else {
+                // The name is left out, because it may be a password.
+                throw YAMLProblem(sentence: "unknown anchor referenced; put a text that begins with * into quotes", line: line)
+            }
             return node
         case YAML_SCALAR_EVENT:
             let scalar = event.data.scalar

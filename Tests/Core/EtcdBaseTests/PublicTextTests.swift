@@ -25,6 +25,11 @@ import Testing
             ),
             (["--discovery-user=root:p", "-discovery-token=t"], ["--discovery-user=xxxxx", "-discovery-token=xxxxx"]),
             (["--discovery-password"], ["--discovery-password"]),
+            (["--backup-to=gs://id:p/x", "--backup-proxy", "host:3128:u:p"], ["--backup-to=xxxxx", "--backup-proxy", "xxxxx"]),
+            (
+                ["--backup-to=s3://b/x", "--backup-to=/my backups", "--backup-proxy=http://host:3128"],
+                ["--backup-to=s3://b/x", "--backup-to=/my backups", "--backup-proxy=http://host:3128"]
+            ),
             (
                 ["--x=https://u:p@a:1/b@c,http://b,http://v:q:r@d", "http://u@a", "a@b:c"],
                 ["--x=https://u:xxxxx@a:1/b@c,http://b,http://v:xxxxx@d", "http://u@a", "a@b:c"]

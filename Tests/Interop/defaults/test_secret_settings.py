@@ -17,6 +17,7 @@ ACCEPTED = {
 REFUSED = [
     ("discovery-token", MARKER), ("discovery", f"https://discovery.example/{MARKER}"), ("backup-to", f"s3://id:a/{MARKER}@bucket"),
     ("backup-to", f"s3://bucket?secret={MARKER}"), ("backup-to", f":s3,secret_access_key={MARKER}:bucket"),
+    ("backup-to", f"gs://id:{MARKER}/bucket"), ("backup-to", f"id:{MARKER}/bucket"), ("backup-proxy", f"127.0.0.1:1:name:{MARKER}"),
     ("backup-proxy", f"name:{MARKER}@127.0.0.1:1"), ("backup-command", f"KEY={MARKER} copy %p"), ("backup-command", f"copy '{MARKER}"),
     ("peer-trusted-ca-file", f"-----BEGIN PRIVATE KEY-----\n{MARKER}\n-----END PRIVATE KEY-----"),
     ("listen-metrics-urls", f"http://name:{MARKER}@127.0.0.1:1/path"), ("initial-cluster", f"other=http://name:{MARKER}@127.0.0.1"),
@@ -67,6 +68,12 @@ def test_a_member_that_refuses(tmp_path, way, flag, value):
 def test_a_secret_whose_quotes_are_missing(tmp_path):
     code, printed = run(tmp_path, "etcd", ["--backup-to=b", "--backup-command", "copy", MARKER, f"--key={MARKER}", "%p"], {})
     assert code == 1 and "is not a valid flag" in printed and MARKER not in printed
+
+
+def test_a_password_that_yaml_takes_for_an_anchor(tmp_path):
+    (tmp_path / "etcd.yaml").write_text(f"discovery-config:\n  client:\n    auth:\n      password: *{MARKER}\n")
+    code, printed = run(tmp_path, "etcd", ["--config-file=etcd.yaml"], {})
+    assert code == 1 and "line 4" in printed and MARKER not in printed
 
 
 def test_discovery_from_a_file(tmp_path):

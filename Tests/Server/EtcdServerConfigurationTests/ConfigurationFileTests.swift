@@ -126,7 +126,7 @@ import Testing
         ("name: [1\n", "error converting YAML to JSON: yaml: line "),
         ("a: b: c\n", "error converting YAML to JSON: yaml: "),
         ("heartbeat-interval: 0\n---\n", "--heartbeat-interval must be >0 (set to 0ms)"),
-        ("name: *b\n", "error converting YAML to JSON: yaml: unknown anchor 'b' referenced"),
+        ("name: *b\n", "f: line 1: unknown anchor referenced; put a text that begins with * into quotes"),
         ("name: @a\n", "error converting YAML to JSON: yaml: found character that cannot start any token"),
         ("name: a\nname: @a\n", "error converting YAML to JSON: yaml: line 2: found character that cannot start any token"),
         ("name: [1\n", "error converting YAML to JSON: yaml: line 1: did not find expected ',' or ']'"),
