@@ -1,7 +1,7 @@
 // Reads a configuration file: YAML, or JSON as its subset, with one key per setting. etcd converts YAML to JSON and decodes
 // that into a Go struct. The effects are the same here: keys match in any case, lists of URLs are comma-separated
 // strings, a bare number for a duration is nanoseconds, and errors about wrong types are worded as in Go. Unknown and doubled keys get
-// a warning. But no key that protects a port is lost: it takes effect in the wrong place, too, and must not be replaced.
+// a warning.
 import EtcdGoCompatibility
 import EtcdServerLog
 
@@ -40,7 +40,7 @@ enum ConfigurationFile {
         let defaults = configuration
         // Removed settings are left out here. `Reader` adds those that take effect.
         for (key, value) in members.map({ ($0.key, $0.value) })
-        where (flagsByFileKey[key.lowercased()] ?? FlagTable.byName[key])?.replacement == nil {
+        where (flagsByFileKey[key.lowercased()] ?? FlagTable.byName[key])?.replacement == nil && !keepsDefault(key, value) {
             configuration.explicitlySet.insert(key)
             if key == "peer-transport-security", case .object(let section) = value {
                 for entry in section { configuration.explicitlySet.insert("peer-\(entry.key)") }
@@ -65,6 +65,14 @@ enum ConfigurationFile {
         return reader.warnings.sorted { $0.line < $1.line }
     }
 
+    /// Whether a known key has no value, as many in etcd's sample file.
+    private static func keepsDefault(_ key: String, _ value: YAMLValue) -> Bool {
+        switch (flagsByFileKey[key.lowercased()]?.target, value) {
+        case (.some, .null), (.urls, .string("")): true
+        default: false
+        }
+    }
+
     private static func typeMismatch(_ value: YAMLValue, _ position: String) -> Problem {
         .rejected("error unmarshaling JSON: while decoding JSON: json: cannot unmarshal \(value.kind) into \(position)")
     }
@@ -87,58 +95,14 @@ enum ConfigurationFile {
         return "Go struct field \(structName).\(path) of type \(type)"
     }
 
-    private static let flagsByFileKey = Dictionary(
+    static let flagsByFileKey = Dictionary(
         uniqueKeysWithValues: (FlagTable.all + [FlagTable.clientCommonNames]).compactMap { flag in flag.fileKey.map { ($0, flag) } }
     )
 
-    /// The flags for TLS and for who may connect.
-    private static let protectingFlags: [String: FlagDefinition] = FlagTable.byName.filter { $0.value.group == .security }
-
-    /// People write the name of a flag where its key belongs, such as `peer-client-cert-auth` below `peer-transport-security`.
-    private static func protectingFlag(named key: String, section: String) -> FlagDefinition? {
-        let prefixes: [String] =
-            ["": [""], "client-transport-security": ["client-", ""], "peer-transport-security": ["peer-", ""]][section] ?? []
-        return prefixes.lazy.compactMap { protectingFlags[$0 + key.lowercased()] }.first
-    }
-
-    private struct Reader {
+    struct Reader {
         var configuration: ServerConfiguration
         var warnings: [Warning] = []
         var misplaced: [(flag: FlagDefinition, path: String, member: YAMLMember)] = []
-
-        /// A key in its right place wins, unless it has the default value.
-        mutating func readMisplacedKeys(peerSection: YAMLMember?) throws(Problem) {
-            for (flag, path, member) in misplaced {
-                try refuseIfMeantForPeers(path, member, peerSection)
-                guard flag.text(in: configuration) == flag.text(in: ServerConfiguration()) else {
-                    let message: String = "ignored a misplaced key in configuration file, because another key sets --\(flag.name)"
-                    warnings.append(Warning(message: message, key: path, line: member.line))
-                    continue
-                }
-                switch member.value {
-                case .null: break
-                case .string: try setThroughFlag(flag, path: path, member.value)
-                default: try set(flag, path: path, member.value)
-                }
-                let message: String = "took a misplaced key in configuration file for \(flag.fileKey ?? flag.name); Go's etcd ignores it"
-                warnings.append(Warning(message: message, key: path, line: member.line))
-            }
-        }
-
-        /// Both sections have the same keys, so one that has lost its indentation could protect the wrong port.
-        private func refuseIfMeantForPeers(_ path: String, _ member: YAMLMember, _ peerSection: YAMLMember?) throws(Problem) {
-            guard let peerSection, peerSection.line < member.line, !member.value.isOff,
-                ConfigurationFile.flagsByFileKey["peer-transport-security." + path.lowercased()] != nil
-            else { return }
-            throw .rejected(
-                "\(path) in line \(member.line) of the configuration file could be meant for either port: indent it below "
-                    + "client-transport-security or peer-transport-security")
-        }
-
-        /// Whether a key that replaces an equal one may have turned a protection off.
-        private func mayDropProtection(_ path: String, _ value: YAMLValue) -> Bool {
-            path.hasSuffix("-transport-security") || ConfigurationFile.flagsByFileKey[path]?.group == .security && value.isOff
-        }
 
         /// Reads the members of one section, in the order of their names as in JSON made from a Go map. Keys that etcd 3.7
         /// removed come last, because each takes effect only if its replacement is not set.
@@ -160,10 +124,8 @@ enum ConfigurationFile {
                         warnings.append(Warning(message: "ignored unknown key in configuration file", key: path, line: member.line))
                     }
                 } else if let line = lines.updateValue(member.line, forKey: knownPath) ?? member.replacedLine {
-                    if mayDropProtection(knownPath, value) {
-                        throw .rejected("\(path) stands twice in the configuration file, in lines \(line) and \(member.line): keep one")
-                    }
-                    warnings.append(Warning(message: "key in configuration file is replaced by an equal one", key: path, line: line))
+                    let protects: Bool = ConfigurationFile.flagsByFileKey[knownPath]?.group == .security
+                    try noteRepetition(knownPath, member, ofLine: line, protects: protects)
                 }
                 if case .null = value { continue }
                 if let type = ConfigurationFile.sectionTypes[knownPath] {
@@ -180,7 +142,7 @@ enum ConfigurationFile {
             }
         }
 
-        private mutating func set(_ flag: FlagDefinition, path: String, _ value: YAMLValue) throws(Problem) {
+        mutating func set(_ flag: FlagDefinition, path: String, _ value: YAMLValue) throws(Problem) {
             switch flag.target {
             case .string(let field), .choice(let field, _):
                 configuration[keyPath: field] = try string(value, path)
@@ -208,7 +170,7 @@ enum ConfigurationFile {
         }
 
         /// Sets a flag whose value has the same syntax in a file as on the command line.
-        private mutating func setThroughFlag(
+        mutating func setThroughFlag(
             _ flag: FlagDefinition,
             path: String,
             _ value: YAMLValue
@@ -291,14 +253,5 @@ enum ConfigurationFile {
         .rejected(
             "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal \(value.kind) \(detail) into \(position)"
         )
-    }
-}
-
-extension YAMLValue {
-    fileprivate var isOff: Bool {
-        switch self {
-        case .null, .bool(false), .string(""): true
-        default: false
-        }
     }
 }

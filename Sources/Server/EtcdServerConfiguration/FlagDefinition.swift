@@ -186,3 +186,10 @@ struct FlagDefinition: Sendable {
         }
     }
 }
+
+extension FlagDefinition {
+    /// - Parameter source: the variable that has the value.
+    func invalidValue(_ value: String, of source: String, _ error: FlagValueError) -> ConfigurationError {
+        ConfigurationError("invalid value \(goQuoted(withoutSecrets(value, of: name))) for \(source): \(error.sentence)")
+    }
+}

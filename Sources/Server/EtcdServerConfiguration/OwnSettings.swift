@@ -1,9 +1,6 @@
 // The settings that Go's etcd does not have. It ignores its own flags and variables beside a configuration file, and people rely on that.
 // Ours take effect there, because a member that ignored `--backup-to` would make no backups.
 
-import EtcdBase
-import EtcdGoCompatibility
-
 extension FlagTable {
     static let ownNames: Set<String> = Set((accessLog + backup).map(\.name)).union([
         "allow-unverified-join", "auto-repair", "auto-shrink-free-percent", "client-limits", "cluster-version-ceiling",
@@ -51,12 +48,5 @@ extension ServerConfiguration {
             }
         }
         return (used, ignored)
-    }
-}
-
-extension FlagDefinition {
-    /// - Parameter source: the variable that has the value.
-    func invalidValue(_ value: String, of source: String, _ error: FlagValueError) -> ConfigurationError {
-        ConfigurationError("invalid value \(goQuoted(withoutSecrets(value, of: name))) for \(source): \(error.sentence)")
     }
 }

@@ -10,9 +10,6 @@ extension ServerConfiguration {
     /// The settings that say that there are other members, or will be.
     private static let clusterFlags: [String] = ["initial-cluster", "initial-cluster-state", "initial-advertise-peer-urls"]
 
-    /// Whether the user has set a flag, also in a file, whose keys may have any case.
-    func isSet(_ flag: String) -> Bool { explicitlySet.contains { $0.lowercased() == flag } }
-
     /// A user who tells others to connect with `http` has asked for plain text.
     private var securesDefaultClientURLs: Bool {
         security.client.asksForTLS && !isSet("listen-client-urls")

@@ -37,6 +37,9 @@ package struct ServerConfiguration: Sendable, Equatable {
     package static let defaultName = "default"
 
     package init() {}
+
+    /// Whether the user has set a flag, also in a file, whose keys may have any case.
+    package func isSet(_ flag: String) -> Bool { explicitlySet.contains { $0.lowercased() == flag } }
 }
 
 /// The URLs on which the member listens, and those that it advertises.

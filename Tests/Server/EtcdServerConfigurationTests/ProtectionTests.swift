@@ -101,9 +101,24 @@ import Testing
     @Test(arguments: [
         "client-transport-security: {client-cert-auth: true}\nclient-transport-security: {cert-file: c}\n",
         "peer-transport-security:\n  client-cert-auth: true\n  client-cert-auth: false\n",
+        "peer-transport-security:\n  allowed-cn: [m]\n  allowed-cn: []\n",
+        "client-cert-auth: true\nclient-cert-auth: false\n", "client-cert-auth: true\nclient-cert-auth: 'false'\n",
+        "peer-transport-security:\n  peer-trusted-ca-file: a\n  peer-trusted-ca-file:\n",
     ])
     func aProtectionIsNotReplacedInSilence(file: String) throws {
         #expect(try fail(["--config-file=f"], file: file).message.contains("stands twice"))
+    }
+
+    @Test(arguments: ["", " ''"])
+    func anEmptyURLAsksForNoPlainText(empty: String) throws {
+        let keys = ["listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls"]
+        let file =
+            keys.map { "\($0):\(empty)\n" }.joined() + "initial-cluster:\n"
+            + "client-transport-security: {cert-file: c, key-file: k}\npeer-transport-security: {cert-file: c, key-file: k}\n"
+        let configuration = try run(["--config-file=f"], file: file).configuration
+        let listen = configuration.listen
+        #expect((listen.clientURLs + listen.advertiseClientURLs + listen.peerURLs + listen.advertisePeerURLs).allSatisfy { $0.isTLS })
+        #expect(try configuration.checkedBootstrapMembers().count == 1)
     }
 
     @Test func onlyTheImageHeedsBitnamisPassword() throws {

@@ -48,7 +48,7 @@ extension EtcdServer {
         }
         // The other flags count when `Bootstrap` asks again. Later steps also report an error of the system, with advice.
         var flags = StartFlags(mode: .existing, forcesNewCluster: false, repairsDatabase: false)
-        flags.hasDefaultDirectory = !configuration.explicitlySet.contains("data-dir")
+        flags.hasDefaultDirectory = !configuration.isSet("data-dir")
         if let state = try? files.state(), case .blocked(let obstacle) = StartDecision(state, flags) {
             throw ServerStartError(description: obstacle.text(files.layout), message: obstacle.headline)
         }
