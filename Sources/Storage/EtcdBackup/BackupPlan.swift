@@ -25,6 +25,8 @@ package struct RestoreObstacle: Error, Sendable, Hashable {
         case missingSnapshot
         /// The backup ends before the revision.
         case revisionNotReached
+        /// The backup has this many entries after the newest state to which a full snapshot leads.
+        case unreachableEntries(UInt64)
         case unreadable(BackupError)
     }
 
@@ -44,6 +46,8 @@ package struct RestoreObstacle: Error, Sendable, Hashable {
                 "entries \(entries.lowerBound) to \(entries.upperBound) of the log are missing or damaged"
             case .missingSnapshot: "the full snapshot before this moment is missing"
             case .revisionNotReached: "the backup ends before this revision"
+            case .unreachableEntries(let count):
+                "files are missing or damaged, so no full snapshot leads to the last " + (count == 1 ? "entry" : "\(count) entries")
             case .unreadable(let error): error.description
             }
         let earlier = newest.map { ". The newest earlier moment that can be restored is \(moment($0))" } ?? ""
@@ -62,6 +66,7 @@ package struct RestoreObstacle: Error, Sendable, Hashable {
             obstacle.withheld = catalog.withheld(among: entries)
             if let error = obstacle.withheld { obstacle.reason = .unreadable(error) }
         case .revisionNotReached: obstacle.withheld = catalog.withheld(among: (newest?.index ?? 0)...LogIndex.max)
+        case .unreachableEntries: break
         case .noSnapshot, .tooOld, .missingSnapshot: obstacle.withheld = catalog.damaged.first(where: \.error.isWithheld)?.error
         }
         return obstacle

@@ -22,6 +22,11 @@ package struct HistoryPlan: Sendable {
     package var contradiction: BackupMark?
     /// If the newest state is wanted: the number of later entries, to which no snapshot leads.
     package var unreachableEntries: UInt64 = 0
+
+    /// Throws if the plan ends before the newest state that was asked for.
+    package func requireAllEntries() throws(RestoreObstacle) {
+        if unreachableEntries > 0 { throw RestoreObstacle(reason: .unreachableEntries(unreachableEntries), newest: plan.mark) }
+    }
 }
 
 extension BackupDirectory {

@@ -95,6 +95,13 @@ struct SurveyTests {
         try Writer(text: "one").run(directory, 5, 40)
         try writeLog(Writer(text: "one", member: 2), first...first, hasMarks: false)
         #expect(try outcome() == (first == 45 ? "40" : "entries 41 to 200 of the log cannot be restored"))
+        // A command has an operator, who can name the earlier state.
+        var catalog = try directory.catalog()
+        let history = try #require(directory.histories(in: catalog).first)
+        let found = try directory.checkedPlan(for: .newest, in: history, &catalog)
+        let obstacle = try #require(throws: RestoreObstacle.self) { try found.requireAllEntries() }
+        #expect(obstacle.reason == .unreachableEntries(first - 40) && obstacle.newest?.revision == 40)
+        try directory.checkedPlan(for: .revision(40), in: history, &catalog).requireAllEntries()
     }
 
     @Test func aRecordedFileIsBehindItsGate() throws {

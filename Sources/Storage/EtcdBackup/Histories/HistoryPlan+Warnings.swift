@@ -33,9 +33,6 @@ extension HistoryPlan {
                 "the members' clocks disagree, or one was set: revision \(other.revision) has the time \(timeText(other.time)), "
                     + "and \(revisionFlag) chooses a state without a clock")
         }
-        if unreachableEntries > 0 {
-            warnings.append("\(unreachableEntries) later entries of the backup are left out, because no full snapshot leads to them")
-        }
         return warnings
     }
 }

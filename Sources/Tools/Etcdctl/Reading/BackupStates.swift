@@ -140,17 +140,13 @@ struct BackupStates: Sendable {
                 }
             }
             found = try directory.checkedPlan(for: target, in: history, &checked)
+            try found.requireAllEntries()
         } catch {
             throw refusal(error.text { "\(timeText($0.time)), revision \($0.revision)" })
         }
         // A restore only warns of this, because it may be the last resort. Here the wrong values would enter a sound cluster.
         if case .snapshot(let member) = found.corruptPart {
             throw refusal("only the files of member \(hex(member)) have it, and that member has found its data corrupt")
-        }
-        if found.unreachableEntries > 0 {
-            let earlier = found.plan.mark.map { ". Revision \($0.revision) can be read" } ?? ""
-            let entries = found.unreachableEntries == 1 ? "entry" : "\(found.unreachableEntries) entries"
-            throw refusal("files are missing or damaged, so no full snapshot leads to the last \(entries)" + earlier)
         }
         for text in found.warnings(revisionFlag: "--rev", timeText: timeText) { Terminal.error("Warning: \(text)\n") }
         let reached: Int64 = try replay(found.plan, onto: file)

@@ -140,6 +140,7 @@ enum BackupRestore {
             let directory = directory.reporting(to: progress.advance)
             guard let history else { return (try directory.checkedPlan(for: target, &catalog), [], nil) }
             let found = try directory.checkedPlan(for: target, in: history, &catalog)
+            try found.requireAllEntries()
             return (found.plan, found.warnings, found.corruptPart)
         }
     }
@@ -181,6 +182,7 @@ extension RestorePlan {
 
 extension RestoreObstacle {
     func text(in history: BackupHistory?) -> String {
+        if case .unreachableEntries = reason, let newest { return text + ". To restore that, add --revision=\(newest.revision)" }
         guard reason == .revisionNotReached, let history, let newest, history.lastIndex > newest.index else { return text }
         return text + ". Later entries have no time: a restore without --revision applies them"
     }
