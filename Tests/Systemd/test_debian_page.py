@@ -100,6 +100,25 @@ def test_an_upgrade_restarts_no_member_if_the_policy_forbids_it(boot, previous, 
     assert machine.run(started) == before
 
 
+@pytest.mark.parametrize(("debian", "before"), [(12, "export "), (13, "\\357\\273\\277")], ids=["export", "byte-order-mark"])
+def test_no_member_runs_without_a_setting_that_systemd_skips(boot, previous, debian, before):
+    machine = boot(debian)
+    machine.receive(previous)
+    machine.run(f"""
+        apt-get install -y ./previous.deb
+        printf '{before}ETCD_NAME=chosen\\n# export ETCD_DATA_DIR=/srv\\nexport ETCDCTL_API=3\\n' > /etc/default/etcd
+        systemctl start etcd""")
+    assert member(machine)["name"] == "default"
+    upgrade = machine.attempt(PAGE["upgrade"])
+    assert upgrade.returncode != 0 and "/etc/default/etcd:1:" in upgrade.stdout + upgrade.stderr
+    assert member(machine)["name"] == "default"
+    machine.run("cp /etc/default/etcd skipped; sed -i 1d /etc/default/etcd\n" + PAGE["upgrade"])
+    assert machine.attempt("cp skipped /etc/default/etcd; systemctl restart etcd").returncode != 0
+    machine.wait_for("journalctl -u etcd | grep /etc/default/etcd:1:")
+    machine.run("LC_ALL=C sed -i '1s/.*ETCD/ETCD/' /etc/default/etcd; systemctl restart etcd")
+    assert member(machine)["name"] == "chosen"
+
+
 @pytest.mark.parametrize("tool", INSTALL)
 def test_a_member_of_debian_13_keeps_its_name_settings_and_data(boot, tool):
     machine = boot(13)
