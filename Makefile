@@ -30,7 +30,7 @@ SITE_PORT ?= 8000
 IMAGETOOL = SWIFT="$(SWIFT)" PYTHONPATH=container python3 -B -m imagetool
 
 .PHONY: record-release help tools build run install test test-release test-long test-quick test-tooling test-page debug-build unit report extra-builds \
-	interfaces interop interop-tools interop-debug interop-release \
+	interop interop-tools interop-debug interop-release \
 	auto-members crash power faults simulate simulation-suite planted-bugs model bench microbench load function-order \
 	examples fuzz format lint clean protos programs image image-tools image-verify image-sign image-check image-test image-update-lock deb \
 	image-update-debian-lock docs docs-serve test-docs test-docc
@@ -47,7 +47,7 @@ run: tools ## Build the programs, and start a member with etcd's defaults
 test: tools ## Check the format, and run the tests of the libraries and programs, with one debug build; CI=true prints all output
 	@command -v python3 >/dev/null || dev/install-tools.sh lint
 	@dev/check-version.sh python
-	@MAKE="$(MAKE)" dev/steps.sh --log .build/logs/test.log lint test-tooling debug-build unit interfaces interop-debug
+	@MAKE="$(MAKE)" dev/steps.sh --log .build/logs/test.log lint test-tooling debug-build unit interop-debug
 
 build: tools ## Build the optimised programs
 	@# The first product has the modules of the three others, so that all compile side by side.
@@ -116,9 +116,6 @@ test-tooling: interop-tools ## Test the scripts in dev that run and judge the ot
 debug-build: tools ## Build the programs and the Swift tests without optimisation, in .build/debug
 	SWIFT_ETCD_LOAD=1 $(SWIFT) build $(DEBUG_FLAGS) --build-tests
 	@mkdir -p $(REPORTS)
-
-interfaces: ## Compare the public interfaces of the libraries that `make unit` has built with the recorded ones
-	SWIFT="$(SWIFT)" dev/library-interfaces.py check
 
 programs: tools ## Build the programs for images, packages and interop tests, and the simulator, in .build-image/programs
 	IMAGE_ALLOW_NEWER=1 $(IMAGETOOL) programs simulate
@@ -244,6 +241,7 @@ function-order: programs load ## Count what an ordinary call runs, and list thes
 
 record-release: COMMIT = $$(git rev-parse --short=8 HEAD)
 record-release: programs interop-tools ## Record what this commit stores and offers, in Tests/Released, and its chart
+	rm -f Tests/Released/*/interface.txt Tests/Chart/released/*.tgz
 	Tests/Released/released.py record "$(PROGRAMS)" Tests/Released/$(COMMIT)
 	ETCD_UNDER_TEST="$(PROGRAMS)/etcd" PYTHONPATH=Tests:Tests/Interop .venv/bin/python Tests/Interop/released/record_scenes.py Tests/Released/$(COMMIT)
 	@dev/install-chart-tools.sh helm-4

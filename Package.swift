@@ -176,8 +176,6 @@ let modules: [Target] = [
             "EtcdMessages", "EtcdGRPCClient", protobuf, nioCore, nioPosix, logging, coreMetrics, instrumentation, tracing,
             certificatesIfTLS, nioSSLIfTLS,
         ]),
-    // A separate module, because programs import it by this name.
-    module("EtcdClientTLS", in: "Client", ["EtcdClient"]),
     // A separate module, so that only programs with a service group build swift-service-lifecycle.
     module("EtcdClientServiceLifecycle", in: "Client", ["EtcdClient", serviceLifecycle]),
     module("EtcdProfiling", in: "Server", ["CEtcdProfiler", "CEtcdZlib", "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility"]),
@@ -369,7 +367,7 @@ let modules: [Target] = [
     tests(
         "EtcdClientTests", in: "Client",
         [
-            "EtcdBase", "EtcdMessages", "EtcdHTTP2", "EtcdClient", "EtcdClientTLS", "EtcdClientServiceLifecycle", protobuf, nioCore,
+            "EtcdBase", "EtcdMessages", "EtcdHTTP2", "EtcdClient", "EtcdClientServiceLifecycle", protobuf, nioCore,
             nioPosix, logging, coreMetrics, tracing, serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             .product(name: "InMemoryLogging", package: "swift-log"),
             .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
@@ -495,7 +493,6 @@ let package = Package(
     platforms: [.macOS(.v15), .iOS(.v18), .tvOS(.v18), .watchOS(.v11), .visionOS(.v2)],
     products: [
         .library(name: "EtcdClient", targets: ["EtcdClient"]),
-        .library(name: "EtcdClientTLS", targets: ["EtcdClientTLS"]),
         .library(name: "EtcdClientServiceLifecycle", targets: ["EtcdClientServiceLifecycle"]),
         .library(name: "EtcdServer", targets: ["EtcdServer"]),
         .library(name: "EtcdRaft", targets: ["EtcdRaft"]),

@@ -30,7 +30,7 @@ def swift_build_commands() -> dict[str, Json]:
     for_clang = [f"-I{folder}" for folder in headers] + [f"-fmodule-map-file={path}" for path in maps]
     swift = shlex.split(os.environ.get("SWIFT") or "swift")
     target = json.loads(subprocess.check_output([*swift, "-print-target-info"]))["target"]["triple"]
-    arguments = ["-target", target, "-swift-version", "6", "-module-cache-path", str(ROOT / ".build/interfaces")]
+    arguments = ["-target", target, "-swift-version", "6", "-module-cache-path", str(ROOT / ".build/symbol-graphs")]
     arguments += [word for flag in for_clang for word in ("-Xcc", flag)]
     command = {"executable": shutil.which(swift[0]), "importPath": str(DEBUG), "otherArguments": arguments}
     return {module: command | {"moduleName": module} for module in modules}

@@ -196,7 +196,7 @@ struct LayeringTests {
 
     @Test("the client library needs no modules that Apple's platforms lack, and no C library")
     func applePlatforms() throws {
-        let modules = try Self.closure(of: "EtcdClientServiceLifecycle").union(Self.closure(of: "EtcdClientTLS"))
+        let modules = try Self.closure(of: "EtcdClientServiceLifecycle")
         #expect(modules.contains("EtcdClient") && modules.filter { $0.hasPrefix("CEtcd") } == ["CEtcdChecksum"])
         for source in try Self.sources() where modules.contains(source.module) {
             for (number, line) in source.lines.enumerated() {

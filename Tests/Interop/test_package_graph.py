@@ -25,7 +25,6 @@ let package = Package(
             name: "App",
             dependencies: [
                 .product(name: "EtcdClient", package: "swift-etcd"),
-                .product(name: "EtcdClientTLS", package: "swift-etcd"),
                 .product(name: "EtcdClientServiceLifecycle", package: "swift-etcd"),
                 .product(name: "EtcdServer", package: "swift-etcd"),
                 .product(name: "EtcdRaft", package: "swift-etcd"),

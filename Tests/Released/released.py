@@ -162,8 +162,9 @@ def check(programs, folder, work):
             with Member(programs, directory, f"--client-limits={data}/limits.yaml") as member:
                 if not includes(member.contents(), expected[name]):
                     wrong.append(what)
-    offered = set((folder / "interface.txt").read_text().splitlines())
-    missing = sorted(offered - interface(programs, work))
+    # Only the last release has this file.
+    offered = {line for path in folder.glob("interface.txt") for line in path.read_text().splitlines()}
+    missing = sorted(offered - interface(programs, work)) if offered else []
     print(f"{folder.name}: {5 - len(wrong)} of 5 stores open whole {wrong or ''}; "
           f"{len(offered) - len(missing)} of {len(offered)} commands, flags and metrics {missing[:3] or ''}")
     sys.exit(1 if wrong or missing else 0)

@@ -48,8 +48,7 @@ echo "..... [100%]"
 echo "${{PYTEST_FAILURE:-{PYTEST_END}}}"
 exit "${{PYTEST_STATUS:-0}}"
 """
-INSTALLERS_AND_CHECKERS = (
-    "install-tools.sh test-environment.sh unpack-program.sh install-bucket-servers.sh lint-python.sh planted-bugs.py library-interfaces.py")
+INSTALLERS_AND_CHECKERS = "install-tools.sh test-environment.sh unpack-program.sh install-bucket-servers.sh lint-python.sh planted-bugs.py"
 
 
 def script(path, body):

@@ -14,8 +14,7 @@ SOURCES = recipe.CONTAINER / "debian"
 REVISION = "1"
 # The epoch makes this version newer than packages that carry etcd's number. The file's name has etcd's number, as the images do.
 VERSION = f"1:{recipe.DPKG_VERSION}-{REVISION}"
-OPERATOR_PAGES = [
-    "CONTAINER.md", "MIGRATION.md", "OPERATIONS.md", "PARITY.md", "UPGRADING.md", "Concepts/*.md", "Operations/*.md", "Reference/*.md"]
+OPERATOR_PAGES = ["CONTAINER.md", "MIGRATION.md", "OPERATIONS.md", "PARITY.md", "Concepts/*.md", "Operations/*.md", "Reference/*.md"]
 MAINTAINER = os.environ.get("DEB_MAINTAINER", "swift-etcd maintainers <maintainers@swift-etcd.invalid>")
 
 CONTROL = """\
@@ -82,6 +81,7 @@ def documents(moment):
     put(f"{folder}/changelog.Debian.gz", compressed((
         f"swift-etcd ({VERSION}) stable; urgency=medium\n\n"
         f"  * Built from revision {programs.revision()}.\n\n -- {MAINTAINER}  {date}\n").encode()))
+    put(f"{folder}/changelog.gz", compressed((recipe.ROOT / "CHANGELOG.md").read_bytes()))
     pages = recipe.ROOT / "Documentation"
     for page in sorted(page for pattern in OPERATOR_PAGES for page in pages.glob(pattern)):
         put(f"{folder}/{page.relative_to(pages)}.gz", compressed(page.read_bytes()))

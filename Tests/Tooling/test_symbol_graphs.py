@@ -1,7 +1,8 @@
-"""The interfaces can be read after a build by Swift Build, which writes no description.json."""
+"""The symbol graphs can be read after a build by Swift Build, which writes no description.json."""
 
 import json
 import shutil
+import sys
 
 from support import ROOT, run
 
@@ -17,8 +18,6 @@ def test_the_folders_of_swift_build_are_read(tmp_path):
     maps = {f"{generated}/CGenerated.modulemap", "Sources/CLibraries/CSystem/module.modulemap"}
     maps.add(".build/checkouts/other/Sources/COther/include/module.modulemap")
     files = dict.fromkeys([*maps, f"{generated}/EtcdOne.modulemap", ".build/out/Products/Debug-linux-x86_64/EtcdOne.swiftmodule"], "") | {
-        "Package.swift": '.library(name: "EtcdOne"',
-        "Tests/Released/libraries.txt": "EtcdOne one(): func one()\n",
         "graph": json.dumps(GRAPH),
         "dev/swift": """#!/bin/sh\necho '{"target": {"triple": "x86_64-unknown-linux-gnu"}}'""",
         "dev/swift-symbolgraph-extract": '#!/bin/sh\nprintf "%s\\n" "$@" >words\nfor last; do :; done\ncp graph "$last/a.symbols.json"',
@@ -28,11 +27,12 @@ def test_the_folders_of_swift_build_are_read(tmp_path):
         (root / name).write_text(text)
         (root / name).chmod(0o755)
     shutil.copy(ROOT / "dev/symbol_graphs.py", root / "dev")
-    script = shutil.copy(ROOT / "dev/library-interfaces.py", root / "dev")
-    assert "There is no debug build" in run(script, "check", cwd=root).stdout
+    extract = [sys.executable, "-c", "from symbol_graphs import *; extract(compiler_commands()['EtcdOne'], 'dev')"]
+    assert "There is no debug build" in run(*extract, cwd=root, PYTHONPATH="dev").stdout
     (root / ".build/debug").symlink_to("out/Products/Debug-linux-x86_64")
-    done = run(script, "check", cwd=root, SWIFT="dev/swift")
+    done = run(*extract, cwd=root, PYTHONPATH="dev", SWIFT="dev/swift")
     assert done.returncode == 0, done.stdout
+    assert json.loads((root / "dev/a.symbols.json").read_text()) == GRAPH
     words = (root / "words").read_text().splitlines()
     assert {word for word in words if word.endswith(".modulemap")} == {f"-fmodule-map-file={root / name}" for name in maps}
     assert words[:4] == ["-module-name", "EtcdOne", "-I", str(root / ".build/debug")]
