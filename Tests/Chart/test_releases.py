@@ -103,7 +103,6 @@ def test_a_release_of_an_earlier_chart_upgrades_under_writes(release, released):
     release.chart, release.helm_version = released, "helm-3"
     release.apply(auth={"enabled": True}, backup={"enabled": True, "remote": "s3:backups/old", "rclone": {"secret": "rclone"}})
     writer = Writer(release)
-    # The first pod that stops may still lack the pause in which the Service forgets it, so single writes may fail.
     release.helm("upgrade", "etcd", CHART, "--reuse-values", "--wait", "--timeout=10m")
     release.settle()
     writer.check()

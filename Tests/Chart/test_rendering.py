@@ -179,9 +179,8 @@ def test_the_values_of_a_released_chart_give_its_volumes_and_its_restore(release
             # Kubernetes refuses an upgrade that changes one of these.
             for field in ("selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"):
                 assert new[kind, name]["spec"][field] == old[kind, name]["spec"][field]
-        elif kind == "PodTemplate":
-            # The arguments say what is restored, and name the record that keeps a volume from a second restore.
-            assert command_words(pod(old, kind, name)) <= command_words(workers(new)[name.replace("other-", "etcd-")])
+    # The arguments say what is restored, and name the record that keeps a volume from a second restore.
+    assert workers(old) and all(command_words(worker) <= command_words(workers(new)[name]) for name, worker in workers(old).items())
 
 
 @each_released_chart

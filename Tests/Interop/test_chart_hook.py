@@ -14,6 +14,8 @@ from support.operating import tool
 pytestmark = pytest.mark.skipif(
     subprocess.run(["unshare", "-m", "true"], capture_output=True, check=False).returncode != 0, reason="no namespaces here")
 
+RESTORE = ["--restore=1", "--claim-template={}", '--pod-templates={"check": {}, "restore": {}, "switch": {}}']
+
 
 def named(*names, **fields):
     return [{"metadata": {"name": name, "uid": name}, **fields} for name in names]
@@ -55,8 +57,6 @@ class Namespace(StandIn):
         if kind == "persistentvolumeclaims" and request.method == "POST":
             self.claims.append(json.loads(request.body))
             return {}
-        if kind == "podtemplates":
-            return {"template": {}}
         if request.method in ("POST", "DELETE"):
             self.workers = named("etcd-volume", status={"phase": "Failed"}) if request.method == "POST" else []
             return {}
@@ -96,16 +96,16 @@ def api(tmp_path):
 def test_the_old_pods_start_again_after_a_failed_restore_and_a_refusal(api, status):
     refusals = [Response(status)]
     api.disturb = lambda request: refusals.pop() if refusals and b'"replicas":3' in request.body else None
-    done = api.prepare("--restore=1", "--claim-template={}")
+    done = api.prepare(*RESTORE)
     assert done.returncode == 1 and "no data were changed" in done.stderr, done.stdout + done.stderr
     assert api.scales == [3, 0, 3] and not refusals
 
 
 @pytest.mark.parametrize("flags", [
-    ["--restore=1", "--claim-template={}"], [], ["--restore=1", "--rollback"], ["--restore=2", "--survivor=5"]])
+    RESTORE, [], ["--restore=1", "--rollback"], ["--restore=2", "--survivor=5"]])
 def test_the_next_hook_starts_the_pods_that_a_killed_one_has_stopped(api, flags):
     api.disturb = lambda request: api.process.kill() if api.workers else None
-    assert api.prepare("--restore=1", "--claim-template={}").returncode == -9 and api.scales == [3, 0]
+    assert api.prepare(*RESTORE).returncode == -9 and api.scales == [3, 0]
     api.disturb = lambda request: None
     done = api.prepare(*flags)
     assert api.scales[-1] == 3 and not api.workers and "stopped" not in api.record, done.stdout + done.stderr
@@ -114,7 +114,7 @@ def test_the_next_hook_starts_the_pods_that_a_killed_one_has_stopped(api, flags)
 def test_a_failed_restore_on_new_volumes_does_not_count_as_done(api):
     api.scales, api.claims, api.record = [], [], {"restore.1": "done"}
     for _ in range(2):
-        done = api.prepare("--restore=1", "--claim-template={}")
+        done = api.prepare(*RESTORE)
         assert done.returncode == 1 and "the work on data-etcd-0 has failed" in done.stderr, done.stdout + done.stderr
 
 
@@ -150,7 +150,7 @@ def test_the_check_of_a_volume_deletes_only_interrupted_restores(tmp_path):
 
 def test_no_pod_is_stopped_if_the_restore_cannot_be_recorded(api):
     api.disturb = lambda request: Response(403) if request.method == "POST" and request.name == "configmaps" else None
-    done = api.prepare("--restore=1", "--claim-template={}", "--step-timeout=1s")
+    done = api.prepare(*RESTORE, "--step-timeout=1s")
     assert done.returncode == 1 and "Writing the record" in done.stderr and api.scales == [3], done.stdout + done.stderr
 
 

@@ -7,7 +7,7 @@ import json
 import subprocess
 import tempfile
 
-from . import layout, packages, provenance, vex
+from . import layout, provenance
 from .layout import MANIFEST, REFERENCE, encode
 
 PAYLOAD = "application/vnd.dev.cosign.simplesigning.v1+json"
@@ -108,10 +108,7 @@ def check_layout(target, public_key):
         subject = {f"sha256:{entry['digest']['sha256']}" for entry in statement["subject"]}
         if signed and digest in subject:
             attested.add(statement["predicateType"])
-    # Images of earlier releases have neither of these documents.
-    newer = {vex.MEDIA_TYPE: provenance.OPENVEX, packages.LOCK_TYPE: provenance.DEBIAN_LOCK}
-    attached = [newer[entry["artifactType"]] for entry in target.index() if entry.get("artifactType") in newer]
-    for wanted in [provenance.SLSA, provenance.SPDX, provenance.CYCLONEDX, *attached]:
+    for wanted in [provenance.SLSA, provenance.SPDX, provenance.CYCLONEDX, provenance.OPENVEX, provenance.DEBIAN_LOCK]:
         if wanted not in attested:
             problems.append(f"no attestation {wanted} of the image was made with this key")
     return problems

@@ -235,8 +235,8 @@ groups:
           runbook: Documentation/Operations/Overload.md#limits-for-single-clients
 
       - alert: EtcdBackupLate
-        # Members of earlier releases have only the lag. A first snapshot may take longer, and has an alert of its own.
-        expr: (etcd_backup_age_seconds{job="etcd"} > 300 and etcd_backup_has_full_snapshot{job="etcd"} == 1) or etcd_backup_lag_seconds{job="etcd"} > 300
+        # A first snapshot may take longer, and has an alert of its own.
+        expr: etcd_backup_age_seconds{job="etcd"} > 300 and etcd_backup_has_full_snapshot{job="etcd"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -125,7 +125,7 @@ struct ChartRelease: Sendable {
         while true {
             let state = try await patience.retrying("Reading the state") { try await withMembers() }
             var step = ScalingStep(state)
-            // The chart sets this unless the restart is forced. See `HookLife` for why it is no flag.
+            // The chart sets this unless the restart is forced.
             switch ProcessEnvironment.variables["HOOK_TEMPLATE"].map({ RollDecision(state, template: $0) }) {
             // Shrinking waits for all members that stay.
             case .refuse(let reason) where state.voters.leaving.isEmpty: throw CommandExit(ExitCode.error, reason)

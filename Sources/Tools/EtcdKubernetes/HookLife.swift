@@ -13,7 +13,6 @@ struct HookLife {
     private static let oldTokenLasts: Duration = .seconds(15)
 
     private let release: ChartRelease
-    /// Unlike flags, they do not stop the image of an earlier release. Earlier charts set none.
     private let variables: [String: String] = ProcessEnvironment.variables
 
     private var api: KubernetesAPI { release.api }
@@ -22,7 +21,7 @@ struct HookLife {
     init(_ release: ChartRelease) { self.release = release }
 
     func run(_ work: () async throws -> Void) async throws {
-        guard let accounts = variables["HOOK_ACCOUNTS"]?.split(separator: " ").map(String.init) else { return try await work() }
+        let accounts: [String] = variables["HOOK_ACCOUNTS", default: ""].split(separator: " ").map(String.init)
         var patience = Patience(release.call)
         // The rights may be those of a later hook, so they stay if this fails.
         try await endEarlierHooks(&patience)

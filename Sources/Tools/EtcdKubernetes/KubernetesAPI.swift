@@ -12,12 +12,12 @@ import NIOHTTP1
 struct KubernetesAPI: Sendable {
     enum Kind: String {
         case statefulSet = "statefulsets", pod = "pods", claim = "persistentvolumeclaims", configMap = "configmaps"
-        case podTemplate = "podtemplates", job = "jobs", account = "serviceaccounts", role = "roles", roleBinding = "rolebindings"
+        case job = "jobs", account = "serviceaccounts", role = "roles", roleBinding = "rolebindings"
         case deployment = "deployments"
 
         var root: String {
             switch self {
-            case .pod, .claim, .configMap, .podTemplate, .account: "/api/v1"
+            case .pod, .claim, .configMap, .account: "/api/v1"
             case .statefulSet, .deployment: "/apis/apps/v1"
             case .job: "/apis/batch/v1"
             case .role, .roleBinding: "/apis/rbac.authorization.k8s.io/v1"

@@ -46,9 +46,7 @@ package enum KubernetesCommand {
                 Flag("restore", nil, .string, "", "the ID of a restore"),
                 Flag("survivor", nil, .int, "0", "restore from the volume of the pod with this ordinal, and not from a backup"),
                 Flag("claim-template", nil, .string, "", "the claim to create for a restore if there is none, as JSON"),
-                Flag(
-                    "pod-templates", nil, .string, "",
-                    "templates of the check, restore and switch pods, as JSON (default: the release's PodTemplates)"),
+                Flag("pod-templates", nil, .string, "", "templates of the check, restore and switch pods, as JSON"),
                 Flag("check-volumes", nil, .bool, "", "skip the restore if one of the volumes records it as done"),
                 Flag("rollback", nil, .bool, "", "never restore, and refuse this ID from now on unless it is done"),
             ]

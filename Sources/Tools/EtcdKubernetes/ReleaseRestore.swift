@@ -11,7 +11,7 @@ import EtcdCommandLineKit
 struct ReleaseRestore {
     private let release: ChartRelease
     private var patience: Patience
-    /// Nil with an earlier chart, which has PodTemplates. The admin of a namespace cannot create those.
+    /// The pods that work on a volume, by their jobs; nil if the values ask for no restore.
     private let templates: JSONValue?
     private var record = RestoreRecord()
 
@@ -199,14 +199,12 @@ struct ReleaseRestore {
     // MARK: Pods that work on a volume
 
     @discardableResult
-    private mutating func work(_ template: String, on place: ReleaseState.Place, token: String, _ step: String) async throws -> VolumeWorker
-    {
-        let (api, name, templateName) = (api, workerName, "\(release.name)-\(template)")
+    private mutating func work(_ job: String, on place: ReleaseState.Place, token: String, _ step: String) async throws -> VolumeWorker {
+        guard let template = templates?[job] else { throw badArguments("--pod-templates has no template for the \(job) pod") }
+        let (api, name) = (api, workerName)
         try await removeWorker()
         Terminal.out(step + ".\n")
-        try await patience.retrying(step) { [templates] in
-            let found = if let templates { templates[template] } else { try await api.get(.podTemplate, templateName)?["template"] }
-            guard let template = found else { throw CommandExit(ExitCode.error, "the pod template \(templateName) is missing") }
+        try await patience.retrying(step) {
             guard try await api.get(.pod, name) == nil else { return }
             try await api.create(.pod, VolumeWorker.pod(from: template, name: name, place: place, token: token))
         }

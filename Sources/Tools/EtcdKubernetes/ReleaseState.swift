@@ -27,7 +27,7 @@ struct ReleaseState {
         var isTerminating = false
         /// Whether the kubelet takes the pod for ready.
         var isMarkedReady = false
-        /// The hash of the template from which it was made; nil with an earlier chart.
+        /// The hash of the template from which it was made.
         var template: String?
         var answer = ReadinessAnswer()
         /// The index up to which the member knows its log to be committed. Only a recovery asks for it.
@@ -127,11 +127,11 @@ struct ReadinessAnswer: Equatable {
 }
 
 extension ReadinessAnswer {
-    /// - Parameter code: that of a member that waits. Earlier releases tell none.
+    /// - Parameter code: that of a member that waits.
     init(status: Int, text: String, code: String? = nil) {
         isReady = status == 200
         hasQuorum = text.contains("[+]linearizable_read ok")
-        isRemoved = code.map { $0 == Finding.Code.memberRemoved.rawValue } ?? (!isReady && text.contains("was removed"))
+        isRemoved = code == Finding.Code.memberRemoved.rawValue
     }
 }
 

@@ -93,11 +93,7 @@ subjects: [{kind: ServiceAccount, name: {{ $name }}-hook, namespace: {{ .Release
 {{- with $workers.Error }}{{ fail (print "the pods of the restore are not valid: " .) }}{{ end }}
 {{- /* Their $(NAME) is meant for them, and not for the hook. */}}
 {{- $templates := print "--pod-templates=" (toJson $workers | replace "$" "$$") }}
-{{- $upgrading = list "--check-volumes" (print "--claim-template=" (toJson $claim)) }}
-{{- /* A leftover ID must not stop the image of an earlier release, which lacks the flag. */}}
-{{- if not (and (include "swift-etcd.isRestoreDone" .) (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
-{{- $upgrading = append $upgrading $templates }}
-{{- end }}
+{{- $upgrading = list "--check-volumes" (print "--claim-template=" (toJson $claim)) $templates }}
 {{- $returning = list "--rollback" }}
 {{- end }}
 {{ include "swift-etcd.job" (list . "prepare" $before (concat $arguments $upgrading) "-prepare") }}
