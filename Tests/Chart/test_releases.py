@@ -103,9 +103,12 @@ def test_a_release_of_an_earlier_chart_upgrades_under_writes(release, released):
     release.chart, release.helm_version = released, "helm-3"
     release.apply(auth={"enabled": True}, backup={"enabled": True, "remote": "s3:backups/old", "rclone": {"secret": "rclone"}})
     writer = Writer(release)
-    release.helm("upgrade", "etcd", CHART, "--reuse-values", "--wait", "--timeout=10m")
-    release.settle()
-    writer.check()
+
+    def upgrade():
+        release.helm("upgrade", "etcd", CHART, "--reuse-values", "--wait", "--timeout=10m")
+        release.settle()
+
+    writer.fails_nothing(upgrade)
     assert release.all("statefulsets")["etcd"]["spec"]["minReadySeconds"] == 35
     assert "copy-backups" in release.pods()["etcd-0"]["spec"]["initContainers"][0]["name"]
     until(lambda: "ETCD_NO_BOOTSTRAP_REASON" in release.all("configmaps")["etcd-members"]["data"], "the record")

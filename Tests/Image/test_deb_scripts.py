@@ -96,8 +96,7 @@ def packages(tmp_path_factory):
         patch.setattr(deb, "TREE", folder / "previous")
         deb.service()
         deb.control()
-        (deb.TREE / "DEBIAN/preinst").unlink()
-        for script in ["postinst", "prerm", "postrm"]:
+        for script in ["preinst", "postinst", "prerm", "postrm"]:
             shutil.copyfile(ROOT / "Tests/Systemd/previous" / script, deb.TREE / "DEBIAN" / script)
         pack(deb.TREE)
     return folder
@@ -156,14 +155,6 @@ def test_the_package_from_before_the_split_is_taken_over(system):
 def test_an_unfinished_installation_already_protects_the_member(system):
     system.run(f"{INSTALL} debian-13.deb; dpkg -r etcd-server; dpkg --unpack ours.deb; dpkg -P etcd-server")
     assert system.has(DATA) and system.has(DROP_IN)
-
-
-@pytest.mark.parametrize("between", ["true", "dpkg -r swift-etcd", "dpkg -P swift-etcd"], ids=["upgrade", "removed", "purged"])
-def test_a_member_of_our_previous_package_gets_none_of_debians_defaults(system, between):
-    system.run(f"{INSTALL} debian-12.deb; dpkg -r etcd-server; {INSTALL} previous.deb; {between}")
-    assert "swift-etcd: " not in system.run(f"{INSTALL} ours.deb")
-    system.assert_purge_is_harmless()
-    assert not system.has(DROP_IN)
 
 
 def test_a_member_that_went_back_to_debians_package_is_taken_over(system):

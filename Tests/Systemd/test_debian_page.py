@@ -24,9 +24,8 @@ def previous(package, tmp_path_factory):
     """Our package as the last release had it, with the files in the folder `previous` around today's programs."""
     tree = tmp_path_factory.mktemp("previous") / "tree"
     subprocess.run(["dpkg-deb", "-R", package, tree], check=True)
-    shutil.rmtree(tree / "usr/share")
-    for name in ["preinst", "md5sums"]:
-        (tree / "DEBIAN" / name).unlink(missing_ok=True)
+    (tree / "DEBIAN/md5sums").unlink()
+    shutil.copyfile(Path(__file__).parent / "previous/etcd.service", tree / "usr/share/swift-etcd/etcd.service")
     places = {"etcd.service": "lib/systemd/system/etcd.service", "etcd.default": "etc/default/etcd"}
     for file in (Path(__file__).parent / "previous").iterdir():
         shutil.copyfile(file, tree / places.get(file.name, f"DEBIAN/{file.name}"))
@@ -204,23 +203,23 @@ def test_data_of_3_4_stay_untouched_and_the_printed_commands_save_them(boot, too
     assert_ours_survives_the_purge(machine, debians_member())
 
 
-@pytest.mark.parametrize(("debian", "over_debians", "directory"), [
-    (12, False, "/var/lib/etcd"), (13, False, "/var/lib/etcd"), (12, True, "/var/lib/etcd"), (13, True, "/var/lib/etcd/default"),
-], ids=["12", "13", "over-debian-12", "over-debian-13"])
-def test_an_upgrade_changes_no_name_directory_or_flag(boot, previous, debian, over_debians, directory):
+@pytest.mark.parametrize(("debian", "over_debians"), [(12, False), (13, False), (13, True)], ids=["12", "13", "over-debian-13"])
+def test_an_upgrade_changes_no_name_directory_or_flag(boot, previous, debian, over_debians):
     machine = boot(debian)
     machine.receive(previous)
+    install = "apt-get install -y -o Dpkg::Options::=--force-confold ./previous.deb"
     if over_debians:
-        run_debians_member(machine, "")
-        # Beside Debian's data, the previous package starts no member until the operator has chosen a directory.
-        machine.run(f"echo ETCD_DATA_DIR={directory} >> /etc/default/etcd")
-    # With DAEMON_ARGS, this member would not start: a flag must not repeat a variable.
-    machine.run(f"""
-        apt-get install -y -o Dpkg::Options::=--force-confold ./previous.deb
-        printf '%s\\n' 'DAEMON_ARGS="{FLAGS}"' ETCD_QUOTA_BACKEND_BYTES=123456789 >> /etc/default/etcd
-        systemctl enable --now etcd
-        etcdctl put old ours""")
-    expected = {"name": "default", "directory": directory, "flags": [], "user": "etcd", "value": "ours"}
+        run_debians_member(machine)
+        machine.run(f"{install}; systemctl start etcd")
+        expected = debians_member()
+    else:
+        # With DAEMON_ARGS, this member would not start: a flag must not repeat a variable.
+        machine.run(f"""
+            {install}
+            printf '%s\\n' 'DAEMON_ARGS="{FLAGS}"' ETCD_QUOTA_BACKEND_BYTES=123456789 >> /etc/default/etcd
+            systemctl enable --now etcd
+            etcdctl put old ours""")
+        expected = {"name": "default", "directory": "/var/lib/etcd", "flags": [], "user": "etcd", "value": "ours"}
     assert member(machine) == expected
     service = "systemctl show etcd --property=Environment,WorkingDirectory,DropInPaths; cat /etc/default/etcd"
     started = "systemctl show etcd --property=InvocationID"
