@@ -22,7 +22,7 @@ package struct ClusterOrigin: Sendable, Hashable, CustomStringConvertible {
 /// A cluster as far as one of its members knows it.
 package struct ClusterIdentity: Sendable, Hashable, CustomStringConvertible {
     package var id: ClusterID
-    /// Nil if it is unknown, as for Go etcd and earlier releases.
+    /// Nil if it is unknown, as for Go etcd.
     package var origin: ClusterOrigin?
 
     package init(id: ClusterID, origin: ClusterOrigin?) { (self.id, self.origin) = (id, origin) }

@@ -3,7 +3,7 @@
 package import EtcdBase
 
 package struct MemberLinks: Sendable, Equatable {
-    /// The field of a `Status` response with findings. Go etcd and earlier releases lack it.
+    /// The field of a `Status` response with findings. Go etcd lacks it.
     package static let statusField: Int = 1009
 
     /// Those that have shown just now that they run.

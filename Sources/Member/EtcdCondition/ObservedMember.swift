@@ -24,7 +24,7 @@ package struct ObservedMember: Sendable {
     /// Nil if it is unknown.
     package var hasLeader: Bool?
     package var links: MemberLinks?
-    /// Nil without `--backup-to`, and for earlier releases.
+    /// Nil without `--backup-to`, and for Go etcd.
     package var outlook: RestoreOutlook?
     package var isDamaged: Bool = false
     /// What the member says of itself.

@@ -438,8 +438,7 @@ package final class AutomaticStart {
         switch answer {
         case .refused(let text, let isRemoved):
             defer { if isRemoved { answers.explain(answers.reason, .memberRemoved) } }
-            // The text of an earlier release advises deleting the data.
-            return wait("\(voter.label) \(isRemoved ? Remedy.advice(.memberUnknownToVoters) : text)", begun, host)
+            return wait("\(voter.label) \(text)", begun, host)
         case .removed: return wait("\(voter.label) has removed this member's new ID; asking again", begun, host)
         case nil: return wait("waiting for an answer from \(voter.label)", begun, host)
         case .granted(let members, let removed):

@@ -77,7 +77,7 @@ final class MoveWatch {
             case .granted: return finish(host, done)
             case .refused(let reason, _): wait("\(voter.label) \(reason)", host)
             case .removed: break
-            case nil: wait("waiting for an answer from \(voter.label), which may run an earlier release", host)
+            case nil: wait("waiting for an answer from \(voter.label)", host)
             }
             done()
         }

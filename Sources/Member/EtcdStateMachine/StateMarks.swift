@@ -20,12 +20,11 @@ package struct StateMark: Sendable, Equatable {
     package var leases: UInt64
     /// The IDs of the voters and of the learners.
     package var members: UInt64
-    /// Nil in the digest of a release that does not compare them.
-    package var peerURLs: UInt64?
+    package var peerURLs: UInt64
 
     package init(
         index: LogIndex, revision: Int64, compactRevision: Int64, users: UInt64, passwords: UInt64, leases: UInt64, members: UInt64,
-        peerURLs: UInt64? = nil
+        peerURLs: UInt64
     ) {
         self.peerURLs = peerURLs
         (self.index, self.revision, self.compactRevision) = (index, revision, compactRevision)
@@ -76,7 +75,7 @@ extension StateMachine {
         marks.append(currentMark(members: known?.members ?? memberSum, peerURLs: known?.peerURLs ?? peerURLSum))
     }
 
-    fileprivate func currentMark(members: UInt64, peerURLs: UInt64? = nil) -> StateMark {
+    fileprivate func currentMark(members: UInt64, peerURLs: UInt64) -> StateMark {
         StateMark(
             index: appliedIndex, revision: store.currentRevision, compactRevision: store.compactRevision, users: auth.sum,
             passwords: auth.passwordSum, leases: lessor.sum.value, members: members, peerURLs: peerURLs)
@@ -103,7 +102,7 @@ extension ClusterOrigin {
     package init(restored reader: ReadTransaction) throws(StateLoadError) {
         let state: StateMachine = try StateMachine.load(
             reader, clusterID: 0, localID: 0, minimumTTL: 0, limits: StateMachineLimits(quotaBytes: 0, learnersMax: .max))
-        let mark: StateMark = state.currentMark(members: 0)
+        let mark: StateMark = state.currentMark(members: 0, peerURLs: 0)
         let parts: [UInt64] = [
             UInt64(bitPattern: mark.revision), UInt64(max(mark.compactRevision, 0)), state.view.rowChecksums.sum(through: mark.revision),
             mark.users, mark.leases,

@@ -20,7 +20,7 @@ package struct MetricsPage: Sendable {
     var clock: ClockReading?
     /// The expiry time of the member's certificate, in seconds since 1970; nil without TLS.
     var certificateEnd: Int64?
-    /// The code of a member that serves no clients. Earlier releases tell none.
+    /// The code of a member that serves no clients.
     var waitingCode: Finding.Code?
 
     package init(text: String, clock: ClockReading? = nil, certificateEnd: Int64? = nil) {
@@ -43,8 +43,7 @@ package struct MetricsPage: Sendable {
 
     /// What is wrong with the member's continuous backup; nil if it works, or if the member writes none.
     var backupProblem: String? {
-        // Members of earlier releases have only the time.
-        let snapshot = value(of: "etcd_backup_has_full_snapshot") ?? value(of: "etcd_backup_last_snapshot_timestamp_seconds")
+        let snapshot = value(of: "etcd_backup_has_full_snapshot")
         return BackupAge.problem(
             isFailing: value(of: "etcd_backup_failing") == 1, hasFullSnapshot: snapshot != 0, seconds: value(of: "etcd_backup_age_seconds"))
     }

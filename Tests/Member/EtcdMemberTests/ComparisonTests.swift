@@ -126,8 +126,8 @@ struct ComparisonTests {
             #expect(obstacle(after: round(rival, rival), round(same, empty)) == nil)
             #expect(obstacle(after: round(rival, rival), round(empty, empty)) == nil, "the only copy")
         }
-        let (leases, earlierRelease) = (other { $0.mark.leases = 2 }, other { $0.mark.peerURLs = nil })
-        #expect(obstacle(after: round(leases, leases)) == nil && obstacle(after: round(earlierRelease, earlierRelease)) == nil)
+        let leases = other { $0.mark.leases = 2 }
+        #expect(obstacle(after: round(leases, leases)) == nil)
     }
 
     @Test("an asker with another peer URL gets a copy only if a majority was on this member's side")

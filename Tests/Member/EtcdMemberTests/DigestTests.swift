@@ -130,7 +130,7 @@ struct DigestTests {
         func mark(_ index: Int, leases: Int) -> StateMark {
             StateMark(
                 index: LogIndex(index), revision: Int64(index), compactRevision: 0, users: 0, passwords: 0, leases: UInt64(leases),
-                members: 0)
+                members: 0, peerURLs: 0)
         }
         var (marks, count) = (StateMarks(), StateMarks.countMax)
         for index in 1...2 * count { marks.append(mark(index, leases: 0)) }

@@ -49,7 +49,7 @@ struct DigestRound: Sendable {
     var users: Verdict { verdict(\.mark.users) }
     var passwords: Verdict { verdict(\.mark.passwords) }
     var members: Verdict { verdict(\.mark.members) }
-    var peerURLs: Verdict { verdict { $0.mark.peerURLs } }
+    var peerURLs: Verdict { verdict(\.mark.peerURLs) }
     /// Whether no further answer could outvote this member's passwords. Those of etcd 3.4 differ on every member. A voter without a
     /// database must not get one side of a difference, because that side would then be the majority.
     var arePasswordsJudged: Bool {

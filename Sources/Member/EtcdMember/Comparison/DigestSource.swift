@@ -41,7 +41,7 @@ package enum DigestAnswer: Sendable, Equatable {
         case unknown
         /// It has no database, or one that cannot reach that entry.
         case noDatabase = "no-database"
-        /// The member is one of Go etcd, or of an earlier release.
+        /// The member is one of Go etcd.
         case unsupported
     }
 

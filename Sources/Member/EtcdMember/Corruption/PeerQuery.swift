@@ -59,7 +59,7 @@ package enum CopyAnswer: String, Sendable {
     case failed, damaged, unconfirmed, stranger
     /// Another voter disputes these parts of the source's data.
     case otherPasswords = "other-passwords", otherMembers = "other-members"
-    /// The member is one of Go etcd, or of an older release.
+    /// The member is one of Go etcd.
     case unsupported
 
     /// Continues a sentence that begins with the source's name.
@@ -72,7 +72,7 @@ package enum CopyAnswer: String, Sendable {
         case .otherPasswords: "has different password hashes than another voter"
         case .otherMembers: "has other members or peer URLs than another voter"
         case .stranger: "does not know this member"
-        case .unsupported: "cannot send copies, because it runs Go etcd or an older release"
+        case .unsupported: "cannot send copies, because it runs Go etcd"
         }
     }
 }

@@ -41,7 +41,7 @@ package struct JoinRequest: Sendable, Equatable {
 
 package enum JoinAnswer: Sendable, Equatable {
     /// The wish is fulfilled, and these are the members now.
-    /// - Parameter removed: only after an admission, and not from earlier releases.
+    /// - Parameter removed: only after an admission.
     case granted([ClusterMember], removed: Set<MemberID>? = nil)
     /// The asker's number is the ID of a removed member.
     case removed

@@ -68,7 +68,7 @@ package struct LogDoubt: Sendable {
     package mutating func decide(_ answers: [ListedMember: Standing], now: Instant) -> Step {
         let haveCampaignsEnded: Bool = exchange(&roundBegun, with: now) >= campaignsEnd
         let members: [Standing] = targets.compactMap { answers[$0] }.filter { $0.cluster?.identity.fits(cluster) == true }
-        // Go etcd and earlier releases would never tell.
+        // Go etcd would never tell.
         if members.contains(where: { $0.log == nil }) { return .start(.ignore) }
         for log in members.compactMap(\.log) { learn(from: log) }
         let heard: [Standing] = others.compactMap { voter in members.first { $0.number == voter.key } }

@@ -28,7 +28,7 @@ extension RemovalClaim {
 }
 
 extension Standing {
-    /// Go etcd and earlier releases tell only their members, and one that lags also lacks a new member. But it does not refuse that one.
+    /// Go etcd tells only its members, and one that lags also lacks a new member. But it does not refuse that one.
     package func listsAsRemoved(_ member: MemberID, of identity: ClusterIdentity, wasRefused: Bool) -> Bool {
         guard let cluster, cluster.identity.fits(identity) else { return false }
         return log?.removed.contains(member) ?? (wasRefused && !cluster.members.contains { $0.id == member })

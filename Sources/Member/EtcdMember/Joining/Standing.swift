@@ -72,7 +72,7 @@ package struct ClusterView: Sendable, Equatable {
     package var admits: Bool
     /// Nil if this member does not know it.
     package var origin: ClusterOrigin?
-    /// False for Go etcd and earlier releases.
+    /// False for Go etcd.
     package var notesOrigins: Bool = true
 
     package init(id: ClusterID, members: [ClusterMember], leader: MemberID = 0, admits: Bool = false) {
@@ -113,13 +113,13 @@ package struct Standing: Sendable, Equatable {
     package var backupEnd: BackupEnd?
     /// Whether the member is going to restore the cluster from its backup, so that nobody else should.
     package var willRestore: Bool = false
-    /// Whether a running member has `--backup-to`. True if it does not tell.
+    /// Whether a running member has `--backup-to`. True for one that does not run yet.
     package var writesBackups: Bool = true
-    /// The gate of its cluster. Of a member without data, only `needsRoot` counts. Nil for Go etcd and earlier releases.
+    /// The gate of its cluster. Of a member without data, only `needsRoot` counts. Nil for Go etcd.
     package var gate: Gate?
     /// The size of the member's database; nil if it does not tell.
     package var databaseBytes: UInt64?
-    /// Nil without a log, and for Go etcd and earlier releases.
+    /// Nil without a log, and for Go etcd.
     package var log: LogStanding?
     /// The traits that this member has last heard from others, so that they outlive a restart of the one who needs them.
     package var heard: [MemberID: MemberTraits] = [:]

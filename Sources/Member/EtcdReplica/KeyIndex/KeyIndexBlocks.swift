@@ -20,8 +20,6 @@ import EtcdWireFormat
 /// The place between two blocks.
 struct BlockPosition: Sendable {
     static let title: Bytes = "etcd key index 2"
-    /// Version 1 has no checksums of rows, and no journal.
-    static let firstTitle: Bytes = "etcd key index 1"
     private static let headerBytes = 8
     private static let journalFlag: UInt32 = 1 << 31
 
@@ -29,9 +27,9 @@ struct BlockPosition: Sendable {
     private var checksum = CRC32C()
 
     /// The place before the first block.
-    init(after title: Bytes = title) {
-        offset = UInt64(title.count)
-        checksum.update(title)
+    init() {
+        offset = UInt64(Self.title.count)
+        checksum.update(Self.title)
     }
 
     /// Moves behind a block.

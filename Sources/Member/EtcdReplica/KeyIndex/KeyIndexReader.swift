@@ -12,8 +12,6 @@ final class KeyIndexReader {
     private let first: FirstBlock
     /// The place after the first block.
     private let start: BlockPosition
-    /// False for version 1, of which only the free pages are used.
-    private let hasChecksums: Bool
     /// The last entry with data that the file includes. Nil if it is unknown.
     private(set) var lastRequest: RequestMark?
     /// The sums after the last commit in the journal; nil if there is none.
@@ -27,17 +25,13 @@ final class KeyIndexReader {
 
     init?(_ file: any File) {
         let title = (try? file.read(count: BlockPosition.title.count, at: 0)).map { Bytes($0) } ?? Bytes()
-        var position = BlockPosition(after: title)
-        guard title == BlockPosition.title || title == BlockPosition.firstTitle,
-            let first = position.read(file, isJournal: false).flatMap(FirstBlock.init(encoded:))
-        else {
+        var position = BlockPosition()
+        guard title == BlockPosition.title, let first = position.read(file, isJournal: false).flatMap(FirstBlock.init(encoded:)) else {
             file.close()
             return nil
         }
         (self.file, self.first, start, end) = (file, first, position, position)
-        hasChecksums = title == BlockPosition.title
         lastRequest = first.lastRequest
-        guard hasChecksums else { return }
         while position.read(file, isJournal: false) != nil { end = position }
         while let block = position.read(file, isJournal: true).flatMap(JournalBlock.init(encoded:)) {
             journal.append((block.applied, end))
@@ -57,7 +51,6 @@ final class KeyIndexReader {
     }
 
     var checksums: StoredChecksums {
-        guard hasChecksums else { return [:] }
         var position = start
         return Store.checksums(
             inIndex: { position.read(file, isJournal: false) },
@@ -77,7 +70,7 @@ final class KeyIndexReader {
         // Other entries can have the same index and term, if the directory was replaced with an older copy that has no such file. If the
         // log no longer has the entry, only the rows can tell.
         let isLogged = log?.entryChecksum.map { $0 == lastRequest?.checksum }
-        guard hasChecksums, isLogged != false else { return nil }
+        guard isLogged != false else { return nil }
         var position = start
         let index = { [self] () -> Bytes? in
             let block = position.read(file, isJournal: false)

@@ -97,7 +97,7 @@ extension Standing {
         log = LogStanding(json: json["log"])
         (backupRevision, gate) = (json["backupRevision"]?.unsigned.map { Int64(clamping: $0) }, Gate(json: json["gate"]))
         heard = MemberTraits.byMember(json: json["heard"])
-        writesBackups = json["writesBackups"]?.bool != false
+        writesBackups = json["writesBackups"]?.bool == true
         willRestore = json["willRestore"]?.bool == true
         guard let history = json["backupEnd"]?["history"]?.unsigned, let index = json["backupEnd"]?["index"]?.unsigned else { return }
         backupEnd = BackupEnd(history: history, index: index)

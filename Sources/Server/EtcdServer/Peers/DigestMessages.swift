@@ -1,4 +1,4 @@
-// The request with which members compare their data. Go etcd and earlier releases answer it with 404.
+// The request with which members compare their data. Go etcd answers it with 404.
 //
 //     POST /members/digest    {"index": I, "since": I}; the response is {"member": ID, "refusal": WORD}, or has the fields of `DataDigest`
 
@@ -31,7 +31,7 @@ extension DigestAnswer {
                     "users": .unsigned(digest.mark.users), "passwords": .unsigned(digest.mark.passwords),
                     "leases": .unsigned(digest.mark.leases), "members": .unsigned(digest.mark.members), "sound": .bool(digest.isSound),
                     "room": .bool(digest.hasRoom), "earlierRevision": digest.earlierRevision.map(JSONValue.signed) ?? .null,
-                    "peerURLs": digest.mark.peerURLs.map(JSONValue.unsigned) ?? .null,
+                    "peerURLs": .unsigned(digest.mark.peerURLs),
                 ])
             }
         return Bytes(json.encoded)
@@ -48,12 +48,11 @@ extension DigestAnswer {
         guard json["index"]?.unsigned == index, let newest = revision("revision"), let compacted = revision("compactRevision"),
             let rows = json["rows"]?.unsigned, let users = json["users"]?.unsigned, let passwords = json["passwords"]?.unsigned,
             let leases = json["leases"]?.unsigned, let members = json["members"]?.unsigned, let isSound = json["sound"]?.bool,
-            let hasRoom = json["room"]?.bool
+            let hasRoom = json["room"]?.bool, let peerURLs = json["peerURLs"]?.unsigned
         else { return nil }
         let mark: StateMark = StateMark(
             index: index, revision: newest, compactRevision: compacted, users: users, passwords: passwords, leases: leases,
-            members: members,
-            peerURLs: json["peerURLs"]?.unsigned)
+            members: members, peerURLs: peerURLs)
         var digest: DataDigest = DataDigest(mark: mark, rows: rows, isSound: isSound, hasRoom: hasRoom)
         digest.earlierRevision = revision("earlierRevision")
         self = .digest(digest)

@@ -7,7 +7,7 @@ import EtcdWireFormat
 import SwiftProtobuf
 
 extension MemberReport {
-    /// The member's own verdict on its data; nil if they are sound, and for Go etcd and earlier releases.
+    /// The member's own verdict on its data; nil if they are sound, and for Go etcd.
     var code: Finding.Code? { status.extra(Finding.Code.statusField).first.flatMap { Finding.Code(rawValue: $0.description) } }
 
     /// All findings of the member, if it was asked `withFindings`.
@@ -50,7 +50,7 @@ extension Etcdserverpb_StatusResponse {
 }
 
 extension Etcdserverpb_StatusRequest {
-    /// Go etcd and earlier releases ignore the wish.
+    /// Go etcd ignores the wish.
     static var withFindings: Self {
         var writer: WireWriter = WireWriter()
         writer.field(FindingReport.statusField, true)
