@@ -363,7 +363,7 @@ let modules: [Target] = [
             "EtcdBase", "EtcdCertificates", "EtcdTransportSecurity", "EtcdClient", nioCore, nioPosix, nioSSL, x509,
             swiftASN1, crypto, .product(name: "NIOEmbedded", package: "swift-nio"),
         ]),
-    tests("EtcdGRPCClientTests", in: "Network", ["CEtcdNGHTTP2", "CEtcdZlib", "EtcdHostLookup", "EtcdGRPCClient", nioCore, nioPosix]),
+    tests("EtcdGRPCClientTests", in: "Network", ["CEtcdNGHTTP2", "EtcdHostLookup", "EtcdGRPCClient", nioCore, nioPosix]),
     tests(
         "EtcdClientTests", in: "Client",
         [

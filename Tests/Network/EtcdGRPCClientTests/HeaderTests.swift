@@ -1,13 +1,12 @@
-// Checks header blocks against nghttp2, and compressed messages against zlib.
+// Checks header blocks against nghttp2.
 
 import CEtcdNGHTTP2
-import CEtcdZlib
 import NIOCore
 import Testing
 
 @testable import EtcdGRPCClient
 
-@Suite("Headers and compression")
+@Suite("Headers")
 struct HeaderTests {
     private static let names = [
         "grpc-status", "content-type", ":status", "x-long-name-that-is-not-known", "token", "date",
@@ -146,49 +145,5 @@ struct HeaderTests {
             var decoder = HeaderDecoder()
             #expect(throws: HeaderBlockError.self) { try Self.decoded(&decoder, block) }
         }
-    }
-
-    @Test("messages compressed by zlib are read, at every level", arguments: [0, 1, 6, 9] as [Int32])
-    func gzip(level: Int32) throws {
-        var random = SeededGenerator(state: UInt64(level))
-        for size in [0, 1, 100, 20_000] {
-            let message = (0..<size).map { $0 % 500 < 250 ? UInt8($0 % 13) : UInt8.random(in: 0...255, using: &random) }
-            let packed = Self.gzipped(message, level)
-            #expect(try Gzip.inflate(packed, bytesMax: size) == message)
-            if size > 0 { #expect(throws: Gzip.Failure.tooLarge) { try Gzip.inflate(packed, bytesMax: size - 1) } }
-            for _ in 0..<20 {
-                // Corrupted data must lead to an error or to other output, but never to a crash or an endless loop.
-                var broken = packed
-                broken[Int.random(in: 0..<broken.count, using: &random)] ^= 1 << UInt8.random(in: 0..<8, using: &random)
-                if Bool.random(using: &random) { broken.removeLast(Int.random(in: 0..<broken.count, using: &random)) }
-                _ = try? Gzip.inflate(broken, bytesMax: 1 << 20)
-            }
-        }
-        var reader = MessageReader(bytesMax: 100)
-        reader.allowsGzip = true
-        var messages: [[UInt8]] = []
-        let bytes = framed(Self.gzipped([1, 2, 3], level), flag: 1) + framed([4])
-        let result = bytes.withUnsafeBytes { buffer in Result { try reader.read(buffer) { messages.append($0) } } }
-        try result.get()
-        #expect(messages == [[1, 2, 3], [4]])
-    }
-
-    private static func gzipped(_ message: [UInt8], _ level: Int32) -> [UInt8] {
-        var stream = z_stream()
-        guard czlib_deflate_init_gzip(&stream, level) == Z_OK else { return [] }
-        defer { deflateEnd(&stream) }
-        var input = message + [0]
-        var output = [UInt8](repeating: 0, count: message.count * 2 + 1000)
-        let count = input.withUnsafeMutableBufferPointer { source in
-            output.withUnsafeMutableBufferPointer { target in
-                stream.next_in = source.baseAddress
-                stream.avail_in = UInt32(message.count)
-                stream.next_out = target.baseAddress
-                stream.avail_out = UInt32(target.count)
-                _ = deflate(&stream, Z_FINISH)
-                return target.count - Int(stream.avail_out)
-            }
-        }
-        return Array(output[..<count])
     }
 }

@@ -11,12 +11,9 @@ struct MessageReader {
 
     /// The largest message that is accepted.
     let bytesMax: Int
-    /// Whether the response said that its messages may be compressed with gzip.
-    var allowsGzip = false
     /// The first bytes of a message's prefix, while the prefix is incomplete.
     private var prefix: [UInt8] = []
     private var message: [UInt8] = []
-    private var isCompressed = false
     /// How many bytes of the current message are missing; nil between messages.
     private var missing: Int?
 
@@ -41,7 +38,7 @@ struct MessageReader {
             missing = nil
             var whole: [UInt8] = []
             swap(&whole, &message)
-            deliver(isCompressed ? try inflated(whole) : whole)
+            deliver(whole)
             if rest.isEmpty { return }
         }
     }
@@ -74,30 +71,15 @@ struct MessageReader {
                 .server
             )
         }
-        guard flag == 0 || (flag == 1 && allowsGzip) else {
+        guard flag == 0 else {
             let text =
                 flag == 1
                 ? "grpc: compressed flag set with identity or empty encoding"
                 : "grpc: received unexpected payload format \(flag)"
             throw CallFailure(.internalError, text, .server)
         }
-        isCompressed = flag == 1
         missing = length
         message.reserveCapacity(min(length, Self.reservedBytesMax))
         return true
-    }
-
-    private func inflated(_ message: [UInt8]) throws(CallFailure) -> [UInt8] {
-        do throws(Gzip.Failure) { return try Gzip.inflate(message, bytesMax: bytesMax) } catch {
-            throw switch error {
-            case .tooLarge:
-                CallFailure(
-                    .resourceExhausted,
-                    "grpc: received message after decompression larger than max \(bytesMax)",
-                    .server
-                )
-            case .malformed: CallFailure(.internalError, "grpc: failed to decompress the received message", .server)
-            }
-        }
     }
 }

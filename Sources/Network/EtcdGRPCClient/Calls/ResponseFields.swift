@@ -7,7 +7,6 @@ struct ResponseFields {
     private var grpcStatus: Int?
     private var grpcMessage = ""
     private var isDeclined: Bool = false
-    private(set) var isCompressed = false
     private var unknownEncoding: String?
 
     mutating func take(_ field: HeaderField) {
@@ -17,9 +16,7 @@ struct ResponseFields {
         case "grpc-status": grpcStatus = Int(field.value) ?? StatusCode.unknown.rawValue
         case "grpc-message": grpcMessage = field.value
         case "etcd-not-proposed": isDeclined = field.value == "true"
-        case "grpc-encoding":
-            isCompressed = field.value == "gzip"
-            if !isCompressed, field.value != "identity" { unknownEncoding = field.value }
+        case "grpc-encoding": if field.value != "identity" { unknownEncoding = field.value }
         default: break
         }
     }

@@ -119,7 +119,6 @@ package final class ClientSession {
             encoder.write("content-type", "application/grpc", to: &block)
             encoder.write("te", "trailers", to: &block)
             encoder.write("user-agent", userAgent, to: &block)
-            encoder.write("grpc-accept-encoding", "gzip", to: &block)
             for (name, value) in call.request.metadata { encoder.write(name, value, to: &block) }
         }
         if let timeout { HeaderEncoder.writeOnce("grpc-timeout", Self.text(of: timeout), to: &block) }
@@ -445,7 +444,6 @@ package final class ClientSession {
                 writeReset(stream, .cancel)
                 return end(call, failure)
             }
-            call.messages.allowsGzip = fields.isCompressed
             guard endsStream else { return }
         }
         guard endsStream else {

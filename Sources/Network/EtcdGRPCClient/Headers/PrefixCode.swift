@@ -1,4 +1,4 @@
-// Canonical Huffman codes, which HPACK and gzip both use: the lengths of the codes define the codes themselves.
+// The canonical Huffman code of HPACK: the lengths of the codes define the codes themselves.
 
 /// A canonical prefix code with codes of at most 30 bits.
 struct PrefixCode {
