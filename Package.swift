@@ -107,12 +107,12 @@ let modules: [Target] = [
     module("EtcdLease", in: "Member", ["EtcdBase", "EtcdWireFormat"]),
     module("EtcdAuth", in: "Member", ["EtcdBase", "EtcdWireFormat"]),
     module("EtcdCondition", in: "Member", ["EtcdBase"]),
-    module("EtcdMembership", in: "Member", ["EtcdBase"]),
+    module("EtcdMembership", in: "Member", ["EtcdBase", crypto]),
     module(
         "EtcdStateMachine", in: "Member",
         [
             "EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdMessages", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdLease",
-            "EtcdAuth", "EtcdMembership",
+            "EtcdAuth", "EtcdMembership", crypto,
         ]),
     module(
         "EtcdDataDirectory", in: "Member",

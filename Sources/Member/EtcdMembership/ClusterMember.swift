@@ -1,5 +1,6 @@
 // One member of the cluster: how its identifier is computed, and the JSON in which etcd stores and sends it.
 
+import Crypto
 package import EtcdBase
 
 /// A voting member or a learner of the cluster.
@@ -29,18 +30,18 @@ package struct ClusterMember: Sendable, Equatable {
     package static func identifier(peerURLs: [String], token: String, addedAt unixSeconds: Int64? = nil) -> MemberID {
         var material = peerURLs.sorted().joined() + token
         if let unixSeconds { material += String(unixSeconds) }
-        return leadingBigEndian(sha1(Array(material.utf8)))
+        return leadingDigest(of: Array(material.utf8))
     }
 
     /// The cluster's identifier: the first eight bytes of SHA-1 over the identifiers of its first members, in ascending order,
     /// eight bytes each.
     package static func clusterIdentifier(of members: [MemberID]) -> ClusterID {
         let material = members.sorted().flatMap { id in withUnsafeBytes(of: id.bigEndian) { Array($0) } }
-        return leadingBigEndian(sha1(material))
+        return leadingDigest(of: material)
     }
 
-    private static func leadingBigEndian(_ digest: [UInt8]) -> UInt64 {
-        digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    private static func leadingDigest(of material: [UInt8]) -> UInt64 {
+        Insecure.SHA1.hash(data: material).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 }
 

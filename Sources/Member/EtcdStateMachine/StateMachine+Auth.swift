@@ -1,5 +1,6 @@
 // Users, roles and permissions.
 
+import Crypto
 package import EtcdAuth
 import EtcdBackend
 package import EtcdBase
@@ -156,7 +157,7 @@ extension StateMachine {
         if self.auth.user(request.name)?.hasNoPassword == true { return nil }
         var seed = Array("\(entry.index) \(entry.term) ".utf8)
         seed += request.name.array
-        return limits.hashPassword?(request.password, Array(sha1(seed).prefix(16)))
+        return limits.hashPassword?(request.password, Array(Insecure.SHA1.hash(data: seed).prefix(16)))
     }
 
     private mutating func save(_ rows: [AuthRow]) {

@@ -1,5 +1,5 @@
 // Settings of --log-rotation-config-json and etcd's checks on them.
-import FoundationEssentials
+import EtcdBase
 
 /// When a log file is rotated, and how many old files are kept.
 package struct LogRotation: Sendable, Equatable {
@@ -43,7 +43,7 @@ extension LogRotation {
         }
         let value: JSONValue
         do {
-            value = try JSONDecoder().decode(JSONValue.self, from: Data(json.utf8))
+            value = try JSONValue(parsing: Bytes(json))
         } catch {
             throw LogSetupError("improperly formatted log rotation config: invalid JSON")
         }
@@ -54,7 +54,7 @@ extension LogRotation {
                     + "embed.logRotationConfig"
             )
         }
-        for (key, member) in members.sorted(by: { $0.key < $1.key }) {
+        for (key, member) in members.map({ ($0.key, $0.value) }) {
             switch key.lowercased() {
             case "maxsize": maximumMegabytes = try member.integer(key: "maxsize") ?? maximumMegabytes
             case "maxage": maximumAgeDays = try member.integer(key: "maxage") ?? maximumAgeDays
@@ -67,66 +67,28 @@ extension LogRotation {
     }
 }
 
-/// A JSON value, decoded only as far as Go's messages about wrong types need it.
-private enum JSONValue: Decodable {
-    case null
-    case bool(Bool)
-    case integer(Int)
-    case number
-    case string
-    case array
-    case object([String: JSONValue])
-
-    init(from decoder: any Decoder) throws {
-        if let container = try? decoder.singleValueContainer() {
-            if container.decodeNil() {
-                self = .null
-                return
-            }
-            if let value = try? container.decode(Bool.self) {
-                self = .bool(value)
-                return
-            }
-            if let value = try? container.decode(Int.self) {
-                self = .integer(value)
-                return
-            }
-            if (try? container.decode(Double.self)) != nil {
-                self = .number
-                return
-            }
-            if (try? container.decode(String.self)) != nil {
-                self = .string
-                return
-            }
-            if let value = try? container.decode([String: JSONValue].self) {
-                self = .object(value)
-                return
-            }
-        }
-        self = .array
-    }
-
-    var kind: String {
+extension JSONValue {
+    fileprivate var kind: String {
         switch self {
         case .null: "null"
         case .bool: "bool"
-        case .integer, .number: "number"
+        case .unsigned, .signed, .number: "number"
         case .string: "string"
         case .array: "array"
         case .object: "object"
         }
     }
 
-    func integer(key: String) throws(LogSetupError) -> Int? {
+    fileprivate func integer(key: String) throws(LogSetupError) -> Int? {
         switch self {
-        case .integer(let value): return value
+        case .unsigned(let value): return Int(clamping: value)
+        case .signed(let value): return Int(clamping: value)
         case .null: return nil
         default: throw mismatch(key: key, type: "int")
         }
     }
 
-    func boolean(key: String) throws(LogSetupError) -> Bool? {
+    fileprivate func boolean(key: String) throws(LogSetupError) -> Bool? {
         switch self {
         case .bool(let value): return value
         case .null: return nil

@@ -19,8 +19,6 @@ struct BaseTests {
             #expect(pieces.value == cchecksum_crc32c(0, bytes, bytes.count))
         }
         #expect("foobar".utf8.withContiguousStorageIfAvailable { fnv1a64(UnsafeRawBufferPointer($0)) } == 0x8594_4171_f739_67e8)
-        #expect(sha1(Array("abc".utf8)).prefix(8) == [0xa9, 0x99, 0x3e, 0x36, 0x47, 0x06, 0x81, 0x6a])
-        #expect(sha1([UInt8](repeating: 0x61, count: 1000)).prefix(4) == [0x29, 0x1e, 0x9a, 0x6c])
     }
 
     @Test("times beyond the range of an instant become the distant future")
