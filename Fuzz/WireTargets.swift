@@ -88,15 +88,8 @@ func fuzzGatewayJSON(_ input: UnsafeRawBufferPointer) {
         _ = try? GatewayJSON.response(message, of: rpc)
     }
     var scanner = JSONScanner(body)
-    while let value = try? scanner.next() {
-        guard let shape = rpc.plainShapes.request, let plain = PlainJSONReader.message(value, shape) else {
-            _ = try? GatewayJSON.request(value: value, of: rpc)
-            continue
-        }
-        // The general reader must give the same result for every message that the fast one accepts.
-        precondition((try? GatewayJSON.generalRequest(value: value, of: rpc)) == plain)
-    }
-    guard let shape = rpc.plainShapes.response, let plain = PlainJSONWriter.json(body, shape) else { return }
+    while let value = try? scanner.next() { _ = try? GatewayJSON.request(value: value, of: rpc) }
+    guard let shape = rpc.plainResponse, let plain = PlainJSONWriter.json(body, shape) else { return }
     precondition((try? GatewayJSON.generalResponse(body, of: rpc)) == plain)
 }
 

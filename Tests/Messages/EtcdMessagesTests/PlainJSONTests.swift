@@ -1,4 +1,4 @@
-// Tests that the fast paths between JSON and messages produce the same as the general conversion, or nothing.
+// Tests that the fast writer of JSON produces the same as the general conversion, or nothing.
 
 import EtcdBase
 import EtcdMessages
@@ -6,7 +6,7 @@ import SwiftProtobuf
 import Testing
 
 @Suite struct PlainJSONTests {
-    private static let plain = RPC.allCases.filter { $0.plainShapes.request != nil || $0.plainShapes.response != nil }
+    private static let plain = RPC.allCases.filter { $0.plainResponse != nil }
 
     // MARK: The table
 
@@ -33,9 +33,7 @@ import Testing
         var known: [PlainShape: String] = [:]
         var open: [(PlainShape, String)] = []
         for rpc in Self.plain {
-            let shapes = rpc.plainShapes
-            if let request = shapes.request { open.append((request, ".\(rpc.definition.request.protoMessageName)")) }
-            if let response = shapes.response { open.append((response, ".\(rpc.definition.response.protoMessageName)")) }
+            if let response = rpc.plainResponse { open.append((response, ".\(rpc.definition.response.protoMessageName)")) }
         }
         while let (shape, name) = open.popLast() {
             guard known[shape] == nil else {
@@ -48,7 +46,6 @@ import Testing
             for row in shape.fields {
                 let field = try #require(message.field.first { Int($0.number) == row.number })
                 #expect(field.name == row.name.description)
-                #expect(field.jsonName == (row.jsonName ?? row.name).description)
                 #expect(field.hasOneofIndex == row.isInOneof)
                 if case .messages = row.kind {} else { #expect(field.label != .repeated) }
                 switch row.kind {
@@ -82,7 +79,7 @@ import Testing
 
     @Test("messages to JSON", arguments: plain)
     func responses(rpc: RPC) throws {
-        guard let shape = rpc.plainShapes.response else { return }
+        guard let shape = rpc.plainResponse else { return }
         var (random, straight) = (RandomMessages(seed: 11), 0)
         for _ in 0..<400 {
             let encoding = random.encoding(of: rpc.definition.response.protoMessageName)
@@ -93,31 +90,6 @@ import Testing
             }
         }
         #expect(straight > 20)
-    }
-
-    @Test("JSON to messages", arguments: plain)
-    func requests(rpc: RPC) throws {
-        guard let shape = rpc.plainShapes.request else { return }
-        var (random, straight) = (RandomMessages(seed: 12), 0)
-        let type = rpc.definition.request
-        for _ in 0..<400 {
-            let encoding = random.encoding(of: type.protoMessageName)
-            guard let message = try? type.init(decoding: encoding) else { continue }
-            for keepsNames in [true, false] {
-                var options = JSONEncodingOptions()
-                options.preserveProtoFieldNames = keepsNames
-                options.alwaysPrintInt64sAsNumbers = !keepsNames
-                let json = Bytes(try message.jsonUTF8Bytes(options: options) as [UInt8])
-                for text in [json, spaced(json), random.damaged(json), random.damaged(json)] {
-                    guard let straightly = PlainJSONReader.message(text, shape) else { continue }
-                    straight += 1
-                    var scanner = JSONScanner(text)
-                    let value = try #require(try scanner.next())
-                    #expect(try GatewayJSON.generalRequest(value: value, of: rpc) == straightly, "\(text)")
-                }
-            }
-        }
-        #expect(straight > 200)
     }
 
     /// Reflection has no generated messages, and no path in the gateway.
@@ -136,7 +108,8 @@ import Testing
                 options.alwaysPrintEnumsAsInts = !keepsNames
                 let json = Bytes(try message.jsonUTF8Bytes(options: options) as [UInt8])
                 let expected = try type.init(jsonUTF8Bytes: json.array).encodedBytes()
-                #expect(try GatewayJSON.generalRequest(value: json, of: rpc) == expected, "\(json)")
+                #expect(try GatewayJSON.request(value: json, of: rpc) == expected, "\(json)")
+                if rpc == .txn { #expect(try GatewayJSON.request(body: spaced(json), of: rpc) == expected, "\(json)") }
             }
         }
     }
@@ -154,26 +127,7 @@ import Testing
     @Test("fields in any order are encoded in the order of their numbers")
     func order() throws {
         let body: Bytes = #"{"lease":"7","value":"Mg==","prev_kv":true,"key":"YQ=="} and more"#
-        let message = try #require(PlainJSONReader.message(body, .putRequest))
+        let message = try GatewayJSON.request(body: body, of: .put)
         #expect(PutRequest(key: "a", value: "2", lease: 7, prevKV: true).encoded() == message)
-    }
-
-    @Test(
-        "unusual JSON is left to the general conversion",
-        arguments: [
-            "", "[]", "{", #"{"key":null}"#, #"{"key":"YQ==","key":"YQ=="}"#, #"{"kez":"YQ=="}"#,
-            #"{"key":"Y"}"#, #"{"key":"YQ"}"#, #"{"key":"YR=="}"#, #"{"key":"-_8="}"#, #"{"key":"\u0059Q=="}"#, #"{"key":"YQ=="#,
-            #"{"lease":1.0}"#, #"{"lease":1e3}"#, #"{"lease":"01"}"#, #"{"lease":9223372036854775808}"#, #"{"lease":-}"#,
-            #"{"lease":" 1"}"#, #"{"prev_kv":"true"}"#, #"{"prev_kv":truex}"#, #"{"key":"YQ==",}"#, #"{"key" "YQ=="}"#,
-        ])
-    func unusual(body: String) {
-        #expect(PlainJSONReader.message(Bytes(body), .putRequest) == nil)
-    }
-
-    @Test("the nesting depth is limited")
-    func nesting() {
-        let levels = 40
-        let body = String(repeating: #"{"success":[{"request_txn":"#, count: levels) + "{}" + String(repeating: "}]}", count: levels)
-        #expect(PlainJSONReader.message(Bytes(body), .txnRequest) == nil)
     }
 }

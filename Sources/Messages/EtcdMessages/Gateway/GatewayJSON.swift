@@ -16,7 +16,6 @@ package enum GatewayJSON {
     /// The request in the body of a unary call. As in Go, an empty body is an empty request, and anything after the first value
     /// is ignored.
     package static func request(body: Bytes, of rpc: RPC) throws(EtcdError) -> Bytes {
-        if let shape = rpc.plainShapes.request, let message = PlainJSONReader.message(body, shape) { return message }
         var scanner = JSONScanner(body)
         let value: Bytes?
         do throws(JSONScanError) {
@@ -25,18 +24,11 @@ package enum GatewayJSON {
             throw failure(error)
         }
         guard let value else { return Bytes() }
-        return try generalRequest(value: value, of: rpc)
+        return try request(value: value, of: rpc)
     }
 
     /// The request in one JSON value, such as `JSONScanner` returns from a stream's body.
     package static func request(value: Bytes, of rpc: RPC) throws(EtcdError) -> Bytes {
-        if let shape = rpc.plainShapes.request, let message = PlainJSONReader.message(value, shape) { return message }
-        return try generalRequest(value: value, of: rpc)
-    }
-
-    /// Converts the request with the descriptors of the .proto files. This supports all valid requests; `PlainJSONReader` is
-    /// faster for ordinary requests.
-    package static func generalRequest(value: Bytes, of rpc: RPC) throws(EtcdError) -> Bytes {
         do throws(JSONMessageError) {
             return try JSONMessageReader.message(value, named: rpc.definition.request.protoMessageName)
         } catch {
@@ -54,7 +46,7 @@ package enum GatewayJSON {
 
     /// The response's JSON.
     package static func response(_ message: Bytes, of rpc: RPC) throws(EtcdError) -> Bytes {
-        if let shape = rpc.plainShapes.response, let json = PlainJSONWriter.json(message, shape) { return json }
+        if let shape = rpc.plainResponse, let json = PlainJSONWriter.json(message, shape) { return json }
         return try generalResponse(message, of: rpc)
     }
 
