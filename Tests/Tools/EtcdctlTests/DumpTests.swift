@@ -59,12 +59,22 @@ struct DumpTests {
         #expect(throws: CommandExit.self) { _ = try read(text, base64: base64) }?.message ?? ""
     }
 
-    /// With and without a byte order mark and CRLF, in UTF-8 and both orders of UTF-16.
+    private func utf16Forms(_ text: String) -> [[UInt8]] {
+        let orders: [[UInt16]] = [[0, 8], [8, 0]]
+        return orders.map { shifts in text.utf16.flatMap { unit in shifts.map { UInt8(truncatingIfNeeded: unit >> $0) } } }
+    }
+
+    /// Clean, and with a byte order mark and CRLF in UTF-8 and both orders of UTF-16.
     private func savedForms(_ text: String) -> [[UInt8]] {
-        [text, "\u{FEFF}" + text.replacing("\n", with: "\r\n")].flatMap { text -> [[UInt8]] in
-            let orders: [[UInt16]] = [[0, 8], [8, 0]]
-            return [Array(text.utf8)]
-                + orders.map { shifts in text.utf16.flatMap { unit in shifts.map { UInt8(truncatingIfNeeded: unit >> $0) } } }
+        let windows = "\u{FEFF}" + text.replacing("\n", with: "\r\n")
+        return [Array(text.utf8), Array(windows.utf8)] + utf16Forms(windows)
+    }
+
+    @Test("UTF-16 without a byte order mark is refused for its encoding")
+    func unmarked() {
+        for bytes in [Self.etcdctl, Self.consul].flatMap(utf16Forms) {
+            let message = #expect(throws: CommandExit.self) { _ = try read(bytes) }?.message ?? ""
+            #expect(message.contains("not text in UTF-8"))
         }
     }
 

@@ -1,5 +1,7 @@
 // Reads PEM (RFC 7468) as people and tools save it: certificates, keys, keys for tokens and revocation lists.
 
+import EtcdBase
+
 #if canImport(FoundationEssentials)
 import FoundationEssentials
 #else
@@ -70,9 +72,7 @@ package struct PEMFile: Sendable {
     }
 
     private static func lines(_ content: [UInt8]) -> [ArraySlice<UInt8>] {
-        var content = content
-        // PEM is ASCII, so the other half of each character of UTF-16 is zero.
-        if content.starts(with: [0xFF, 0xFE]) || content.starts(with: [0xFE, 0xFF]) { content = content.dropFirst(2).filter { $0 != 0 } }
+        let content: [UInt8] = UTF8Converter.utf8(content)
         let separator = content.contains(UInt8(ascii: "\n")) ? UInt8(ascii: "\n") : UInt8(ascii: "\r")
         return content.split(separator: separator, omittingEmptySubsequences: false)
     }

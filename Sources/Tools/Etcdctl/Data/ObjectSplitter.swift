@@ -74,11 +74,15 @@ struct ObjectSplitter {
         case "[" where !isInArray && !isInDump, "]" where isInArray: isInArray.toggle()
         // The last three are the bytes of a byte order mark, which joined files have in their middle, too.
         case " ", "\t", "\r", ",", "\u{EF}", "\u{BB}", "\u{BF}": break
-        case "\0", "\u{1F}":
-            throw invalidInput(line, "this is not text. A snapshot is read with --from, and a compressed export has to be unpacked")
+        case "\0", "\u{1F}": throw noText
         case _ where isComplete && Self.messages.contains { $0.first == byte }: (place, text, firstLine) = (.message, [byte], line)
         default: throw noObject([byte])
         }
+    }
+
+    private var noText: CommandExit {
+        invalidInput(
+            line, "this is not text in UTF-8. A snapshot is read with --from, and a compressed export has to be unpacked")
     }
 
     private func noObject(_ found: [UInt8]) -> CommandExit {
@@ -102,6 +106,7 @@ struct ObjectSplitter {
         text.append(byte)
         switch (place, Unicode.Scalar(byte)) {
         case (.object, "\n"): line += 1
+        case (.object, "\0"): throw noText
         case (_, "\n"):
             throw invalidInput(line, "a closing quote is missing, or the input is cut off. Within text, a new line is written as \\n")
         case (.object, "\""), (.escape, _): place = .string
