@@ -74,6 +74,22 @@ struct BackupRestoreTests {
             ])
     }
 
+    @Test("a restore that cannot reach the last entries fails, and its advice restores the rest")
+    func unreachableEntries() throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        try writeBackup()
+        let directory = BackupDirectory(folder + "/backup", fileSystem: POSIXFileSystem())
+        let begin = BackupMark(time: 11_000_000_000, index: 20, revision: 21)
+        var log = try directory.beginLog(after: .newChain(BackupSource(clusterID: 9, memberID: 2), term: 1, mark: begin))
+        try log.append([EncodedEntry(Entry(term: 1, index: 21))])
+        try log.sync()
+        let message = #expect(throws: CommandExit.self) { try restore(to: "a") }?.message ?? ""
+        #expect(message.contains("the last 11 entries") && message.contains("add --revision=11"), "\(message)")
+        #expect(try BackupVerification(directory, SilentHost(POSIXFileSystem())).findings.contains { $0.outcome == .failed })
+        try restore("--revision=11", to: "a")
+    }
+
     @Test("a later snapshot that has lost its log is not passed over")
     func snapshotWithoutLog() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
