@@ -55,7 +55,7 @@ struct SessionTests {
             var fields: [String: String] = [:]
             let block = try #require(peer.sent().first).payload
             try block.withUnsafeBytes { buffer in try decoder.decode(buffer) { fields[$0.name] = $0.value } }
-            #expect(fields[":path"] == request.path && fields["token"] == request.metadata[0].1 && fields.count == 10)
+            #expect(fields[":path"] == request.path && fields["token"] == request.metadata[0].1 && fields.count == 9)
         }
     }
 
