@@ -132,13 +132,14 @@ private final class StartedMember {
     private(set) var ignoredV2Keys: [String] = []
 
     /// - Parameter campaigns: whether the member tries to become the leader.
-    init(_ disk: SimulatedDisk, forcing: Bool = false, learnersMax: Int = 1, campaigns: Bool = true) throws {
+    init(_ disk: SimulatedDisk, forcing: Bool = false, learnersMax: Int = 1, campaigns: Bool = true, repairs: Bool = false) throws {
         self.disk = disk
-        let settings = BootstrapSettings(
+        var settings = BootstrapSettings(
             name: "m1", directory: DataDirectory("d"),
             initialMembers: [], token: "t", isNewCluster: true, forcesNewCluster: forcing, electionTicks: 10, preVote: false,
             snapshotCount: 100, catchUpEntries: 5, quotaBytes: 0, learnersMax: learnersMax, minimumLeaseTTL: 2, seed: 1,
             unsafeNoSync: false)
+        settings.repairsDatabase = repairs
         var events: [BootstrapEvent] = []
         let member = try Bootstrap(settings, fileSystem: disk) { events.append($0) }.run()
         for event in events {
@@ -274,6 +275,27 @@ struct RestartConfigurationTests {
         (directory.applied, directory.appliedTerm) = (2, 5)
         let error = #expect(throws: BootstrapError.self) { _ = try directory.start() }
         #expect(error?.damage == .database)
+    }
+
+    @Test("a founder without a database counts as alone only if its log is whole", arguments: [false, true])
+    func founderWithoutDatabase(hasHole: Bool) throws {
+        var directory = WrittenDirectory()
+        directory.logAddition(1)
+        try directory.write()
+        let (disk, options) = (directory.disk, WriteAheadLog.Options(segmentSizeBytes: 64 << 10))
+        var log = try WriteAheadLog.open(disk, "d/member/wal", at: WALSnapshot(), options: options)
+        for _ in 0..<100 { directory.append() }
+        if hasHole { directory.logAddition(2) }
+        try log.save(Array(directory.entries.dropFirst()), HardState(term: 1, commit: LogIndex(directory.entries.count)))
+        try log.close()
+        disk.overwrite("d/member/snap/db", at: 0, with: [UInt8](repeating: 7, count: 8192))
+        let segment = "d/member/wal/0000000000000000-0000000000000000.wal"
+        if hasHole { disk.overwrite(segment, at: 512, with: [UInt8](repeating: 0, count: 512)) }
+        // The first start must not cut off the sign of the loss.
+        for _ in 0..<2 {
+            let error = #expect(throws: BootstrapError.self) { _ = try StartedMember(disk, repairs: true) }
+            #expect(error?.damage == (hasHole ? .databaseAndMembers : .onlyDatabase))
+        }
     }
 
     @Test("a database with keys and without a log is set aside, even if it has lost its index")

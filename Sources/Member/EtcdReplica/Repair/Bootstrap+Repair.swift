@@ -34,9 +34,14 @@ extension Bootstrap {
                 "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
             throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
         }
-        var log = try openLog(scanned, at: snapshot, retention(applied: scanned.hardState.commit), ahead: nil) { [members] contents in
+        var log = try openLog(scanned, at: snapshot, retention(applied: scanned.hardState.commit), ahead: nil) {
+            [members] (contents) throws(BootstrapError) in
             var committed = members
             _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, limits)
+            // This runs only for a log in doubt, and before its end is cut off. Such a log does not prove that the member is alone.
+            if committed.members.map(\.id) == [identity.memberID] {
+                throw BootstrapError("the log may have lost entries that name other members: \(problem)", damage: .databaseAndMembers)
+            }
             return (committed, contents.hardState.commit)
         }
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
