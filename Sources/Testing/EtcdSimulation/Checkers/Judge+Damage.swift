@@ -149,9 +149,12 @@ extension Judge {
         return voters.allSatisfy { $0.hasDamage || $0.state?.appliedIndex ?? .max < first - 1 }
     }
 
-    /// Whether this member may not have noticed yet that the voters are no longer stranded: it hears of a repair with its next survey.
+    /// Whether this member may not have noticed yet that the voters are no longer stranded. It hears of a repair with its next survey.
+    /// Any other cause shows when it has handled its next tick.
     func hasJustStrandedOthers(_ member: SimulatedMember) -> Bool {
-        member.harm.strandedOthersAt.map { now < $0 + VirtualTime(Member.damageSurveyInterval) } ?? false
+        guard let (time, damaged) = member.harm.stranding else { return false }
+        let isRepaired: Bool = soundVoters(besides: member).contains { damaged.contains($0.slot) }
+        return now < time + VirtualTime(isRepaired ? Member.damageSurveyInterval : .milliseconds(200))
     }
 
     /// Whether another voter has files that nothing has harmed.

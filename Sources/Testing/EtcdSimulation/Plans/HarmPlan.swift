@@ -38,8 +38,8 @@ struct HarmMarks {
     var hadWrongLeases: Bool = false
     /// Whether it was outvoted while most voters were unproven. Its note of that outlasts a restart.
     var hasMetWrongMajority: Bool = false
-    /// When it has last led while all sound voters needed its snapshot.
-    var strandedOthersAt: VirtualTime?
+    /// When it has last led while all sound voters needed its snapshot, and the slots of the damaged members then.
+    var stranding: (time: VirtualTime, damaged: [Int])?
 }
 
 final class HarmPlan: WorldPart {

@@ -346,7 +346,7 @@ extension World {
         // This stands for the daily check, which finds the damage that no client reads.
         if member.hasDamage, now >= member.nextDatabaseCheck { checkDatabase(member) }
         scheduleIteration(member)
-        if member.hasDamage, member.isLeader, judge.isStranded { member.harm.strandedOthersAt = now }
+        if member.hasDamage, member.isLeader, judge.isStranded { member.harm.stranding = (now, members.filter(\.hasDamage).map(\.slot)) }
         try judge.judgeClaims(of: member)
         operating.settleDispute(of: member)
         harms.readMapping(of: member)
