@@ -198,6 +198,7 @@ package final class AutomaticStart {
     private func open<Host: StartHost>(policy: DoubtPolicy, _ host: Host) throws -> StartStep<Host.Running> {
         var restart: BootstrapSettings = settings
         restart.doubtPolicy = policy
+        restart.listsOthers = flags.listsOthers
         switch try files.start(restart, didSetAside: { host.report(.evicted(copy: $0)) }, bootstrap: host.bootstrap) {
         case .running(let running):
             // If the member crashes before this, it is still alone, and forcing it again does no harm.

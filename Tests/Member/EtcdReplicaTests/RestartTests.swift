@@ -132,14 +132,17 @@ private final class StartedMember {
     private(set) var ignoredV2Keys: [String] = []
 
     /// - Parameter campaigns: whether the member tries to become the leader.
-    init(_ disk: SimulatedDisk, forcing: Bool = false, learnersMax: Int = 1, campaigns: Bool = true, repairs: Bool = false) throws {
+    init(
+        _ disk: SimulatedDisk, forcing: Bool = false, learnersMax: Int = 1, campaigns: Bool = true,
+        change: (inout BootstrapSettings) -> Void = { _ in }
+    ) throws {
         self.disk = disk
         var settings = BootstrapSettings(
             name: "m1", directory: DataDirectory("d"),
             initialMembers: [], token: "t", isNewCluster: true, forcesNewCluster: forcing, electionTicks: 10, preVote: false,
             snapshotCount: 100, catchUpEntries: 5, quotaBytes: 0, learnersMax: learnersMax, minimumLeaseTTL: 2, seed: 1,
             unsafeNoSync: false)
-        settings.repairsDatabase = repairs
+        change(&settings)
         var events: [BootstrapEvent] = []
         let member = try Bootstrap(settings, fileSystem: disk) { events.append($0) }.run()
         for event in events {
@@ -277,8 +280,8 @@ struct RestartConfigurationTests {
         #expect(error?.damage == .database)
     }
 
-    @Test("a founder without a database counts as alone only if its log is whole", arguments: [false, true])
-    func founderWithoutDatabase(hasHole: Bool) throws {
+    /// The disk of a founder. With a hole, its log has lost the addition of a second voter.
+    private func founder(hasHole: Bool) throws -> SimulatedDisk {
         var directory = WrittenDirectory()
         directory.logAddition(1)
         try directory.write()
@@ -288,13 +291,34 @@ struct RestartConfigurationTests {
         if hasHole { directory.logAddition(2) }
         try log.save(Array(directory.entries.dropFirst()), HardState(term: 1, commit: LogIndex(directory.entries.count)))
         try log.close()
-        disk.overwrite("d/member/snap/db", at: 0, with: [UInt8](repeating: 7, count: 8192))
         let segment = "d/member/wal/0000000000000000-0000000000000000.wal"
         if hasHole { disk.overwrite(segment, at: 512, with: [UInt8](repeating: 0, count: 512)) }
+        return disk
+    }
+
+    @Test("a founder with a damaged database counts as alone only if its log is whole", arguments: [false, true])
+    func founderWithDamagedDatabase(hasHole: Bool) throws {
+        let disk = try founder(hasHole: hasHole)
+        disk.overwrite("d/member/snap/db", at: 0, with: [UInt8](repeating: 7, count: 8192))
         // The first start must not cut off the sign of the loss.
         for _ in 0..<2 {
-            let error = #expect(throws: BootstrapError.self) { _ = try StartedMember(disk, repairs: true) }
+            let error = #expect(throws: BootstrapError.self) { _ = try StartedMember(disk) { $0.repairsDatabase = true } }
             #expect(error?.damage == (hasHole ? .databaseAndMembers : .onlyDatabase))
+        }
+    }
+
+    @Test("a founder rebuilds no cluster of one from the beginning of its log", arguments: [false, true], [false, true])
+    func founderWithoutDatabase(hasHole: Bool, listsOthers: Bool) throws {
+        let disk = try founder(hasHole: hasHole)
+        try disk.remove("d/member/snap/db")
+        func start() throws -> StartedMember { try StartedMember(disk) { $0.listsOthers = listsOthers } }
+        guard hasHole, listsOthers else {
+            #expect(try start().leads)
+            return
+        }
+        for _ in 0..<2 {
+            let error = #expect(throws: BootstrapError.self) { _ = try start() }
+            #expect(error?.damage == .log)
         }
     }
 

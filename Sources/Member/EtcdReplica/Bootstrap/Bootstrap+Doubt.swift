@@ -2,6 +2,7 @@
 // acknowledged. So a log in doubt stays as it is, until a `VoteFloor` is saved.
 
 import EtcdBase
+import EtcdCondition
 package import EtcdDataDirectory
 import EtcdFileIO
 package import EtcdMembership
@@ -36,10 +37,11 @@ extension Bootstrap {
     /// - Parameters:
     ///   - ahead: the database's last entry, if the log lacks it.
     ///   - hasChecksum: whether the key index vouches for `ahead`.
+    ///   - hasDatabase: whether a database says who the members are.
     ///   - applied: returns the members, and the last entry that they include.
     func openLog(
         _ scanned: WALContents, at snapshot: WALSnapshot, _ retention: EntryRetention, ahead: EntryPosition?, hasChecksum: Bool = false,
-        applied: (WALContents) throws(BootstrapError) -> (members: Membership, index: LogIndex)
+        hasDatabase: Bool, applied: (WALContents) throws(BootstrapError) -> (members: Membership, index: LogIndex)
     ) throws(BootstrapError) -> WriteAheadLog {
         let failure: String = "failed to read WAL, cannot be repaired"
         let sign: String? = try mapLogError(failure) { () throws(WALError) in
@@ -64,6 +66,9 @@ extension Bootstrap {
                 var doubt: DoubtfulLog = DoubtfulLog(cause: cause, membership: members, standing: standing)
                 if ahead != nil, !hasChecksum, settings.repairsDatabase {
                     doubt.logPosition = VoteFloor(term: max(contents.hardState.term, logEnd.term), logEnd: logEnd)
+                }
+                if !hasDatabase, try mayHaveLostVoters(doubt) {
+                    throw BootstrapError("\(cause), so the log may lack the entries that added the other voters", damage: .log)
                 }
                 if waits(doubt) { throw BootstrapError(cause, doubt: doubt) }
                 record(.logInDoubt(cause))
@@ -96,6 +101,14 @@ extension Bootstrap {
             try keyIndexFile.forget(through: 0)
             record(.distrustedDatabase(path: try repairFiles.keepDatabase(index: index)))
         }
+    }
+
+    /// The first entries of a founder's log describe a cluster of one. With only those, it would serve beside its real cluster.
+    private func mayHaveLostVoters(_ doubt: DoubtfulLog) throws(BootstrapError) -> Bool {
+        guard settings.listsOthers, !settings.forcesNewCluster, doubt.standing.voters.map(\.id) == [doubt.membership.localID] else {
+            return false
+        }
+        return try attempt { try !files.has(.gate) }
     }
 
     private func waits(_ doubt: DoubtfulLog) -> Bool {

@@ -37,8 +37,10 @@ extension Bootstrap {
 
         let ahead = isAhead ? EntryPosition(term: max(meta.term, 1), index: meta.consistentIndex) : nil
         let hasChecksum = keyIndex?.sums?.stateID == committer.beginRead().stateID
-        var log = try openLog(scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum) {
-            [reader = committer.beginRead()] (contents) throws(BootstrapError) in
+        var log = try openLog(
+            scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum,
+            hasDatabase: meta.consistentIndex > 0
+        ) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
             (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
         }
         guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }

@@ -52,6 +52,8 @@ package struct BootstrapSettings: Sendable {
     /// The origin of the cluster that `forcesNewCluster` makes; nil to keep the old one.
     package var forcedOrigin: ClusterOrigin?
     package var doubtPolicy = DoubtPolicy.ignore
+    /// Whether the flags of `auto` list other members, which a founder has added before it opened its gate.
+    package var listsOthers: Bool = false
 
     package init(
         name: String, directory: DataDirectory,

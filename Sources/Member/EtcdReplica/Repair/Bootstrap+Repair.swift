@@ -34,7 +34,7 @@ extension Bootstrap {
                 "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
             throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
         }
-        var log = try openLog(scanned, at: snapshot, retention(applied: scanned.hardState.commit), ahead: nil) {
+        var log = try openLog(scanned, at: snapshot, retention(applied: scanned.hardState.commit), ahead: nil, hasDatabase: false) {
             [members] (contents) throws(BootstrapError) in
             var committed = members
             _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, limits)
