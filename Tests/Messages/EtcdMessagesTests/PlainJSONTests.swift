@@ -124,6 +124,21 @@ import Testing
         return Bytes(text)
     }
 
+    @Test("a byte of a long text means the same at every position")
+    func longTexts() {
+        func name(_ byte: UInt8, at position: Int, of count: Int) -> [UInt8]? {
+            var text = [UInt8](repeating: UInt8(ascii: "n"), count: count)
+            text[position] = byte
+            let body = Bytes(Array(#"{"name":""#.utf8) + text + Array(#""}"#.utf8))
+            return (try? GatewayJSON.request(body: body, of: .authUserGet))?.array.dropFirst(2).filter { $0 != UInt8(ascii: "n") }
+        }
+        for byte in UInt8.min...UInt8.max {
+            let isRefused = byte < 0x20 || byte >= 0x80 || byte == UInt8(ascii: "\"")
+            let rest: [UInt8] = byte == UInt8(ascii: "\\") ? [0x0A] : byte == UInt8(ascii: "n") ? [] : [byte]
+            for position in 0..<20 { #expect(name(byte, at: position, of: 21) == (isRefused ? nil : rest), "\(byte) at \(position)") }
+        }
+    }
+
     @Test("fields in any order are encoded in the order of their numbers")
     func order() throws {
         let body: Bytes = #"{"lease":"7","value":"Mg==","prev_kv":true,"key":"YQ=="} and more"#

@@ -163,7 +163,8 @@ struct JSONMessageReader {
     /// Decodes base64 in the standard or the URL-safe alphabet. As in Go, a text counts as padded if its length, line feeds
     /// included, is a multiple of four.
     private static func bytes(_ text: [UInt8]) -> Bytes? {
-        let isURLSafe = text.contains { $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
+        // Unlike `contains`, a loop without an exit tests many bytes at once.
+        let isURLSafe = text.reduce(UInt8(0)) { $0 | ($1 == UInt8(ascii: "-") ? 1 : 0) | ($1 == UInt8(ascii: "_") ? 1 : 0) } != 0
         let decoded = (isURLSafe ? Base64.urlSafe : .standard).decode(text, isPadded: text.count % 4 == 0)
         guard case .success(let bytes) = decoded else { return nil }
         return Bytes(bytes)
@@ -261,8 +262,10 @@ struct JSONMessageReader {
         let start = position
         skipValue()
         let content = start + 1..<max(start + 1, position - 1)
-        var text: [UInt8] = []
-        text.reserveCapacity(content.count)
+        var text: [UInt8] = json[content].array
+        // Base64 is ASCII without escapes, and can be long.
+        if text.reduce(UInt8(0), { $0 | $1 | ($1 == UInt8(ascii: "\\") ? 0x80 : 0) }) < 0x80 { return text }
+        text.removeAll(keepingCapacity: true)
         var at = content.lowerBound
         while at < content.upperBound {
             guard json[at] == UInt8(ascii: "\\") else {

@@ -158,6 +158,18 @@ struct JSONGrammar: Sendable {
             while position < input.count {
                 if case .text = state {
                     while position < input.count {
+                        if position + 8 <= input.count {
+                            // SAFETY: the eight bytes lie within the buffer, and need no alignment.
+                            let word = input.loadUnaligned(fromByteOffset: position, as: UInt64.self)
+                            // A subtraction sets the high bit of a byte that is a control character, a quote or a backslash.
+                            let ones: UInt64 = 0x0101_0101_0101_0101
+                            let (controls, quotes) = (word &- ones &* 0x20, (word ^ (ones &* 0x22)) &- ones)
+                            let backslashes = (word ^ (ones &* 0x5C)) &- ones
+                            if (controls | quotes | backslashes) & ~word & (ones &* 0x80) == 0 {
+                                position += 8
+                                continue
+                            }
+                        }
                         let size = Self.isPlainText(input[position]) ? 1 : Self.escapeSize(input, at: position)
                         if size == 0 { break }
                         position += size
