@@ -111,7 +111,7 @@ def test_a_release_of_an_earlier_chart_upgrades_under_writes(release, released):
     writer.fails_nothing(upgrade)
     assert release.all("statefulsets")["etcd"]["spec"]["minReadySeconds"] == 35
     assert "copy-backups" in release.pods()["etcd-0"]["spec"]["initContainers"][0]["name"]
-    until(lambda: "ETCD_NO_BOOTSTRAP_REASON" in release.all("configmaps")["etcd-members"]["data"], "the record")
+    until(lambda: "etcd-record" in release.all("configmaps"), "the record")
 
 
 def test_helm_3_rolls_back_to_kept_secrets_and_reuses_removed_defaults(release):
@@ -156,8 +156,12 @@ def test_no_upgrade_and_no_rollback_forgets_the_cluster(release, helm_version):
     assert_waits_after_a_loss(release)
     # These values change the ConfigMap and the recorder.
     release.helm("upgrade", "etcd", CHART, "--reuse-values", "--set=hooks.podLabels.a=b,recoverWithout=1a")
+    force = ["--force"] if helm_version == "helm-3" else ["--force-replace", "--server-side=false"]
+    release.helm("upgrade", "etcd", CHART, "--reuse-values", *force)
     release.helm("rollback", "etcd", "1")
     assert_waits_after_a_loss(release)
+    release.uninstall()
+    until(lambda: "etcd-record" not in release.all("configmaps"), "the end of the record")
 
 
 def test_applied_manifests_bootstrap_one_cluster(release):

@@ -212,8 +212,8 @@ def test_the_record_of_a_cluster_reaches_the_members_and_no_upgrade_undoes_it():
     recorder = objects["Deployment", "etcd-recorder"]
     assert "replicas" not in recorder["spec"] and "annotations" not in recorder["metadata"]
     assert recorder["spec"]["selector"]["matchLabels"].items() <= recorder["spec"]["template"]["metadata"]["labels"].items()
-    assert "ETCD_NO_BOOTSTRAP_REASON" not in objects["ConfigMap", "etcd-members"]["data"]
-    assert {"configMapRef": {"name": "etcd-members"}} in pods(objects)["etcd"]["spec"]["containers"][0]["envFrom"]
+    assert ("ConfigMap", "etcd-record") not in objects
+    assert {"configMapRef": {"name": "etcd-record", "optional": True}} in pods(objects)["etcd"]["spec"]["containers"][0]["envFrom"]
     assert all(rule["resourceNames"] for rule in objects["Role", "etcd-recorder"]["rules"])
 
 

@@ -121,12 +121,14 @@ def test_a_failed_restore_on_new_volumes_does_not_count_as_done(api):
 def test_the_recorder_waits_for_a_ready_pod_and_ends_itself_after_the_record(api):
     ready = {"status": {"readyReplicas": 1}}
     sets = [None, {"status": {}}, ready | {"metadata": {"deletionTimestamp": "now"}}, ready, ready]
-    refusals, scaled, api.record = [Response(403)], [], {"ETCD_INITIAL_CLUSTER": "kept"}
+    refusals, scaled = [Response(403)], []
 
     def answer(request):
         if "/statefulsets/" in request.target:
             found = sets.pop(0)
             return Response(404) if found is None else Response(200, json.dumps(found).encode())
+        if request.target.endswith("/configmaps/etcd-members"):
+            return Response(200, json.dumps(*named("etcd-members")).encode())
         if "/deployments/etcd-recorder/scale" in request.target:
             scaled.append((json.loads(request.body)["spec"]["replicas"], sorted(api.record)))
             return Response(200, b"{}")
@@ -137,7 +139,7 @@ def test_the_recorder_waits_for_a_ready_pod_and_ends_itself_after_the_record(api
     for _ in range(2):
         done = api.run("record-cluster", "etcd")
         assert done.returncode == 0 and not sets, done.stdout + done.stderr
-    assert scaled == [(0, ["ETCD_INITIAL_CLUSTER", "ETCD_NO_BOOTSTRAP_REASON"])] * 2
+    assert scaled == [(0, ["ETCD_NO_BOOTSTRAP_REASON"])] * 2
 
 
 def test_the_check_of_a_volume_deletes_only_interrupted_restores(tmp_path):

@@ -1,7 +1,7 @@
 // Records that a release of the Helm chart has had a cluster. Pods on empty volumes could not tell a loss from an installation otherwise.
 //
-// The record is a variable in the ConfigMap that each start of a member reads. So it restarts no pod, and ends with the release. The
-// chart does not render that key, and therefore no upgrade or rollback removes it.
+// The record is a variable in a ConfigMap that each start of a member reads, so it restarts no pod. The chart does not render it, and
+// therefore no upgrade or rollback removes it, not even a forced one. It belongs to the list of members, and so ends with the release.
 
 import EtcdBase
 import EtcdCommandLineKit
@@ -33,12 +33,20 @@ struct ClusterRecorder {
 
     /// - Returns: whether the record is written, and the recorder's own Deployment is scaled to zero.
     private func attempt() async throws -> Bool {
-        guard let settings = try await api.get(.configMap, name + "-members") else { return false }
-        if settings["data"]?[Self.variable] == nil {
+        guard let members = try await api.get(.configMap, name + "-members") else { return false }
+        let recordName: String = name + "-record"
+        if try await api.get(.configMap, recordName) == nil {
             // Pods that outlast a deleted StatefulSet belong to a cluster that the operator has given up.
             guard let set = try await api.get(.statefulSet, name), !set.isTerminating, set["status"]?["readyReplicas"]?.unsigned ?? 0 > 0
             else { return false }
-            try await api.patch(.configMap, name + "-members", JSONValue.null.setting(["data", Self.variable], to: .string(Self.reason)))
+            let owner: JSONValue = .object([
+                "apiVersion": .string("v1"), "kind": .string("ConfigMap"), "name": .string(name + "-members"), "uid": .string(members.uid),
+            ])
+            let record: JSONValue = .object([
+                "apiVersion": .string("v1"), "kind": .string("ConfigMap"),
+                "metadata": .object(["name": .string(recordName), "ownerReferences": .array([owner])]),
+            ])
+            try await api.apply(.configMap, recordName, record.setting(["data", Self.variable], to: .string(Self.reason)))
         }
         try await api.patch(.deployment, name + "-recorder/scale", JSONValue.null.setting(["spec", "replicas"], to: .unsigned(0)))
         return true

@@ -81,6 +81,11 @@ struct KubernetesAPI: Sendable {
         _ = try await send("PATCH", kind, "/" + name, change, type: "application/merge-patch+json")
     }
 
+    /// Creates or updates an object. Unlike `create`, this needs no right for other names.
+    func apply(_ kind: Kind, _ name: String, _ object: JSONValue) async throws {
+        _ = try await send("PATCH", kind, "/\(name)?fieldManager=etcdctl", object, type: "application/apply-patch+yaml")
+    }
+
     /// - Parameter uid: keeps a successor of the same name from being deleted.
     func delete(_ kind: Kind, _ name: String, uid: String) async throws {
         let options = JSONValue.object(["preconditions": .object(["uid": .string(uid)]), "propagationPolicy": .string("Background")])

@@ -126,6 +126,8 @@ spec:
         {{- include "swift-etcd.items" $.Values.extraArgs | indent 8 }}
       envFrom:
         - configMapRef: {name: {{ $name }}-members}
+        # The recorder creates this. If the chart rendered it, a rollback or a forced upgrade would empty it.
+        - configMapRef: {name: {{ $name }}-record, optional: true}
         {{- if and $backup.url $backup.secret }}
         - secretRef: {name: {{ quote $backup.secret }}}
         {{- end }}

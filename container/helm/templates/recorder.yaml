@@ -34,7 +34,9 @@ metadata:
   {{- $metadata | nindent 2 }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}], verbs: [get]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-members], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-members], verbs: [get]}
+  # Some clusters let only those set an object's owner who may delete it.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-record], verbs: [get, create, patch, delete]}
   - {apiGroups: [apps], resources: [deployments/scale], resourceNames: [{{ $name }}-recorder], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

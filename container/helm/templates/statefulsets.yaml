@@ -1,7 +1,6 @@
 {{- $name := include "swift-etcd.name" . }}
 {{- $domain := include "swift-etcd.domain" . }}
 # Each start of a container reads this. The pods' templates lack the list, so that scaling restarts none of them.
-# The recorder adds ETCD_NO_BOOTSTRAP_REASON. If the chart rendered that key, a rollback would remove it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
