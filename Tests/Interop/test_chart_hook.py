@@ -142,6 +142,19 @@ def test_the_recorder_waits_for_a_ready_pod_and_ends_itself_after_the_record(api
     assert scaled == [(0, ["ETCD_NO_BOOTSTRAP_REASON"])] * 2
 
 
+def test_a_hook_enables_no_authentication_in_the_next_installation(api, tmp_path):
+    (tmp_path / "password").write_text("secret")
+    sets = named("first", "second")
+
+    def answer(request):
+        if request.target.endswith("/statefulsets/etcd") and sets:
+            return Response(200, json.dumps(sets.pop(0)).encode())
+
+    api.disturb = answer
+    done = api.run("enable-auth", "etcd", "--domain=peers.invalid", f"--root-password-file={tmp_path}/password", "--step-timeout=1s")
+    assert done.returncode == 1 and "was deleted" in done.stderr, done.stdout + done.stderr
+
+
 def test_the_check_of_a_volume_deletes_only_interrupted_restores(tmp_path):
     for name in ("1" * 16, "2" * 16, "mine"):
         (tmp_path / name / "member").mkdir(parents=True)

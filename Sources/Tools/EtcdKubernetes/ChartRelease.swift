@@ -179,7 +179,12 @@ struct ChartRelease: Sendable {
             throw CommandExit(ExitCode.io, "\(file) is missing or empty: check the values auth.existingSecret and auth.existingSecretKey")
         }
         var patience = Patience(call)
+        let first: String? = try await patience.retrying("Reading the state") { try await api.get(.statefulSet, name)?.uid }
         try await patience.retrying("Enabling authentication") {
+            // The hook outlasts `helm uninstall`, and the next installation may not want authentication.
+            guard let first, try await api.get(.statefulSet, name)?.uid == first else {
+                throw CommandExit(ExitCode.error, "the StatefulSet \(name) was deleted, so authentication is not enabled")
+            }
             let pod = try server(in: await probed())
             let client = try client(of: pod)
             let hasCertificate: Bool = try settings(call).security?.certificateFile != nil
