@@ -144,6 +144,15 @@ def test_a_member_keeps_folders_rights_and_drop_ins_of_the_operator(boot, answer
     assert_ours_survives_the_purge(machine, debians_member(name="chosen", directory="/srv/etcd/m1", flags=flags))
 
 
+def test_a_member_of_debian_13_moves_although_the_policy_forbids_its_stop(boot):
+    machine = boot(13)
+    run_debians_member(machine)
+    machine.run("printf '#!/bin/sh\\nexit 101' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d")
+    assert "still runs Debian's program" in machine.run(PAGE["replace"])
+    assert member(machine) == debians_member()
+    assert json.loads(machine.run("etcdctl endpoint status -w json"))[0]["Status"]["version"].startswith("3.7")
+
+
 def test_a_member_of_debian_13_can_go_back_and_forth(boot):
     machine = boot(13)
     run_debians_member(machine)

@@ -71,6 +71,7 @@ def service() -> None:
     put("lib/systemd/system/etcd.service", (recipe.CONTAINER / "etcd.service").read_bytes())
     # postinst takes this copy if dpkg has deleted the unit together with Debian's.
     put("usr/share/swift-etcd/etcd.service", (recipe.CONTAINER / "etcd.service").read_bytes())
+    put("usr/share/swift-etcd/check-settings", (SOURCES / "check-settings").read_bytes(), 0o755)
     put("usr/lib/sysusers.d/swift-etcd.conf", (SOURCES / "sysusers.conf").read_bytes())
     put("etc/default/etcd", (SOURCES / "etcd.default").read_bytes())
 
@@ -121,8 +122,9 @@ def control():
         version=VERSION, architecture=recipe.ARCHITECTURE, maintainer=MAINTAINER,
         size=(size + 1023) // 1024).encode())
     put("DEBIAN/conffiles", b"/etc/default/etcd\n")
+    check = (SOURCES / "check-settings").read_bytes()
     for script in ["preinst", "postinst", "prerm", "postrm"]:
-        put(f"DEBIAN/{script}", (SOURCES / script).read_bytes(), 0o755)
+        put(f"DEBIAN/{script}", (SOURCES / script).read_bytes().replace(b"#CHECK_SETTINGS#\n", check), 0o755)
     sums = [
         f"{packages.md5(path)}  {path.relative_to(TREE)}\n"
         for path in sorted(TREE.rglob("*")) if path.is_file() and "DEBIAN" not in path.parts]
