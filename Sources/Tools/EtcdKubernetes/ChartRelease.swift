@@ -179,12 +179,9 @@ struct ChartRelease: Sendable {
             throw CommandExit(ExitCode.io, "\(file) is missing or empty: check the values auth.existingSecret and auth.existingSecretKey")
         }
         var patience = Patience(call)
-        let first: String? = try await patience.retrying("Reading the state") { try await api.get(.statefulSet, name)?.uid }
+        let installation: String = try await patience.retrying("Reading the state") { try await self.installation(expected: nil) }
         try await patience.retrying("Enabling authentication") {
-            // The hook outlasts `helm uninstall`, and the next installation may not want authentication.
-            guard let first, try await api.get(.statefulSet, name)?.uid == first else {
-                throw CommandExit(ExitCode.error, "the StatefulSet \(name) was deleted, so authentication is not enabled")
-            }
+            _ = try await self.installation(expected: installation)
             let pod = try server(in: await probed())
             let client = try client(of: pod)
             let hasCertificate: Bool = try settings(call).security?.certificateFile != nil
@@ -209,6 +206,13 @@ struct ChartRelease: Sendable {
             }
         }
         Terminal.out("Authentication is enabled.\n")
+    }
+
+    /// The UID of the StatefulSet. The hook outlasts `helm uninstall`, and the next installation may not want authentication.
+    private func installation(expected: String?) async throws -> String {
+        let found: JSONValue? = try await api.get(.statefulSet, name)
+        if let uid = found?.uid, uid == expected ?? uid { return uid }
+        throw CommandExit(ExitCode.error, "the StatefulSet \(name) was deleted, so authentication is not enabled")
     }
 
     /// A new cluster has read the Secret without the line ends after the password, but clients that mount the Secret send them.
