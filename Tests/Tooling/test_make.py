@@ -90,7 +90,7 @@ def test_passed_tests_print_only_steps_and_closing_lines(checkout):
     lines = make("test").splitlines()
     closing = [PYTEST_END, *[*XCTEST_END.split("\n"), SWIFT_END] * 3, PYTEST_END, *XCTEST_END.split("\n"), SWIFT_END]
     assert [line for line in lines if not line.startswith("== ")] == closing
-    assert "== step 4 of 6: make unit" in lines and lines[0] == "== all output is in .build/logs/test.log"
+    assert "== step 4 of 5: make unit" in lines and lines[0] == "== all output is in .build/logs/test.log"
     log = (checkout / ".build/logs/test.log").read_text()
     assert "[1/2] Compiling Thing with" in log and "✔ Test b() passed" in log and SWIFT_END in log
 
@@ -103,7 +103,7 @@ def test_passed_tests_print_only_steps_and_closing_lines(checkout):
 ])
 def test_failures_are_printed_in_full(status, variables):
     text = make("test", status, **variables)
-    assert next(iter(variables.values())) in text and "step 6 of 6" in text
+    assert next(iter(variables.values())) in text and "step 5 of 5" in text
     assert "Compiling" not in text and "Test b()" not in text
     assert XCTEST_END in text or "BUILD_ERROR" in variables
 
