@@ -173,7 +173,7 @@ let modules: [Target] = [
     module(
         "EtcdClient", in: "Client",
         [
-            "EtcdMessages", "EtcdGRPCClient", protobuf, nioCore, nioPosix, logging, coreMetrics, instrumentation, tracing,
+            "EtcdBase", "EtcdMessages", "EtcdGRPCClient", protobuf, nioCore, nioPosix, logging, coreMetrics, instrumentation, tracing,
             certificatesIfTLS, nioSSLIfTLS,
         ]),
     // A separate module, so that only programs with a service group build swift-service-lifecycle.
@@ -227,7 +227,7 @@ let modules: [Target] = [
             "EtcdAdmission", "EtcdBackupThread", "EtcdStatusPage", "EtcdAccessLog", "EtcdCondition", "EtcdMemberTasks", "EtcdS3",
             "EtcdBackupWriter", "EtcdHTTPClient", "EtcdDataDirectory",
         ]),
-    module("EtcdTCPGateway", in: "Server", ["EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
+    module("EtcdTCPGateway", in: "Server", ["EtcdBase", "EtcdHostLookup", "EtcdListener", nioCore, nioPosix]),
     module(
         "EtcdCommandLineKit", in: "Tools",
         ["CEtcdArguments", "CEtcdSystem", "EtcdBase", "EtcdGoCompatibility", "EtcdServerLog", "EtcdFileIO"]),

@@ -60,8 +60,3 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
         return "\(url[..<start])\(host)\(url[url.index(after: end)...])"
     }
 }
-
-/// `host:port`, with brackets around an IPv6 address.
-package func joinedHostPort(_ host: String, _ port: String) -> String {
-    host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)"
-}

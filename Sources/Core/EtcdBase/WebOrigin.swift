@@ -15,20 +15,18 @@ package struct WebOrigin: Sendable, Hashable {
         scheme = String(lowered.prefix { $0 != ":" })
         let rest: Substring = lowered.dropFirst(scheme.count)
         guard !scheme.isEmpty, rest.hasPrefix("://") else { return nil }
-        var name: Substring = rest.dropFirst(3).dropLast(rest.hasSuffix("/") ? 1 : 0)
-        var number: UInt16?
-        if !name.hasSuffix("]"), let colon = name.lastIndex(of: ":") {
-            guard let written = UInt16(name[colon...].dropFirst()) else { return nil }
-            number = written
-            name = name[..<colon]
+        guard let split = HostPort(rest.dropFirst(3).dropLast(rest.hasSuffix("/") ? 1 : 0)), split.portText == nil || split.port != nil
+        else {
+            return nil
         }
-        if name.hasPrefix("["), name.hasSuffix("]") {
-            guard let address = IPAddress(String(name.dropFirst().dropLast())) else { return nil }
+        let name: String = split.host
+        if split.isBracketed {
+            guard let address = IPAddress(name) else { return nil }
             host = address.description
         } else {
             guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-._".contains($0)) }) else { return nil }
-            host = String(name)
+            host = name
         }
-        port = number == Self.defaultPorts[scheme] ? nil : number
+        port = split.port == Self.defaultPorts[scheme] ? nil : split.port
     }
 }

@@ -318,10 +318,7 @@ struct HTTPRouter {
 
     /// The host without its port, and without the brackets of an IPv6 address that has a port.
     private static func hostName(_ host: String) -> String {
-        guard let colon = host.lastIndex(of: ":") else { return host }
-        let name = host[..<colon]
-        if name.hasPrefix("["), name.hasSuffix("]") { return String(name.dropFirst().dropLast()) }
-        return name.contains(":") ? host : String(name)
+        HostPort(host).flatMap { $0.portText == nil ? nil : $0.host } ?? host
     }
 
     private var dateField: [(String, String)] {

@@ -1,5 +1,7 @@
 // The URLs at which members listen for each other: "http://10.0.0.1:2380", "https://[::1]:2380", "unix://name:port".
 
+import EtcdBase
+
 /// The parts of a peer URL.
 package struct PeerURL: Sendable, Hashable, CustomStringConvertible {
     package enum Address: Sendable, Hashable {
@@ -23,17 +25,8 @@ package struct PeerURL: Sendable, Hashable, CustomStringConvertible {
         else { return nil }
         switch parts[0] {
         case "http", "https":
-            guard let colon = authority.lastIndex(of: ":") else { return nil }
-            var host = authority[..<colon]
-            let digits = authority[authority.index(after: colon)...]
-            guard let port = UInt16(digits), digits.first?.isNumber == true else { return nil }
-            if host.hasPrefix("["), host.hasSuffix("]") {
-                host = host.dropFirst().dropLast()
-            } else if host.contains(":") {
-                return nil
-            }
-            guard !host.isEmpty else { return nil }
-            address = .network(host: String(host), port: Int(port))
+            guard let split = HostPort(authority), let port = split.port, !split.host.isEmpty else { return nil }
+            address = .network(host: split.host, port: Int(port))
             isSecure = parts[0] == "https"
         case "unix", "unixs":
             address = .socket(path: String(authority))
@@ -46,7 +39,7 @@ package struct PeerURL: Sendable, Hashable, CustomStringConvertible {
     /// The value of the `Host` header.
     package var authority: String {
         switch address {
-        case .network(let host, let port): host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+        case .network(let host, let port): HostPort(host: host, port: port).description
         case .socket(let path): path
         }
     }

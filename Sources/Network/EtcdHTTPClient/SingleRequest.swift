@@ -15,9 +15,9 @@ package struct SingleRequest: Sendable {
     package init(_ method: String, _ server: PeerURL, path: String) { (self.method, self.server, self.path) = (method, server, path) }
 
     package init(_ method: String, host: String, port: Int, isSecure: Bool, path: String) throws(PeerRequestError) {
-        let name: String = host.contains(":") && !host.hasPrefix("[") ? "[\(host)]" : host
-        guard let server = PeerURL("\(isSecure ? "https" : "http")://\(name):\(port)") else {
-            throw PeerRequestError("\(name):\(port) is not an HTTP address")
+        let address: HostPort = HostPort(host: HostPort.withoutBrackets(host), port: port)
+        guard let server = PeerURL("\(isSecure ? "https" : "http")://\(address)") else {
+            throw PeerRequestError("\(address) is not an HTTP address")
         }
         self.init(method, server, path: path)
     }

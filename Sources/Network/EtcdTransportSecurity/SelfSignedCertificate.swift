@@ -48,8 +48,5 @@ package enum SelfSignedCertificate {
         return (try certificate.serializeAsPEM().pemString, key.pemRepresentation)
     }
 
-    private static func withoutPort(_ host: String) -> String {
-        if host.hasPrefix("["), let end = host.firstIndex(of: "]") { return String(host[host.index(after: host.startIndex)..<end]) }
-        return host.split(separator: ":", omittingEmptySubsequences: false).count == 2 ? String(host.prefix { $0 != ":" }) : host
-    }
+    private static func withoutPort(_ host: String) -> String { HostPort(host)?.host ?? host }
 }

@@ -67,7 +67,7 @@ final class GRPCProxyServer: Sendable {
         pages = ProxyPages(
             services: services,
             memberMetrics: {
-                guard let endpoint = HostAndPort(endpoint: text) else { throw MemberPage.Failure() }
+                guard let endpoint = ProxyAddress(endpoint: text) else { throw MemberPage.Failure() }
                 let isSecure = text.contains("://") ? text.hasPrefix("https") : memberTLS != nil
                 return try await MemberPage(group: loop, tls: memberTLS)
                     .get("/metrics", host: endpoint.host, port: endpoint.port, isSecure: isSecure)
@@ -99,16 +99,16 @@ final class GRPCProxyServer: Sendable {
     }
 
     /// Listens for gRPC calls and for requests of HTTP pages such as `/metrics`.
-    func listen(_ address: HostAndPort) async throws -> Listener {
+    func listen(_ address: ProxyAddress) async throws -> Listener {
         try await bind(address, isSecure: settings.clientTLS != nil, pagesOnly: false)
     }
 
     /// Listens for requests of HTTP pages such as `/metrics`, but not for gRPC calls.
-    func listenForMetrics(_ address: HostAndPort, isSecure: Bool) async throws -> Listener {
+    func listenForMetrics(_ address: ProxyAddress, isSecure: Bool) async throws -> Listener {
         try await bind(address, isSecure: isSecure && settings.clientTLS != nil, pagesOnly: true)
     }
 
-    private func bind(_ address: HostAndPort, isSecure: Bool, pagesOnly: Bool) async throws -> Listener {
+    private func bind(_ address: ProxyAddress, isSecure: Bool, pagesOnly: Bool) async throws -> Listener {
         let (services, logger, loop) = (services, logger, loop)
         var pages = pages
         pages.servesProfiles = settings.servesProfiles && !pagesOnly

@@ -7,7 +7,7 @@ enum AddressPattern {
     /// The pattern in the form that `ClientLimits` compares; nil if it can match no client.
     static func normalized(_ word: String) -> String? {
         if word.hasPrefix("/") || word.hasPrefix("@") { return word }
-        let text = word.hasPrefix("[") && word.hasSuffix("]") ? String(word.dropFirst().dropLast()) : word
+        let text = HostPort.withoutBrackets(word)
         if text.contains("*") { return isIPv4Pattern(text) || isIPv6Pattern(text.lowercased()) ? text.lowercased() : nil }
         if let address = IPAddress(text) { return address.isUnspecified ? nil : address.description }
         return network(text).map { "\($0.first)/\($0.bits)" }

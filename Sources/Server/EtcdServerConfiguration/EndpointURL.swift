@@ -29,14 +29,14 @@ package struct EndpointURL: Sendable, Hashable, CustomStringConvertible {
         description = "\(scheme.rawValue)://\(host)"
     }
 
+    /// Nil without a port.
+    private var split: HostPort? { HostPort(host).flatMap { $0.portText == nil ? nil : $0 } }
+
     /// The host without brackets and port.
-    package var hostname: String {
-        guard let split = Self.splitHostPort(host) else { return host }
-        return split.host
-    }
+    package var hostname: String { split?.host ?? host }
 
     /// The text after the last colon; may be empty.
-    package var port: String { Self.splitHostPort(host)?.port ?? "" }
+    package var port: String { split?.portText ?? "" }
     /// The port as a number; nil if there is none, or if it is too large.
     package var portNumber: UInt16? { UInt16(port) }
     package var isTLS: Bool { scheme == .https || scheme == .unixs }
@@ -47,8 +47,8 @@ package struct EndpointURL: Sendable, Hashable, CustomStringConvertible {
     /// The URL with its IP address in canonical form, for comparisons. Log lines and member IDs always use the text as it was
     /// written.
     package var normalized: EndpointURL {
-        guard !isSocket, let split = Self.splitHostPort(host) else { return self }
-        return EndpointURL(scheme: scheme, host: joinedHostPort(IPAddress.normalized(split.host), split.port))
+        guard !isSocket, let split else { return self }
+        return EndpointURL(scheme: scheme, host: HostPort(host: IPAddress.normalized(split.host), port: port).description)
     }
 
     /// Whether both URLs have the same address and port, or the same socket, with or without TLS.
@@ -80,7 +80,7 @@ extension EndpointURL {
         let parsed = try URLText(text)
         switch parsed.scheme {
         case "http", "https":
-            if Self.splitHostPort(parsed.host) == nil {
+            if HostPort(parsed.host)?.portText == nil {
                 throw EndpointURLError(description: "URL address does not have the form \"host:port\": \(text)")
             }
             if !parsed.path.isEmpty {
@@ -96,21 +96,6 @@ extension EndpointURL {
         host = parsed.host
         path = parsed.opaque.isEmpty ? parsed.path : parsed.opaque
         description = parsed.canonical
-    }
-
-    /// Splits `host:port` and `[v6]:port`; nil if there is no port or the host has stray colons or brackets.
-    package static func splitHostPort(_ text: String) -> (host: String, port: String)? {
-        guard let colon = text.utf8.lastIndex(of: UInt8(ascii: ":")) else { return nil }
-        let port = String(text[text.utf8.index(after: colon)...])
-        var host = text[..<colon]
-        if host.first == "[" {
-            guard host.last == "]", host.utf8.count >= 2 else { return nil }
-            host = host.dropFirst().dropLast()
-        } else if host.utf8.contains(UInt8(ascii: ":")) {
-            return nil
-        }
-        if host.utf8.contains(UInt8(ascii: "[")) || host.utf8.contains(UInt8(ascii: "]")) { return nil }
-        return (String(host), port)
     }
 }
 

@@ -1,6 +1,8 @@
 // Chooses the member for the next connection among the reachable members of the best priority: at random by weight, or in
 // rotation if none has a weight.
 
+import EtcdBase
+
 /// The members behind a gateway, and which of them are reachable.
 package struct RemoteTable: Sendable {
     /// A member's address, with the priority and weight of its SRV record if it has one.
@@ -20,7 +22,7 @@ package struct RemoteTable: Sendable {
         }
 
         /// `host:port`, with brackets around an IPv6 address.
-        package var address: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+        package var address: String { HostPort(host: host, port: port).description }
     }
 
     package let remotes: [Remote]

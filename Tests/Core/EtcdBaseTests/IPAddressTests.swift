@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func hostsAndPorts() {
-        #expect(joinedHostPort("::1", "2379") == "[::1]:2379")
-        #expect(joinedHostPort("a", "1") == "a:1")
+        #expect(HostPort(host: "::1", port: 2379).description == "[::1]:2379")
+        #expect(HostPort(host: "a", port: "1").description == "a:1")
     }
 }

@@ -32,7 +32,7 @@ struct ForwardingTests {
         let toMember = try Client(ClientConfiguration(endpoints: [member.endpoint]), eventLoop: loop)
         let settings = GRPCProxyServer.Settings(http2: HTTP2ServerSettings(messageBytesMax: 4 << 20))
         let server = GRPCProxyServer(toMember, settings, .standard(), on: loop)
-        let listener = try await server.listen(try #require(HostAndPort("127.0.0.1:0")))
+        let listener = try await server.listen(try #require(ProxyAddress("127.0.0.1:0")))
         let client = try Client(ClientConfiguration(endpoints: ["127.0.0.1:\(listener.address.port ?? 0)"]))
         let result: Result<Void, any Error>
         do { result = .success(try await body(client)) } catch { result = .failure(error) }

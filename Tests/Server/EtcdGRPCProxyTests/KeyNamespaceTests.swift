@@ -82,10 +82,10 @@ struct KeyNamespaceTests {
 
     @Test("addresses in flags are parsed")
     func addresses() {
-        #expect(HostAndPort("127.0.0.1:80")?.port == 80)
-        #expect(HostAndPort("[::1]:80")?.host == "::1")
-        #expect(HostAndPort("localhost") == nil && HostAndPort("::1:x") == nil && HostAndPort("a:b:1") == nil)
-        #expect(HostAndPort(endpoint: "https://example.com")?.port == 2379)
-        #expect(HostAndPort(endpoint: "http://127.0.0.1:1/metrics")?.port == 1)
+        #expect(ProxyAddress("127.0.0.1:80")?.port == 80)
+        #expect(ProxyAddress("[::1]:80")?.host == "::1")
+        #expect(ProxyAddress("localhost") == nil && ProxyAddress("::1:x") == nil && ProxyAddress("a:b:1") == nil)
+        #expect(ProxyAddress(endpoint: "https://example.com")?.port == 2379)
+        #expect(ProxyAddress(endpoint: "http://127.0.0.1:1/metrics")?.port == 1)
     }
 }

@@ -20,7 +20,7 @@ struct PageTests {
         defer { client.close() }
         let settings = GRPCProxyServer.Settings(http2: HTTP2ServerSettings(messageBytesMax: 4 << 20))
         let server = GRPCProxyServer(client, settings, .standard(), on: loop)
-        let listener = try await server.listenForMetrics(try #require(HostAndPort("127.0.0.1:0")), isSecure: false)
+        let listener = try await server.listenForMetrics(try #require(ProxyAddress("127.0.0.1:0")), isSecure: false)
         let result: Result<Void, any Error>
         do { result = .success(try await body(listener.address.port ?? 0)) } catch { result = .failure(error) }
         listener.close()

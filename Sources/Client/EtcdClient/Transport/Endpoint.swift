@@ -1,5 +1,6 @@
 // Parses the addresses of members: host:port, :port, [address]:port, http(s)://host:port, unix(s)://path.
 
+import EtcdBase
 import EtcdGRPCClient
 
 /// The address at which a member accepts clients.
@@ -47,15 +48,9 @@ package struct Endpoint: Sendable, Hashable {
         }
         isSecure = secure
         if let slash = rest.firstIndex(of: "/") { rest = rest[..<slash] }
-        var host = String(rest)
-        var port = Self.defaultPort
-        // An IPv6 address with a port is in brackets. Without brackets, all colons belong to the address.
-        let isBareAddress = !rest.hasPrefix("[") && rest.filter { $0 == ":" }.count > 1
-        if !isBareAddress, let colon = rest.lastIndex(of: ":"), let number = UInt16(rest[rest.index(after: colon)...]) {
-            host = String(rest[..<colon])
-            port = Int(number)
-        }
-        if host.hasPrefix("["), host.hasSuffix("]") { host = String(host.dropFirst().dropLast()) }
+        // A text that is no address is taken for a name, which the error of its lookup then shows.
+        var (host, port): (String, Int) = (String(rest), Self.defaultPort)
+        if let split = HostPort(rest), let number = split.port(or: UInt16(Self.defaultPort)) { (host, port) = (split.host, Int(number)) }
         // A port alone means this machine, as everywhere in Go.
         address = .host(host.isEmpty && !rest.isEmpty ? "127.0.0.1" : host, port: port)
     }
@@ -63,7 +58,7 @@ package struct Endpoint: Sendable, Hashable {
     /// The address without its scheme, as in error messages about connections.
     package var hostAndPort: String {
         switch address {
-        case .host(let host, let port): host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+        case .host(let host, let port): HostPort(host: host, port: port).description
         case .socket(let path): path
         }
     }
@@ -88,8 +83,7 @@ package struct Endpoint: Sendable, Hashable {
         case .socket:
             // Sockets are often named `host:port`. The certificate contains only the host.
             guard let name = authorityOfSocket else { return nil }
-            guard let colon = name.lastIndex(of: ":"), UInt16(name[name.index(after: colon)...]) != nil else { return name }
-            return String(name[..<colon])
+            return HostPort(name).flatMap { $0.port == nil ? nil : $0.host } ?? name
         }
     }
 

@@ -1,8 +1,8 @@
 // Decides which members are reached through the HTTP proxy in HTTPS_PROXY. The rules are those of Go's programs: gRPC uses this
 // variable with and without TLS, and never for loopback or for the hosts in NO_PROXY.
 
+import EtcdBase
 import EtcdGRPCClient
-import NIOCore
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -30,7 +30,7 @@ package struct ProxyRules: Sendable {
         guard case .host(let host, let port) = endpoint.address, !isDirect(host.lowercased(), port) else { return nil }
         // The errors don't quote the variable, because it may contain a password.
         guard let url = URLComponents(string: address.contains("://") ? address : "http://" + address),
-            let proxyHost = url.host.map({ Self.withoutBrackets($0[...]) }), !proxyHost.isEmpty, (1...65535).contains(url.port ?? 1)
+            let proxyHost = url.host.map(HostPort.withoutBrackets), !proxyHost.isEmpty, (1...65535).contains(url.port ?? 1)
         else { throw ClientError(code: .invalidArgument, message: "HTTPS_PROXY does not have the form http://[user:password@]host:port") }
         // grpc-go speaks plain HTTP with the proxy for both schemes.
         guard let defaultPort = ["http": 80, "https": 443][url.scheme?.lowercased() ?? ""] else {
@@ -41,7 +41,7 @@ package struct ProxyRules: Sendable {
             throw ClientError(code: .invalidArgument, message: "the endpoint \(endpoint.text.debugDescription) has an invalid host")
         }
         return HTTPProxy(
-            host: String(proxyHost), port: url.port ?? defaultPort, destination: endpoint.hostAndPort,
+            host: proxyHost, port: url.port ?? defaultPort, destination: endpoint.hostAndPort,
             authorization: url.user.map { "Basic " + Data("\($0):\(url.password ?? "")".utf8).base64EncodedString() })
     }
 
@@ -61,29 +61,12 @@ package struct ProxyRules: Sendable {
             else { return false }
             return (0..<length).allSatisfy { bit in (address[bit / 8] ^ network[bit / 8]) & (0x80 >> UInt8(bit % 8)) == 0 }
         }
-        var name = entry
-        if bytes(ofAddress: entry) == nil, !entry.hasSuffix("]"), let colon = entry.lastIndex(of: ":") {
-            guard Int(entry[colon...].dropFirst()) == port else { return false }
-            name = entry[..<colon]
-        }
-        if let address { return bytes(ofAddress: withoutBrackets(name)) == address }
+        guard let split = HostPort(entry), split.portText == nil || split.port.map(Int.init) == port else { return false }
+        var name: Substring = split.host[...]
+        if let address { return bytes(ofAddress: name) == address }
         if name.hasPrefix("*.") { name = name.dropFirst() }
         return name.hasPrefix(".") ? host.hasSuffix(name) : !name.isEmpty && (host == name || host.hasSuffix("." + name))
     }
 
-    private static func withoutBrackets(_ host: Substring) -> Substring {
-        host.hasPrefix("[") && host.hasSuffix("]") ? host.dropFirst().dropLast() : host
-    }
-
-    /// The 4 or 16 bytes of an IP address; nil for other text. An IPv4 address in the form of IPv6 has 4.
-    private static func bytes(ofAddress text: Substring) -> [UInt8]? {
-        // The closures copy from `sockaddr_in` and `sockaddr_in6`, which have the address at these offsets on all platforms.
-        switch try? SocketAddress(ipAddress: String(text), port: 0) {
-        case .v4(let address): return withUnsafeBytes(of: address.address) { Array($0[4..<8]) }
-        case .v6(let address):
-            let bytes = withUnsafeBytes(of: address.address) { Array($0[8..<24]) }
-            return bytes.starts(with: [UInt8](repeating: 0, count: 10) + [0xff, 0xff]) ? Array(bytes.suffix(4)) : bytes
-        default: return nil
-        }
-    }
+    private static func bytes(ofAddress text: Substring) -> [UInt8]? { IPAddress(String(text))?.bytes }
 }

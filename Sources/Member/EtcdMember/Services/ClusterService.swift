@@ -276,16 +276,14 @@ final class ClusterService {
     private static func isPeerURL(_ text: String) -> Bool {
         if text.hasPrefix("unix://") || text.hasPrefix("unixs://") { return true }
         guard let scheme = ["http://", "https://"].first(where: text.hasPrefix) else { return false }
-        let address = text.dropFirst(scheme.count)
-        guard let colon = address.lastIndex(of: ":") else { return false }
-        let (host, port) = (address[..<colon], address[address.index(after: colon)...])
-        return isHost(host) && port.utf8.allSatisfy(isDigit) && UInt16(port) != nil
+        guard let address = HostPort(text.dropFirst(scheme.count)) else { return false }
+        return address.port != nil && hasValidHost(address)
     }
 
-    /// Whether the text is a host name, an IPv4 address, or an IPv6 address in brackets, which may have a zone after "%25".
-    private static func isHost(_ text: Substring) -> Bool {
-        guard text.hasPrefix("["), text.hasSuffix("]") else { return isName(text) }
-        let content = text.dropFirst().dropLast()
+    /// Whether the host is a name, an IPv4 address, or an IPv6 address in brackets, which may have a zone after "%25".
+    private static func hasValidHost(_ split: HostPort) -> Bool {
+        let content: Substring = split.host[...]
+        guard split.isBracketed else { return isName(content) }
         let address = content.prefix { $0 != "%" }
         let zone = content[address.endIndex...]
         // Go refuses an IPv4 address in brackets.

@@ -10,7 +10,7 @@ extension ParsedCertificate {
     /// The address that a host stands for, which may be in brackets and have a zone; nil for a name.
     static func address(of host: String) -> IPAddress? {
         guard !host.utf8.contains(0) else { return nil }
-        let bare = host.hasPrefix("[") && host.hasSuffix("]") ? host.dropFirst().dropLast() : host[...]
+        let bare = HostPort.withoutBrackets(host)[...]
         return IPAddress(String(bare.contains(":") ? bare.prefix { $0 != "%" } : bare))
     }
 

@@ -1,5 +1,6 @@
 // The HTTP proxy of a channel.
 
+import EtcdBase
 import EtcdHostLookup
 
 /// An HTTP proxy, and the server to which it is asked to connect.
@@ -19,7 +20,7 @@ package struct HTTPProxy: Sendable, Equatable {
     }
 
     /// Names the proxy in an error, because the user may not know that there is one.
-    func failureText(_ reason: String) -> String { "proxy \(host.contains(":") ? "[\(host)]" : host):\(port): \(reason)" }
+    func failureText(_ reason: String) -> String { "proxy \(HostPort(host: host, port: port)): \(reason)" }
 
     func tunnel(userAgent: String) -> HTTPTunnelHandler {
         HTTPTunnelHandler(to: destination, authorization: authorization, userAgent: userAgent) { failure in

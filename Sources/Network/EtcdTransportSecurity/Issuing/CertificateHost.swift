@@ -15,7 +15,7 @@ package struct CertificateHost: Sendable, Hashable, CustomStringConvertible {
 
     /// - Throws: if no connection could ever match the text.
     package init(_ text: String) throws(TLSError) {
-        if let address = IPAddress(text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text) {
+        if let address = IPAddress(HostPort.withoutBrackets(text)) {
             if address.isUnspecified { throw TLSError("\(text.quoted) is only for listening: name the hosts that others connect to") }
             description = address.description
             return

@@ -32,7 +32,7 @@ enum GRPCProxyCommand {
         if call.bool("debug") { logger.level = .debug }
         warnOfUnsupported(call, logger)
         let clientTLS = try listeningTLS(call, logger)
-        guard let listen = HostAndPort(call.string("listen-addr")) else {
+        guard let listen = ProxyAddress(call.string("listen-addr")) else {
             throw CommandExit(1, "listen tcp: address \(call.string("listen-addr")): missing port in address")
         }
         let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
@@ -75,7 +75,7 @@ enum GRPCProxyCommand {
     {
         let text = call.string("metrics-addr")
         if text.isEmpty { return }
-        guard text.contains("://"), let address = HostAndPort(endpoint: text) else {
+        guard text.contains("://"), let address = ProxyAddress(endpoint: text) else {
             throw CommandExit(1, "cannot parse \(text.quoted)")
         }
         _ = try await bound(text) { try await server.listenForMetrics(address, isSecure: usesTLS(text)) }

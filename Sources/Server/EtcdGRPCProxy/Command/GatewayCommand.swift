@@ -48,7 +48,7 @@ enum GatewayCommand {
         let remotes: [RemoteTable.Remote]
         if found.isEmpty {
             remotes = try call.list("endpoints").map { text in
-                guard let endpoint = HostAndPort(endpoint: text) else {
+                guard let endpoint = ProxyAddress(endpoint: text) else {
                     Terminal.out("error parsing endpoint \(text.quoted)")
                     throw CommandExit(1)
                 }
@@ -60,7 +60,7 @@ enum GatewayCommand {
             }
         }
         let address = call.string("listen-addr")
-        guard let listen = HostAndPort(address) else {
+        guard let listen = ProxyAddress(address) else {
             Terminal.out("failed to validate listen address: \(address)\n")
             throw CommandExit(1)
         }
@@ -84,7 +84,7 @@ enum GatewayCommand {
     }
 
     /// Rejects endpoints that resolve to the gateway's own address, because the gateway would connect to itself forever.
-    private static func check(_ remotes: [RemoteTable.Remote], against listen: HostAndPort, _ address: String) throws {
+    private static func check(_ remotes: [RemoteTable.Remote], against listen: ProxyAddress, _ address: String) throws {
         let own = addresses(listen.host)
         if own.isEmpty, !listen.host.isEmpty {
             Terminal.out("failed to resolve listen host: \(listen.host)\n")

@@ -2,6 +2,7 @@
 // gRPC proxy decodes requests and saves the members work by caching and sharing.
 
 import Dispatch
+import EtcdBase
 import EtcdCommandLineKit
 import FoundationEssentials
 
@@ -68,22 +69,14 @@ package enum ProxyProgram {
 }
 
 /// An address of the form `host:port`, as flags contain it.
-struct HostAndPort: Equatable {
+struct ProxyAddress: Equatable {
     let host: String
     let port: Int
 
     /// Nil if the text has no valid port number, or an IPv6 address without brackets.
     init?(_ text: String) {
-        guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]) else {
-            return nil
-        }
-        var host = text[..<colon]
-        if host.hasPrefix("["), host.hasSuffix("]") {
-            host = host.dropFirst().dropLast()
-        } else if host.contains(":") {
-            return nil
-        }
-        self.host = String(host)
+        guard let split = HostPort(text), let port = split.port else { return nil }
+        host = split.host
         self.port = Int(port)
     }
 
@@ -92,9 +85,6 @@ struct HostAndPort: Equatable {
         var rest = text[...]
         if let scheme = text.firstRange(of: "://") { rest = rest[scheme.upperBound...] }
         rest = rest.prefix { $0 != "/" }
-        let hasPort =
-            rest.lastIndex(of: ":").map { UInt16(rest[rest.index(after: $0)...]) != nil && !rest.hasSuffix("]") }
-            ?? false
-        self.init(hasPort ? String(rest) : rest + ":2379")
+        self.init(HostPort(rest)?.portText != nil ? String(rest) : rest + ":2379")
     }
 }

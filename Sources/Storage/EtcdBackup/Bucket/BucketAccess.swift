@@ -1,5 +1,7 @@
 // The flags that say how a bucket is reached and written. Members and tools have the same.
 
+import EtcdBase
+
 package struct BucketAccess: Sendable, Equatable {
     package struct TextFlag: Sendable {
         package let name: String
@@ -51,10 +53,7 @@ package struct BucketAccess: Sendable, Equatable {
     private var hasValidProxy: Bool {
         let scheme = "http://"
         let authority = proxy.dropFirst(scheme.count).dropLast(proxy.hasSuffix("/") ? 1 : 0)
-        guard proxy.lowercased().hasPrefix(scheme), let colon = authority.lastIndex(of: ":"), colon > authority.startIndex else {
-            return false
-        }
-        return UInt16(authority[colon...].dropFirst()) != nil
-            && authority.allSatisfy { $0.isLetter || $0.isNumber || ".-_:[]".contains($0) }
+        guard proxy.lowercased().hasPrefix(scheme), let split = HostPort(authority), !split.host.isEmpty else { return false }
+        return split.port != nil && authority.allSatisfy { $0.isLetter || $0.isNumber || ".-_:[]".contains($0) }
     }
 }
