@@ -19,6 +19,13 @@ package struct UTF8Converter {
         return content.count < 2 ? content : converter.isComplete ? text : text + [invalid]
     }
 
+    /// For each line of the result, because a file that was joined from several ones has a mark at the beginning of each.
+    package static func withoutMarks(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+        var rest: ArraySlice<UInt8> = line
+        while rest.starts(with: "\u{FEFF}".utf8) { rest = rest.dropFirst(3) }
+        return rest
+    }
+
     /// Converts the next piece of a file.
     package mutating func utf8(_ piece: [UInt8]) -> [UInt8] {
         held += piece

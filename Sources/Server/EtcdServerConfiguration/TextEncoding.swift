@@ -3,7 +3,6 @@
 import EtcdBase
 
 package enum TextEncoding {
-    private static let mark: [UInt8] = [0xef, 0xbb, 0xbf]
     private static let newline = UInt8(ascii: "\n")
 
     /// - Returns: nil if the content is no text.
@@ -18,11 +17,8 @@ package enum TextEncoding {
             guard String(validating: line, as: UTF8.self) != nil else {
                 throw YAMLProblem(sentence: "invalid UTF-8; save the file as UTF-8", line: index + 1)
             }
-            // A file that was joined from several ones has a mark at the beginning of each.
-            var line = line
-            while line.starts(with: mark) { line = line.dropFirst(mark.count) }
             if index > 0 { result.append(newline) }
-            result += line
+            result += UTF8Converter.withoutMarks(line)
         }
         return result
     }

@@ -24,7 +24,6 @@ package struct PEMFile: Sendable {
     private let firstByte: UInt8?
 
     private static let dashes = Array("-----".utf8), begin = Array("-----BEGIN ".utf8), end = Array("-----END ".utf8)
-    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
     /// Certificates and keys in DER begin with the tag of a sequence.
     package var seemsToBeDER: Bool { firstByte == 0x30 }
 
@@ -80,7 +79,7 @@ package struct PEMFile: Sendable {
     private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0D }
 
     private static func trimmed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-        var line = (line.first == byteOrderMark[0] && line.starts(with: byteOrderMark) ? line.dropFirst(3) : line).drop(while: isBlank)
+        var line = UTF8Converter.withoutMarks(line).drop(while: isBlank)
         while let last = line.last, isBlank(last) { line = line.dropLast() }
         return line
     }
