@@ -163,11 +163,8 @@ struct JSONMessageReader {
     /// Decodes base64 in the standard or the URL-safe alphabet. As in Go, a text counts as padded if its length, line feeds
     /// included, is a multiple of four.
     private static func bytes(_ text: [UInt8]) -> Bytes? {
-        // Unlike `contains`, a loop without an exit tests many bytes at once.
-        let isURLSafe = text.reduce(UInt8(0)) { $0 | ($1 == UInt8(ascii: "-") ? 1 : 0) | ($1 == UInt8(ascii: "_") ? 1 : 0) } != 0
-        let decoded = (isURLSafe ? Base64.urlSafe : .standard).decode(text, isPadded: text.count % 4 == 0)
-        guard case .success(let bytes) = decoded else { return nil }
-        return Bytes(bytes)
+        func decoded(_ alphabet: Base64) -> Bytes? { try? Bytes(alphabet.decode(text, isPadded: text.count % 4 == 0).get()) }
+        return decoded(.standard) ?? decoded(.urlSafe)
     }
 
     // MARK: Numbers
@@ -264,7 +261,7 @@ struct JSONMessageReader {
         let content = start + 1..<max(start + 1, position - 1)
         var text: [UInt8] = json[content].array
         // Base64 is ASCII without escapes, and can be long.
-        if text.reduce(UInt8(0), { $0 | $1 | ($1 == UInt8(ascii: "\\") ? 0x80 : 0) }) < 0x80 { return text }
+        if text.allSatisfy({ $0 < 0x80 && $0 != UInt8(ascii: "\\") }) { return text }
         text.removeAll(keepingCapacity: true)
         var at = content.lowerBound
         while at < content.upperBound {

@@ -158,17 +158,12 @@ struct JSONGrammar: Sendable {
             while position < input.count {
                 if case .text = state {
                     while position < input.count {
-                        if position + 8 <= input.count {
-                            // SAFETY: the eight bytes lie within the buffer, and need no alignment.
-                            let word = input.loadUnaligned(fromByteOffset: position, as: UInt64.self)
-                            // A subtraction sets the high bit of a byte that is a control character, a quote or a backslash.
-                            let ones: UInt64 = 0x0101_0101_0101_0101
-                            let (controls, quotes) = (word &- ones &* 0x20, (word ^ (ones &* 0x22)) &- ones)
-                            let backslashes = (word ^ (ones &* 0x5C)) &- ones
-                            if (controls | quotes | backslashes) & ~word & (ones &* 0x80) == 0 {
-                                position += 8
-                                continue
-                            }
+                        // SAFETY: the eight bytes lie within the buffer, and need no alignment.
+                        if position + 8 <= input.count,
+                            Self.isPlainText(word: input.loadUnaligned(fromByteOffset: position, as: UInt64.self))
+                        {
+                            position += 8
+                            continue
                         }
                         let size = Self.isPlainText(input[position]) ? 1 : Self.escapeSize(input, at: position)
                         if size == 0 { break }
@@ -188,6 +183,16 @@ struct JSONGrammar: Sendable {
     @inline(__always)
     private static func isPlainText(_ character: UInt8) -> Bool {
         character >= 0x20 && character != UInt8(ascii: "\"") && character != UInt8(ascii: "\\")
+    }
+
+    /// The same for eight characters.
+    @inline(__always)
+    private static func isPlainText(word: UInt64) -> Bool {
+        // A subtraction sets the high bit of a byte that is a control character, a quote or a backslash.
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        let (controls, quotes) = (word &- ones &* 0x20, (word ^ (ones &* 0x22)) &- ones)
+        let backslashes = (word ^ (ones &* 0x5C)) &- ones
+        return (controls | quotes | backslashes) & ~word & (ones &* 0x80) == 0
     }
 
     /// The size of the escape at `position`; 0 if there is no complete and valid escape. This is a fast path: `take` handles every
