@@ -38,23 +38,14 @@ struct FileOwner: Sendable {
 
 /// The disk, except that a file which replaces another one first gets its owner and permissions. An interruption therefore never
 /// leaves a file with the wrong owner under the final name.
-struct OwnerKeepingDisk: FileSystem {
-    private let disk: POSIXFileSystem = .init()
+struct OwnerKeepingDisk: FileSystemLayer {
+    let base: any FileSystem = POSIXFileSystem()
 
     func rename(_ source: String, to target: String) throws(FileError) {
-        if let owner = FileOwner(of: target), let status = try disk.status(target) {
+        if let owner = FileOwner(of: target), let status = try base.status(target) {
             _ = chmod(source, mode_t(status.mode))
             owner.take(source)
         }
-        try disk.rename(source, to: target)
+        try base.rename(source, to: target)
     }
-
-    func open(_ path: String, _ options: OpenOptions) throws(FileError) -> any File { try disk.open(path, options) }
-    func createDirectory(_ path: String, mode: UInt16) throws(FileError) { try disk.createDirectory(path, mode: mode) }
-    func list(_ path: String) throws(FileError) -> [String] { try disk.list(path) }
-    func status(_ path: String) throws(FileError) -> FileStatus? { try disk.status(path) }
-    func remove(_ path: String) throws(FileError) { try disk.remove(path) }
-    func removeTree(_ path: String) throws(FileError) { try disk.removeTree(path) }
-    func isLinkOrMountPoint(_ path: String) -> Bool { disk.isLinkOrMountPoint(path) }
-    func syncDirectory(_ path: String) throws(FileError) { try disk.syncDirectory(path) }
 }

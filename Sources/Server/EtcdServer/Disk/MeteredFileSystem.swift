@@ -82,13 +82,13 @@ final class DiskMeter: Sendable {
     }
 }
 
-struct MeteredFileSystem: FileSystem {
+struct MeteredFileSystem: FileSystemLayer {
     let meter: DiskMeter
     /// The directory of the WAL. Writes to its files are measured as writes to the WAL.
     let walDirectory: String
     /// The path of the database. The name of a defragmented file begins with it.
     let database: String
-    private let base = POSIXFileSystem { work in if !startThreadIfPossible(named: "etcd-release", work) { work() } }
+    let base: any FileSystem = POSIXFileSystem { work in if !startThreadIfPossible(named: "etcd-release", work) { work() } }
 
     init(meter: DiskMeter, walDirectory: String, database: String) {
         self.meter = meter
@@ -103,25 +103,16 @@ struct MeteredFileSystem: FileSystem {
         if path.hasSuffix(".snap") { return MeteredFile(file, .snapshot, meter) }
         return path.hasPrefix(walDirectory + "/") ? MeteredFile(file, .log, meter) : file
     }
-
-    func createDirectory(_ path: String, mode: UInt16) throws(FileError) { try base.createDirectory(path, mode: mode) }
-    func list(_ path: String) throws(FileError) -> [String] { try base.list(path) }
-    func status(_ path: String) throws(FileError) -> FileStatus? { try base.status(path) }
-    func rename(_ source: String, to target: String) throws(FileError) { try base.rename(source, to: target) }
-    func remove(_ path: String) throws(FileError) { try base.remove(path) }
-    func removeTree(_ path: String) throws(FileError) { try base.removeTree(path) }
-    func isLinkOrMountPoint(_ path: String) -> Bool { base.isLinkOrMountPoint(path) }
-    func syncDirectory(_ path: String) throws(FileError) { try base.syncDirectory(path) }
 }
 
-private final class MeteredFile: File {
+private final class MeteredFile: FileLayer {
     enum Kind {
         case log
         case snapshot
         case database
     }
 
-    private let base: any File
+    let base: any File
     private let kind: Kind
     private let meter: DiskMeter
     private let opened = DispatchTime.now().uptimeNanoseconds
@@ -138,8 +129,6 @@ private final class MeteredFile: File {
         return Double(DispatchTime.now().uptimeNanoseconds - begun) / 1e9
     }
 
-    var path: String { base.path }
-
     func write(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(FileError) {
         meter.wrote(kind, try timed { () throws(FileError) in try base.write(buffer, at: offset) })
     }
@@ -151,22 +140,4 @@ private final class MeteredFile: File {
     func synchronizeData() throws(FileError) {
         meter.synchronized(kind, opened: opened, try timed { () throws(FileError) in try base.synchronizeData() })
     }
-
-    func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(FileError) -> Int {
-        try base.read(into: buffer, at: offset)
-    }
-    func size() throws(FileError) -> UInt64 { try base.size() }
-    func identity() throws(FileError) -> FileIdentity { try base.identity() }
-    func modificationTime() throws(FileError) -> Int64 { try base.modificationTime() }
-    func truncate(to size: UInt64) throws(FileError) { try base.truncate(to: size) }
-    func preallocate(to size: UInt64) throws(FileError) { try base.preallocate(to: size) }
-    func writeZeroes(from start: UInt64, to end: UInt64, forWritesOf size: Int) throws(FileError) {
-        try base.writeZeroes(from: start, to: end, forWritesOf: size)
-    }
-    func bypassCache(_ bypasses: Bool) -> Bool { base.bypassCache(bypasses) }
-    func tryLock() throws(FileError) -> Bool { try base.tryLock() }
-    func lock() throws(FileError) { try base.lock() }
-    func unlock() throws(FileError) { try base.unlock() }
-    func map(length: Int) throws(FileError) -> MappedRegion { try base.map(length: length) }
-    func close() { base.close() }
 }

@@ -18,8 +18,8 @@ extension SpaceReserve {
     func preallocationCheck(forFile path: String) -> SpaceCheck? { nil }
 }
 
-struct ReservingFileSystem: FileSystem {
-    private let base: any FileSystem
+struct ReservingFileSystem: FileSystemLayer {
+    let base: any FileSystem
     private let reserve: any SpaceReserve
 
     init(_ base: any FileSystem, reserve: any SpaceReserve) {
@@ -33,19 +33,10 @@ struct ReservingFileSystem: FileSystem {
         if let check = reserve.check(forFile: path) { return ReservingFile(file, check, checksWrites: true) }
         return reserve.preallocationCheck(forFile: path).map { ReservingFile(file, $0, checksWrites: false) } ?? file
     }
-
-    func createDirectory(_ path: String, mode: UInt16) throws(FileError) { try base.createDirectory(path, mode: mode) }
-    func list(_ path: String) throws(FileError) -> [String] { try base.list(path) }
-    func status(_ path: String) throws(FileError) -> FileStatus? { try base.status(path) }
-    func rename(_ source: String, to target: String) throws(FileError) { try base.rename(source, to: target) }
-    func remove(_ path: String) throws(FileError) { try base.remove(path) }
-    func removeTree(_ path: String) throws(FileError) { try base.removeTree(path) }
-    func isLinkOrMountPoint(_ path: String) -> Bool { base.isLinkOrMountPoint(path) }
-    func syncDirectory(_ path: String) throws(FileError) { try base.syncDirectory(path) }
 }
 
-private final class ReservingFile: File {
-    private let base: any File
+private final class ReservingFile: FileLayer {
+    let base: any File
     private let check: SpaceCheck
     private let checksWrites: Bool
 
@@ -77,23 +68,4 @@ private final class ReservingFile: File {
         try reserve(size - min(size, try base.size()))
         try base.preallocate(to: size)
     }
-
-    var path: String { base.path }
-    func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(FileError) -> Int {
-        try base.read(into: buffer, at: offset)
-    }
-    func synchronizeData() throws(FileError) { try base.synchronizeData() }
-    func size() throws(FileError) -> UInt64 { try base.size() }
-    func identity() throws(FileError) -> FileIdentity { try base.identity() }
-    func modificationTime() throws(FileError) -> Int64 { try base.modificationTime() }
-    func truncate(to size: UInt64) throws(FileError) { try base.truncate(to: size) }
-    func writeZeroes(from start: UInt64, to end: UInt64, forWritesOf size: Int) throws(FileError) {
-        try base.writeZeroes(from: start, to: end, forWritesOf: size)
-    }
-    func bypassCache(_ bypasses: Bool) -> Bool { base.bypassCache(bypasses) }
-    func tryLock() throws(FileError) -> Bool { try base.tryLock() }
-    func lock() throws(FileError) { try base.lock() }
-    func unlock() throws(FileError) { try base.unlock() }
-    func map(length: Int) throws(FileError) -> MappedRegion { try base.map(length: length) }
-    func close() { base.close() }
 }
