@@ -17,8 +17,6 @@ package struct RescueDoubts: Sendable {
 }
 
 extension OfflineStore {
-    private static let commitBytes: Int = 16 << 20
-
     /// Copies the newest row of each key into a new database. The source is only read.
     /// - Parameters:
     ///   - keyIndex: the path of the member's key index file, if the source is a member's database.
@@ -35,11 +33,9 @@ extension OfflineStore {
             KeyRescue(try PageSalvage(file), keys: range, checksums: keyIndex.map { KeyIndexFile(host.disk, path: $0).checksums() } ?? [:])
         }
         guard rescue.revision > 0 else { return nil }
-        var options = DatabaseOptions()
-        options.noSync = true
-        var committer = try Committer(path: scratch, fileSystem: host.disk, options: options)
-        try host.showing("copying keys", total: UInt64(rescue.rows.count)) { try copy(rescue, from: file, to: &committer, $0) }
-        committer.close()
+        var database = try NewDatabase(path: scratch, fileSystem: host.disk)
+        try host.showing("copying keys", total: UInt64(rescue.rows.count)) { try copy(rescue, from: file, to: &database, $0) }
+        try database.finish().close()
         var store = try OfflineStore(database: scratch, keys: range, host)
         store.doubts = RescueDoubts(
             lostRevisions: rescue.lostRevisions, uncertainKeys: Set(rescue.rows.filter(\.isUncertain).map(\.key)),
@@ -47,19 +43,12 @@ extension OfflineStore {
         return store
     }
 
-    private static func copy(_ rescue: KeyRescue, from file: any File, to committer: inout Committer, _ didCopy: (Int) -> Void) throws {
-        var backend = try Backend(reader: committer.beginRead())
-        func commit() throws {
-            let result = try committer.commit(backend.seal().map { [$0] } ?? [])
-            backend.committed(through: result.through, reader: result.reader)
-        }
+    private static func copy(_ rescue: KeyRescue, from file: any File, to database: inout NewDatabase, _ didCopy: (Int) -> Void) throws {
         // No earlier state can be read.
-        backend.put(.meta, key: MetaKey.finishedCompactRevision, value: RevisionKey(Revision(main: rescue.revision)).bytes)
+        database.put(.meta, key: MetaKey.finishedCompactRevision, value: RevisionKey(Revision(main: rescue.revision)).bytes)
         for row in rescue.rows {
-            backend.putRevision(row.rowKey, value: Bytes(try file.read(count: row.place.count, at: row.place.lowerBound)))
-            if backend.uncommittedBytes >= commitBytes { try commit() }
+            try database.putRevision(row.rowKey, value: Bytes(try file.read(count: row.place.count, at: row.place.lowerBound)))
             didCopy(1)
         }
-        try commit()
     }
 }

@@ -38,9 +38,6 @@ enum RepairKeysCommand {
         try exitOnError { try MemberDirectory(directory, call.disk).withLock { try run(directory, call) } }
     }
 
-    /// The size of the rows in one commit of the new file.
-    private static let commitBytes = 16 << 20
-
     private static func otherWays(_ directory: DataDirectory) -> String {
         "What to do: " + Remedy(.databaseUnusable, Circumstances(directory, nil)).line
     }
@@ -110,10 +107,9 @@ enum RepairKeysCommand {
         let disk = OwnerKeepingDisk()
         try disk.removeTree(temporary)
         defer { try? disk.removeTree(temporary) }
-        var options = DatabaseOptions()
-        options.noSync = true
-        var committer = try Committer(path: temporary, fileSystem: disk, options: options)
-        try copy(reader, store, restored: restored, drop, to: &committer)
+        var database = try NewDatabase(path: temporary, fileSystem: disk)
+        try copy(reader, store, restored: restored, drop, to: &database)
+        let committer = try database.finish()
         try committer.synchronize()
         let keys = try StoredKeys(committer.beginRead(), unconfirmed: store.unconfirmedRevisions)
         try disk.rename(temporary, to: directory.database)
@@ -123,18 +119,13 @@ enum RepairKeysCommand {
     }
 
     private static func copy(
-        _ reader: ReadTransaction, _ store: StoppedStore, restored: [RevisionKey: Bytes], _ drop: KeyDrop, to committer: inout Committer
+        _ reader: ReadTransaction, _ store: StoppedStore, restored: [RevisionKey: Bytes], _ drop: KeyDrop, to database: inout NewDatabase
     ) throws {
-        var backend = try Backend(reader: committer.beginRead())
-        func commit() throws {
-            let result = try committer.commit(backend.seal().map { [$0] } ?? [])
-            backend.committed(through: result.through, reader: result.reader)
-        }
         for bucket in Bucket.allCases where bucket != .key {
-            for (key, value) in try reader.rows(of: bucket) { backend.put(bucket, key: key, value: value) }
+            for (key, value) in try reader.rows(of: bucket) { database.put(bucket, key: key, value: value) }
         }
         if let revision = drop.compactRevision {
-            backend.put(.meta, key: MetaKey.scheduledCompactRevision, value: RevisionKey(Revision(main: revision)).bytes)
+            database.put(.meta, key: MetaKey.scheduledCompactRevision, value: RevisionKey(Revision(main: revision)).bytes)
         }
         try Progress.show("copying keys", total: reader.sizeBytes) { progress in
             try store.view.forEachStoredRow { key, stored in
@@ -142,12 +133,10 @@ enum RepairKeysCommand {
                     if drop.lost.contains(key) { return }
                     throw failure("the row of revision \(key.revision.main) was damaged during the repair. Nothing was changed")
                 }
-                if !drop.includes(key, value) { backend.putRevision(key, value: value) }
+                if !drop.includes(key, value) { try database.putRevision(key, value: value) }
                 progress.advance(by: value.count)
-                if backend.uncommittedBytes >= commitBytes { try commit() }
             }
         }
-        try commit()
     }
 }
 
