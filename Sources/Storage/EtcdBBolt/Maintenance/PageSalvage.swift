@@ -25,39 +25,39 @@ package struct PageSalvage {
     }
 
     private struct Page {
-        let bytes: Bytes
-        let offset: UInt64
+        let size: Int
+        var isLeaf: Bool = false
+        /// As the header says.
+        var count: Int = 0
+        /// Up to the first that is cut off. Elements must not overlap, or they could be far more than the page.
+        var elements: [Element] = []
+        /// Of a branch: one for each element.
+        var children: [PageID] = []
 
-        var isLeaf: Bool { bytes.withUnsafeBytes { $0.number(8) == PageLayout.leafFlag } }
-        var count: Int { bytes.withUnsafeBytes { Int($0.number(10, as: UInt16.self)) } }
-
-        func number<Value: FixedWidthInteger>(_ index: Int, _ field: Int, as type: Value.Type) -> Value {
-            bytes.withUnsafeBytes { $0.number(PageLayout.headerSize + index * PageLayout.elementSize + field) }
-        }
-
-        /// The parts of the elements, up to the first that is cut off. Elements must not overlap, or they could be far more than the page.
-        func parts() -> [(key: Range<Int>, value: Range<Int>)] {
-            var (parts, end): ([(key: Range<Int>, value: Range<Int>)], Int) = ([], PageLayout.headerSize + count * PageLayout.elementSize)
-            guard end <= bytes.count else { return [] }
-            let field = isLeaf ? 4 : 0
-            for index in 0..<count {
-                let start = PageLayout.headerSize + index * PageLayout.elementSize + Int(number(index, field, as: UInt32.self))
-                let middle = start + Int(number(index, field + 4, as: UInt32.self))
-                let last = middle + (isLeaf ? Int(number(index, 12, as: UInt32.self)) : 0)
-                guard start >= end, middle > start, last <= bytes.count else { break }
-                parts.append((start..<middle, middle..<last))
-                end = last
+        init?(_ bytes: Bytes, offset: UInt64) {
+            size = bytes.count
+            // The view and its pointers end with the closure, and only positions in `bytes` are kept.
+            let isPage: Bool = bytes.withUnsafeBytes { buffer in
+                guard buffer.count >= PageLayout.headerSize, let view = try? PageView(id: 0, bytes: buffer) else { return false }
+                read(view, of: bytes, offset: offset)
+                return true
             }
-            return parts
+            if !isPage { return nil }
         }
 
-        func slice(_ range: Range<Int>) -> Bytes { bytes.dropFirst(range.lowerBound).prefix(range.count) }
-
-        func elements() -> [Element] {
-            parts().enumerated().map { index, part in
-                Element(
-                    key: slice(part.key), value: slice(part.value), offset: offset + UInt64(part.value.lowerBound),
-                    isBucket: number(index, 0, as: UInt32.self) & PageLayout.bucketElementFlag != 0)
+        private mutating func read(_ view: PageView, of bytes: Bytes, offset: UInt64) {
+            isLeaf = view.isLeaf
+            count = view.count
+            var end: Int = PageLayout.headerSize + count * PageLayout.elementSize
+            for index in 0..<count {
+                guard let key = try? view.range(of: view.key(index)), key.lowerBound >= end, !key.isEmpty,
+                    let value = isLeaf ? try? view.range(of: view.value(index)) : key.upperBound..<key.upperBound
+                else { return }
+                let isBucket: Bool = isLeaf && view.flags(index) & PageLayout.bucketElementFlag != 0
+                elements.append(
+                    Element(key: bytes[key], value: bytes[value], offset: offset + UInt64(value.lowerBound), isBucket: isBucket))
+                if !isLeaf { children.append(view.child(index)) }
+                end = value.upperBound
             }
         }
     }
@@ -97,11 +97,10 @@ package struct PageSalvage {
         guard let bucket = buckets[name], bucket.value.count >= PageLayout.bucketHeaderSize else { return [Span()] }
         var gaps: [Span] = []
         let root: PageID = bucket.value.withUnsafeBytes { $0.number(0) }
-        let inline = Page(
-            bytes: bucket.value.dropFirst(PageLayout.bucketHeaderSize), offset: bucket.offset + UInt64(PageLayout.bucketHeaderSize))
+        let inline = Page(bucket.value.dropFirst(PageLayout.bucketHeaderSize), offset: bucket.offset + UInt64(PageLayout.bucketHeaderSize))
         if root != 0 {
             walk(root, Span(), depth: 0, &gaps, body)
-        } else if inline.bytes.count >= PageLayout.headerSize, inline.isLeaf {
+        } else if let inline, inline.isLeaf {
             Self.read(leaf: inline, Span(), &gaps, body)
         } else {
             gaps.append(Span())
@@ -113,7 +112,7 @@ package struct PageSalvage {
     package func forEachUnreached(_ body: (Element) -> Void) {
         for id in 0..<pageCount where !reached.contains(id) {
             guard let page = page(id), page.isLeaf else { continue }
-            for element in page.elements() where !element.isBucket { body(element) }
+            for element in page.elements where !element.isBucket { body(element) }
         }
     }
 
@@ -123,23 +122,23 @@ package struct PageSalvage {
             reached.insert(id)
             return gaps.append(span)
         }
-        let keys = page.parts().map { page.slice($0.key) }
+        let keys = page.elements.map(\.key)
         guard keys.allSatisfy(span.contains), zip(keys, keys.dropFirst()).allSatisfy(<) else {
             // A damaged parent may name a sound page of another place. Its elements are found among the unreached ones.
             misplaced.insert(id)
             return gaps.append(span)
         }
-        reached.formUnion(id..<id + PageID((page.bytes.count + pageSize - 1) / pageSize))
+        reached.formUnion(id..<id + PageID((page.size + pageSize - 1) / pageSize))
         if page.isLeaf { return Self.read(leaf: page, span, &gaps, body) }
         guard keys.count == page.count, !keys.isEmpty else { return gaps.append(span) }
         for (index, key) in keys.enumerated() {
             let part = Span(first: index == 0 ? span.first : key, end: index + 1 < keys.count ? keys[index + 1] : span.end)
-            walk(page.number(index, 8, as: PageID.self), part, depth: depth + 1, &gaps, body)
+            walk(page.children[index], part, depth: depth + 1, &gaps, body)
         }
     }
 
     private static func read(leaf: Page, _ span: Span, _ gaps: inout [Span], _ body: (Element) -> Void) {
-        let elements = leaf.elements()
+        let elements = leaf.elements
         elements.forEach(body)
         if elements.count < leaf.count { gaps.append(Span(first: elements.last?.key ?? span.first, end: span.end)) }
     }
@@ -153,7 +152,7 @@ package struct PageSalvage {
             guard let part = try? file.read(count: pageSize, at: next * UInt64(pageSize)) else { break }
             bytes += part
         }
-        return bytes.count < PageLayout.headerSize ? nil : Page(bytes: Bytes(bytes), offset: id * UInt64(pageSize))
+        return Page(Bytes(bytes), offset: id * UInt64(pageSize))
     }
 
     /// - Returns: the number of overflow pages; nil if no leaf or branch begins here.

@@ -60,6 +60,12 @@ struct PageView {
     @inline(__always)
     func child(_ index: Int) -> PageID { bytes.number(element(index) + 8) }
 
+    /// The position in the page of a key or a value that this view has returned.
+    func range(of part: UnsafeRawBufferPointer) -> Range<Int> {
+        let start: Int = Int(bitPattern: part.baseAddress) - Int(bitPattern: bytes.baseAddress)
+        return start..<start + part.count
+    }
+
     /// The first index whose key is not less than `key`; `count` if there is none.
     func lowerBound(_ key: UnsafeRawBufferPointer) throws(PageProblem) -> Int {
         var (low, high) = (0, count)
