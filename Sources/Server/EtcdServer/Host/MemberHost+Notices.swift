@@ -25,8 +25,6 @@ extension MemberHost {
             peerComponents?.history.settle()
             whenReady.take()?()
         case .snapshotInstalled: membershipReplaced()
-        case .defragmentationBegins: metrics.runningDefragmentations += 1
-        case .defragmented, .defragmentationFailed: metrics.runningDefragmentations = max(metrics.runningDefragmentations - 1, 0)
         case .shrinkingFailed: pauseShrinking()
         case .rowsConfirmed: upkeep?.saveConfirmation()
         case .removed: localMemberWasRemoved()

@@ -171,7 +171,7 @@ extension MemberMetrics {
         page.histogram("etcd_disk_backend_defrag_duration_seconds", defragmentation)
         page.histogram(
             "etcd_disk_backend_snapshot_duration_seconds", backendSnapshot)
-        page.gauge("etcd_disk_defrag_inflight", runningDefragmentations > 0 ? 1 : 0)
+        page.gauge("etcd_disk_defrag_inflight", member.isDefragmenting ? 1 : 0)
         page.histogram("etcd_debugging_snap_save_total_duration_seconds", files.snapshotTotal)
         page.histogram("etcd_debugging_snap_save_marshalling_duration_seconds", files.snapshotMarshalling)
         page.histogram("etcd_snap_fsync_duration_seconds", files.snapshotWrite)

@@ -45,7 +45,6 @@ struct MemberMetrics: Sendable {
     private(set) var tickDelay = Histogram(start: 0.001, factor: 2, count: 12)
     private var lastTick: Instant?
     var proposalsFailed: UInt64 = 0
-    var runningDefragmentations: Int = 0
     private(set) var slowApplies: UInt64 = 0
     var skippedEntries: UInt64 = 0
     var compactedAt: Double = 0

@@ -26,6 +26,7 @@ struct MetricsPageData: Sendable {
     let leaderChanges: Int
     let proposalsPending: Int
     let isInstalling: Bool
+    let isDefragmenting: Bool
     let membership: Membership
     let alarms: AlarmSet
     let isCorrupt: Bool
@@ -71,6 +72,7 @@ struct MetricsPageData: Sendable {
         leaderChanges = member.state.leaderChanges
         proposalsPending = member.services.pendingProposals
         isInstalling = member.state.replica.isInstalling
+        isDefragmenting = !member.log.defragmentations.isEmpty
         membership = member.membership
         alarms = member.alarms
         isCorrupt = !member.condition.allows(.vouch)
