@@ -1,10 +1,10 @@
 import EtcdBase
-import EtcdMember
 import EtcdMessages
 import EtcdStateMachine
 import Testing
 
 @testable import EtcdBBolt
+@testable import EtcdMember
 
 extension DatabaseStatistics {
     /// - Parameter inUse: the size in use; by default, the file has no free pages.
@@ -153,8 +153,8 @@ struct QuotaMonitorTests {
         let monitor = QuotaMonitor(.megabytes(100), isAlarmRaised: false)
         let puts = (0..<100).map { RequestOp.put(PutRequest(key: Bytes("\($0)"), value: "v")) }
         let nested = Array(repeating: RequestOp.txn(TxnRequest(success: puts)), count: 100)
-        #expect(monitor.admission(of: .txn, TxnRequest(success: nested).encoded(), .megabytes(98)) == .exceeded)
-        #expect(monitor.admission(of: .txn, TxnRequest(success: puts).encoded(), .megabytes(98)) == .admitted)
+        #expect(monitor.admission(of: WriteDemand(.txn, TxnRequest(success: nested).encoded()), .megabytes(98)) == .exceeded)
+        #expect(monitor.admission(of: WriteDemand(.txn, TxnRequest(success: puts).encoded()), .megabytes(98)) == .admitted)
     }
 
     @Test("refusals are reported once, until there is room for more than the next write")

@@ -23,7 +23,7 @@ indirect enum DiskContinuation {
     var memoryBytes: Int {
         switch self {
         case .alarmList(let reply, _): reply.body.count
-        case .write(let proposal): proposal.request.count
+        case .write(let proposal): proposal.demand.request.count
         }
     }
 }
@@ -34,7 +34,7 @@ extension MemberServices {
         switch (continuation, error) {
         case (.alarmList(let reply, let writer), nil): writer.succeed(member.message(reply))
         case (.alarmList(_, let writer), let error?): writer.finish(error)
-        case (.write(let proposal), nil): shared.proposer.propose(permitted: proposal, countsBacklog: false)
+        case (.write(let proposal), nil): shared.proposer.propose(proposal, as: .afterBacklog)
         case (.write(let proposal), let error?): shared.proposer.refuse(proposal.recipient, error)
         }
     }

@@ -54,7 +54,7 @@ extension MemberServices {
     func resume(_ continuation: PermissionContinuation, refusal: EtcdError?) {
         if let refusal { return fail(continuation, refusal) }
         switch continuation {
-        case .proposal(let proposal): shared.proposer.propose(permitted: proposal)
+        case .proposal(let proposal): shared.proposer.propose(proposal, as: .permitted)
         case .write(let write, let metadata, let writer): kv.proposeWhenReady(write, metadata, writer)
         case .conflict(let error, let writer): writer.finish(error)
         case .newPassword(let call): auth.hash(call)

@@ -16,12 +16,9 @@ import EtcdStateMachine
 
 /// The arguments of `RequestProposer.propose`, while the request waits for another check of its permission or of the quota.
 struct ClientProposal {
-    let kind: RaftRequestKind
-    let request: Bytes
+    let demand: WriteDemand
     let metadata: CallMetadata
     let recipient: ProposalTracker.Recipient
-    let response: ResponseSize?
-    let demand: SpaceDemand?
 }
 
 final class RequestProposer {
@@ -55,21 +52,26 @@ final class RequestProposer {
 
     // MARK: Requests
 
-    /// Proposes a client's request.
-    /// - Parameters:
-    ///   - request: must be encoded again if it may have fields that are ignored here, such as a key that is a number. Members of Go
-    ///     etcd before 3.7 cannot decode an entry with such a field. Those of 3.6 end, also after each start, and those of 3.5 ignore
-    ///     the entry, so that they have other keys.
-    ///   - response: the memory to reserve for the response, if that may be large.
-    ///   - demand: the space that the request needs; nil if the request has to be decoded for that.
-    ///   - decoded: the write, so that the check of its permission need not decode `request`.
-    ///   - isPermitted: whether the caller has already checked the permission.
-    ///   - countsBacklog: whether the request waits if the changes that wait for the database could fill the quota.
-    func propose(
-        _ kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, for recipient: ProposalTracker.Recipient,
-        response: ResponseSize? = nil, demand: SpaceDemand? = nil, decoded: @autoclosure () -> RequestOp? = nil,
-        isPermitted: Bool = false, countsBacklog: Bool = true
-    ) {
+    /// Proposes a client's request. `WriteDemand.request` has the rule for its bytes.
+    func propose(_ kind: RaftRequestKind, _ request: Bytes, _ metadata: CallMetadata, for recipient: ProposalTracker.Recipient) {
+        propose(WriteDemand(kind, request), metadata, for: recipient)
+    }
+
+    /// How far a request has come.
+    enum Stage {
+        case new
+        /// Its permission has been checked.
+        case permitted
+        /// It has also waited for the database once.
+        case afterBacklog
+    }
+
+    func propose(_ proposal: ClientProposal, as stage: Stage) {
+        propose(proposal.demand, proposal.metadata, for: proposal.recipient, as: stage)
+    }
+
+    func propose(_ demand: WriteDemand, _ metadata: CallMetadata, for recipient: ProposalTracker.Recipient, as stage: Stage = .new) {
+        let (kind, request): (RaftRequestKind, Bytes) = (demand.kind, demand.request)
         if proposals.isStopped { return refuse(recipient, .stopped) }
         let status = member.raftStatus
         if metadata.requiresLeader, member.lacksLeader { return refuse(recipient, .noLeader) }
@@ -78,32 +80,22 @@ final class RequestProposer {
         if status.commit > member.appliedIndex + gapMax {
             return refuse(recipient, admission.refusal(of: recipient.caller, by: .unappliedEntries))
         }
-        var proposal: ClientProposal {
-            ClientProposal(kind: kind, request: request, metadata: metadata, recipient: recipient, response: response, demand: demand)
-        }
-        if !isPermitted, member.isAuthEnabled {
-            let write = decoded().map(WriteOperation.decoded) ?? .encoded(kind, request)
+        var proposal: ClientProposal { ClientProposal(demand: demand, metadata: metadata, recipient: recipient) }
+        if stage == .new, member.isAuthEnabled {
+            let write = demand.decoded.map(WriteOperation.decoded) ?? .encoded(kind, request)
             guard authorizer.isPermitted(write, memoryBytes: request.count, metadata, otherwise: .proposal(proposal)) else { return }
         }
-        if member.lacksMemory(for: kind, request) {
+        switch member.verdict(on: demand, unfinishedBytes: admission.memory.requests.bytes) {
+        case .admitted: break
+        case .behindBacklog: if stage != .afterBacklog { return diskWaits.wait(then: .write(proposal)) }
+        case .lacksMemory:
             member.memory.refusedWrites += 1
             return refuse(recipient, .noMemory)
-        }
-        if member.lacksVolume(for: kind, request, demand: demand, unfinishedBytes: admission.memory.requests.bytes) {
-            return refuse(recipient, .noVolume)
-        }
-        func verdict(_ size: DatabaseStatistics) -> QuotaPolicy.Admission {
-            demand.map { member.quota.policy.admission(of: $0, size) } ?? member.quota.admission(of: kind, request, size)
-        }
-        // Only the file refuses a write. The backlog of a slow disk may be mostly changes that replace each other.
-        if verdict(member.expectedSize) != .admitted {
-            switch verdict(member.statistics) {
-            case .admitted: if countsBacklog { return diskWaits.wait(then: .write(proposal)) }
-            case .reserved:
-                if let event = member.quota.refused() { member.record(.quota(event)) }
-                return refuse(recipient, .noSpace)
-            case .exceeded: return raiseNoSpace(refusing: recipient)
-            }
+        case .lacksVolume: return refuse(recipient, .noVolume)
+        case .needsReserve:
+            if let event = member.quota.refused() { member.record(.quota(event)) }
+            return refuse(recipient, .noSpace)
+        case .exceedsQuota: return raiseNoSpace(refusing: recipient)
         }
         let id = proposals.newID()
         var header = RequestHeader(id: id)
@@ -121,7 +113,7 @@ final class RequestProposer {
         let data = InternalRaftRequest.encode(header: header, kind: kind, request: request)
         if data.count > member.settings.services.requestBytesMax { return refuse(recipient, .requestTooLarge) }
         var reservation: ProposalTracker.Reservation?
-        if let response, case .client(let writer) = recipient {
+        if let response = demand.response, case .client(let writer) = recipient {
             admission.reserve(response, for: writer)
             reservation = .response(response, writer)
         }
@@ -135,12 +127,6 @@ final class RequestProposer {
         proposals.propose(
             Proposal(requestID: id, data: data), kind: kind, for: recipient, now: member.now, hasLeader: status.lead != 0,
             reservation: reservation)
-    }
-
-    func propose(permitted proposal: ClientProposal, countsBacklog: Bool = true) {
-        propose(
-            proposal.kind, proposal.request, proposal.metadata, for: proposal.recipient, response: proposal.response,
-            demand: proposal.demand, isPermitted: true, countsBacklog: countsBacklog)
     }
 
     /// The lease that a caller requests; nil if it exists. The request will then be refused, and the lease of another caller must not

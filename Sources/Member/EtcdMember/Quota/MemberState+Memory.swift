@@ -54,12 +54,11 @@ extension MemberState {
                 + "nothing was deleted; delete smaller ranges, one after the other")
     }
 
-    /// - Parameter request: is decoded only if the store is nearly full.
-    func lacksMemory(for kind: RaftRequestKind, _ request: Bytes) -> Bool {
-        guard memory.budget.limitBytes != nil, kind == .put || kind == .txn || kind == .leaseGrant else { return false }
+    func lacksMemory(for demand: WriteDemand) -> Bool {
+        guard memory.budget.limitBytes != nil else { return false }
         let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes)
         guard level >= .refusesNewKeys else { return false }
-        if kind == .leaseGrant { return level == .refusesPuts }
+        if demand.kind == .leaseGrant { return level == .refusesPuts }
         let store: StoreView = view
         func grows(_ operation: RequestOp) -> Bool {
             switch operation {
@@ -68,9 +67,7 @@ extension MemberState {
             case .range, .deleteRange, .none: false
             }
         }
-        if kind == .put { return (try? PutRequest(decoding: request)).map { grows(.put($0)) } ?? false }
-        guard let txn = try? TxnRequest(decoding: request) else { return false }
-        return !SpaceDemand(txn).freesSpace && grows(.txn(txn))
+        return demand.operation.map(grows) == true && !demand.space.freesSpace
     }
 }
 

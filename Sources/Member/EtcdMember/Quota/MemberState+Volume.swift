@@ -34,13 +34,6 @@ extension MemberState {
         judgeVolumes()
         if room?.isFilling == true, hasOldSegments { replica.releaseOldSegments() }
     }
-
-    /// - Parameter unfinishedBytes: the requests that this member has admitted.
-    func lacksVolume(for kind: RaftRequestKind, _ request: Bytes, demand: SpaceDemand?, unfinishedBytes: Int) -> Bool {
-        guard !volume.fits(max(unfinishedBytes, request.count)) else { return false }
-        let demand: SpaceDemand = demand ?? SpaceDemand(kind, request)
-        return demand.bytes > 0 && !demand.freesSpace
-    }
 }
 
 extension EtcdError {

@@ -1,9 +1,8 @@
 // Tracks how this member reacts when its database gets close to the quota: warnings, refused writes, and the NOSPACE alarm.
 
 package import EtcdBBolt
-package import EtcdBase
+import EtcdBase
 import EtcdCondition
-package import EtcdMessages
 
 /// A change that the host writes to its log output.
 package enum QuotaEvent: Sendable, Equatable {
@@ -44,14 +43,10 @@ package struct QuotaMonitor: Sendable {
 
     // MARK: Requests
 
-    package func admission(of kind: RaftRequestKind, _ request: Bytes, _ size: DatabaseStatistics) -> QuotaPolicy.Admission {
-        switch kind {
-        case .put, .txn, .leaseGrant: break
-        default: return .admitted
-        }
+    func admission(of demand: WriteDemand, _ size: DatabaseStatistics) -> QuotaPolicy.Admission {
         // The request is decoded only if the database is nearly full.
-        if policy.admission(of: SpaceDemand(bytes: SpaceDemand.most(kind, request)), size) == .admitted { return .admitted }
-        return policy.admission(of: SpaceDemand(kind, request), size)
+        let most: SpaceDemand = demand.knownSpace ?? SpaceDemand(bytes: SpaceDemand.most(demand.kind, demand.request))
+        return policy.admission(of: most, size) == .admitted ? .admitted : policy.admission(of: demand.space, size)
     }
 
     /// Records that a write was refused because only the reserve is left.

@@ -55,9 +55,8 @@ extension KVService {
             }
         }
         let isSmall = !size.isLarge && size.bytes <= Limits.smallMessageBytes
-        proposer.propose(
-            write.kind, write.logged, metadata, for: .client(writer), response: isSmall ? nil : size, demand: write.demand,
-            isPermitted: true)
+        let demand: WriteDemand = WriteDemand(write.kind, write.logged, space: write.demand, response: isSmall ? nil : size)
+        proposer.propose(demand, metadata, for: .client(writer), as: .permitted)
     }
 
     // MARK: Sizes

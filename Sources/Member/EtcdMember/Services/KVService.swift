@@ -34,7 +34,7 @@ final class KVService {
     func put(_ put: CheckedWrite<PutRequest>, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
         recorder.trace(writer) { $0.begin("put", put.request.spanAttributes) }
         if put.request.prevKV { return propose(Write(.put, .put(put.request), put.logged), metadata, writer) }
-        proposer.propose(.put, put.logged, metadata, for: .client(writer), decoded: .put(put.request))
+        proposer.propose(WriteDemand(.put, put.logged, decoded: .put(put.request)), metadata, for: .client(writer))
     }
 
     func deleteRange(_ delete: CheckedWrite<DeleteRangeRequest>, _ metadata: CallMetadata, _ writer: any ResponseWriter) {
@@ -43,7 +43,7 @@ final class KVService {
         if delete.request.prevKV || isRange {
             return propose(Write(.deleteRange, .deleteRange(delete.request), delete.logged), metadata, writer)
         }
-        proposer.propose(.deleteRange, delete.logged, metadata, for: .client(writer), decoded: .deleteRange(delete.request))
+        proposer.propose(WriteDemand(.deleteRange, delete.logged, decoded: .deleteRange(delete.request)), metadata, for: .client(writer))
     }
 
     func compact(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {

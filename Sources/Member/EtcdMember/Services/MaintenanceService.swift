@@ -63,7 +63,7 @@ final class MaintenanceService {
         let request = try decode(encoded, AlarmRequest.init(decoding:))
         if request.action == .get {
             try member.authorize(.anyUser, metadata)
-            proposer.propose(.alarm, request.encoded(), metadata, for: .step(.alarmList(writer)), isPermitted: true)
+            proposer.propose(WriteDemand(.alarm, request.encoded()), metadata, for: .step(.alarmList(writer)), as: .permitted)
         } else {
             try member.authorize(.administration, metadata)
             // Members of Go etcd 3.5 end when they apply an unknown alarm, and again at each start.
