@@ -52,10 +52,8 @@ final class DatabaseRepair {
     /// The members that the last round could ask, and what each has answered last.
     private var sources: [MemberID] = []
     private var answers: [MemberID: CopyAnswer] = [:]
-    /// Whether each voter has said that it is damaged, when it was last asked. The remedy depends on that, also without a repair.
-    private var areDamaged: [MemberID: Bool] = [:]
-    /// The voters that have answered since the last survey began.
-    private var surveyed: Set<MemberID> = []
+    /// Also kept without a repair.
+    private var others: DamageSurvey = DamageSurvey()
     private var nextSurvey = Instant(nanoseconds: 0)
     /// Identifies the attempt. It differs between starts, because a source remembers the last one.
     private var number: UInt64
@@ -88,12 +86,8 @@ final class DatabaseRepair {
     /// Whether a CORRUPT alarm may be about the data that a repair has replaced.
     var isRecent: Bool { repairs.last.map { now < $0 + Self.alarmTime } ?? false }
 
-    /// A silent voter may have taken a copy since its answer, if another one is sound.
-    func knowsDamage(of id: MemberID) -> Bool {
-        areDamaged[id] == true && (member.activeSince(id) != nil || !areDamaged.values.contains(false))
-    }
-
-    func knowsNoDamage(of id: MemberID) -> Bool { areDamaged[id] == false }
+    func knowsDamage(of id: MemberID) -> Bool { others.knowsDamage(of: id, isConnected: member.activeSince(id) != nil) }
+    func knowsNoDamage(of id: MemberID) -> Bool { others.knowsNoDamage(of: id) }
 
     /// Whether a repair runs, or will begin without an operator.
     var isExpected: Bool {
@@ -140,21 +134,12 @@ final class DatabaseRepair {
 
     /// A request without an index is only a question. No attempt has the number 0.
     private func survey() {
-        guard damage != nil else { return (areDamaged, nextSurvey) = ([:], now) }
+        guard damage != nil else { return (others, nextSurvey) = (DamageSurvey(), now) }
         let connected = member.membership.voters.map(\.id).filter { member.activeSince($0) != nil }
         guard now >= nextSurvey, !connected.isEmpty else { return }
         nextSurvey = now + Member.damageSurveyInterval
-        surveyed = []
+        others.beginRound()
         for id in connected { member.ask(id, .copy(CopyRequest(from: localID, number: 0, indexMin: nil)), number: 0) }
-    }
-
-    private func note(_ id: MemberID, isDamaged: Bool) {
-        if isDamaged, areDamaged[id] != true {
-            // Until now, this voter may have given a copy to one that was damaged at an earlier survey. That one has to say so again.
-            areDamaged = areDamaged.filter { !$0.value || surveyed.contains($0.key) }
-        }
-        areDamaged[id] = isDamaged
-        surveyed.insert(id)
     }
 
     /// Ends this member's CORRUPT alarm after a repair.
@@ -238,7 +223,7 @@ final class DatabaseRepair {
     }
 
     func answered(_ query: AddressedQuery, _ answer: PeerAnswer) {
-        if case .copy(let answer) = answer, damage != nil { note(query.target, isDamaged: answer == .damaged) }
+        if case .copy(let answer) = answer, damage != nil { others.note(query.target, isDamaged: answer == .damaged) }
         guard query.number == number, number != 0 else { return }
         answers[query.target] = if case .copy(let answer) = answer { answer } else { nil }
         switch (phase, answer) {
